@@ -1,42 +1,60 @@
 /**
- * Makes dist/bundle of the compiled program: one file where there were hundreds, so that a node starts in half the time. Packages
- * stay outside. Threads run modules of dist/src, which their starters name by `import.meta.url`: here that is still the address
- * of the module, not that of the bundle.
+ * Makes dist/bundle of the compiled program: one file for each thing that it can be asked to do, with all the modules that this needs.
+ * A node starts in half the time, and runs faster: V8 takes a constant, class or function of the same file for what it is, but loads
+ * and checks an imported one, or a `var`, at every use. So the files share nothing, and only plain data may pass between them.
+ *
+ * Packages stay outside. Threads run modules of dist/src, which their starters name by `import.meta.url`: here that is still the
+ * address of the module, not that of the bundle.
  */
 
-import { readFile, rename, rm } from 'node:fs/promises';
-import { dirname, join, relative, sep } from 'node:path';
+import { rename, rm } from 'node:fs/promises';
+import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+import { build } from 'rolldown';
 
 const dist = join(dirname(fileURLToPath(import.meta.url)), '../dist');
 const bundle = join(dist, 'bundle');
 /** Beside it, so that addresses stay true: what is cut short is never taken for a bundle. */
 const outdir = join(dist, 'bundle.new');
 
-const ownAddresses = {
-  name: 'own-addresses',
-  setup({ onLoad }) {
-    onLoad({ filter: /\.js$/ }, async ({ path }) => {
+/** Files of dist/src. What one of them imports on demand is added. */
+const entries = new Set(['main-program.js']);
+
+/** In Node.js this global is a getter, which is called at every use. */
+const GLOBALS = 'const { Buffer } = globalThis;';
+
+const ownFiles = {
+  name: 'own-files',
+  resolveId(id, _importer, { kind }) {
+    if (!id.startsWith('.')) return isAbsolute(id) ? null : { id, external: true };
+    if (kind !== 'dynamic-import') return null;
+    entries.add(basename(id));
+    return { id, external: true };
+  },
+  transform: {
+    filter: { code: 'import.meta.url' },
+    handler(text, path) {
       const address = JSON.stringify(relative(outdir, path).split(sep).join('/'));
-      const text = await readFile(path, 'utf8');
-      return { contents: text.replaceAll('import.meta.url', `new URL(${address}, import.meta.url).href`) };
-    });
+      return text.replaceAll('import.meta.url', `new URL(${address}, import.meta.url).href`);
+    },
   },
 };
 
+/** rolldown writes a class as a `var`. */
+const constantClasses = {
+  name: 'constant-classes',
+  renderChunk: (text) => text.replaceAll(/^var (?=[\w$]+ = class\b)/gm, 'const '),
+};
+
 await rm(outdir, { recursive: true, force: true });
-await build({
-  entryPoints: [join(dist, 'src/main-program.js')],
-  outdir,
-  bundle: true,
-  splitting: true,
-  format: 'esm',
-  platform: 'node',
-  target: 'node20',
-  packages: 'external',
-  plugins: [ownAddresses],
-  logLevel: 'warning',
-});
+for (const entry of entries) {
+  await build({
+    input: join(dist, 'src', entry),
+    platform: 'node',
+    tsconfig: false,
+    plugins: [ownFiles, constantClasses],
+    output: { file: join(outdir, entry), format: 'esm', topLevelVar: false, comments: false, intro: GLOBALS },
+  });
+}
 await rm(bundle, { recursive: true, force: true });
 await rename(outdir, bundle);

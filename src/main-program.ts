@@ -5,10 +5,7 @@
 
 import { fileURLToPath } from 'node:url';
 import { helpText, parseCommandLine } from './cli.ts';
-import { Config, ConfigError } from './config/config.ts';
 import { NodeDisk } from './env/disk.ts';
-import { supervisorOf } from './env/service.ts';
-import { isInBackground, startInBackground } from './main-daemon.ts';
 import { readVersion } from './version.ts';
 
 /** What starts the program again: main.ts. */
@@ -19,8 +16,7 @@ const WIDEST_COLUMNS = 120;
 
 async function main(argv: readonly string[]): Promise<void> {
   const line = parseCommandLine(argv);
-  const disk = new NodeDisk();
-  const version = readVersion(disk);
+  const version = readVersion(new NodeDisk());
   if (line.kind === 'version') console.log(`kvorum ${version}`);
   else if (line.kind === 'help') {
     const columns = process.stdout.columns ?? NARROWEST_COLUMNS;
@@ -44,30 +40,14 @@ async function main(argv: readonly string[]): Promise<void> {
   } else {
     // Node.js opens its debugger on the one, and ends on the other. main-serve.ts has a use for both.
     for (const signal of ['SIGUSR1', 'SIGHUP'] as const) process.on(signal, () => {});
-    try {
-      const config = Config.load(disk, { path: line.path, args: line.args });
-      process.exitCode = isDaemon(config)
-        ? await startInBackground(program, argv)
-        : await (await import('./main-serve.ts')).serveHere(config, version);
-    } catch (error) {
-      if (!(error instanceof ConfigError)) throw error;
-      refuse(`the configuration cannot be used:\n${indented(error.message)}`);
-    }
+    const { serve } = await import('./main-serve.ts');
+    process.exitCode = await serve(line, { program, argv, version });
   }
-}
-
-/** Whoever waits for this process to be ready wants it to stay. */
-function isDaemon(config: Config): boolean {
-  return config.get('daemonize') && !isInBackground && supervisorOf(config.get('supervised')).supervisor === 'no';
 }
 
 function refuse(message: string): void {
   console.error(`kvorum: ${message}`);
   process.exitCode = 1;
-}
-
-function indented(text: string): string {
-  return text.replaceAll(/^/gm, '  ');
 }
 
 await main(process.argv.slice(2));

@@ -7,7 +7,7 @@
 import { messageOf } from './env.ts';
 import { isatty } from 'node:tty';
 import { setFlagsFromString } from 'node:v8';
-import type { Config } from './config/config.ts';
+import { Config, ConfigError } from './config/config.ts';
 import { LmdbManifest } from './engine/manifest/lmdb.ts';
 import { followLoopDelay, servePage } from './env/http-page.ts';
 import { createNodeEnv } from './env/node-env.ts';
@@ -16,13 +16,14 @@ import { type DirectoryLock, lockDirectory } from './env/lock.ts';
 import { notifySupervisor, removePidFile, type Supervisor, supervisorOf, Syslog, writePidFile } from './env/service.ts';
 import { createLog, type NodeLog } from './log.ts';
 import { syslogEntry } from './log-format.ts';
-import { isInBackground, tellForeground } from './main-daemon.ts';
+import { isInBackground, startInBackground, tellForeground } from './main-daemon.ts';
 import { announce, boundClients } from './main-start.ts';
 import { Node } from './node/node.ts';
 import { importAtStart } from './node/start-import.ts';
 import { readMachine } from './node/machine.ts';
 import { CONTENT_TYPE } from './server/metrics/exposition.ts';
 import { keepPrintsSecret } from './repl/register/row-records.ts';
+import { NodeDisk } from './env/disk.ts';
 
 /** Where a process in the background writes its id unless `pidfile` says otherwise. */
 const DAEMON_PID_FILE = '/var/run/kvorum.pid';
@@ -31,7 +32,25 @@ const DAEMON_PID_FILE = '/var/run/kvorum.pid';
 const LOCAL_0 = 16;
 
 /** Returns the exit code if the node cannot start; otherwise the process goes on, and ends by itself. */
-export async function serveHere(config: Config, version: string): Promise<number> {
+export async function serve(
+  line: Parameters<typeof Config.load>[1],
+  { program, argv, version }: { program: string; argv: readonly string[]; version: string },
+): Promise<number> {
+  try {
+    const config = Config.load(new NodeDisk(), line);
+    return await (isDaemon(config) ? startInBackground(program, argv) : serveHere(config, version));
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    return refuse(`the configuration cannot be used:\n${error.message.replaceAll(/^/gm, '  ')}`);
+  }
+}
+
+/** Whoever waits for this process to be ready wants it to stay. */
+function isDaemon(config: Config): boolean {
+  return config.get('daemonize') && !isInBackground && supervisorOf(config.get('supervised')).supervisor === 'no';
+}
+
+async function serveHere(config: Config, version: string): Promise<number> {
   let log: NodeLog;
   try {
     log = await openLog(config);
