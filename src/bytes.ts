@@ -26,7 +26,7 @@ export function utf8(text: string): Uint8Array {
 
 /** `bytes` as UTF-8 text; invalid sequences become U+FFFD. */
 export function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
+  return bufferOf(bytes).toString('utf8');
 }
 
 /** Up to this length bytes are copied one by one, which is faster than creating a view. */
@@ -34,22 +34,83 @@ const SHORT = 64;
 
 const short = Buffer.allocUnsafeSlow(SHORT);
 
+/** Up to this length V8 joins texts at once; a longer one would be a pair of texts, to be joined later. */
+export const JOINED_TEXT = 12;
+
 /** Text with one character per byte. */
 export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string {
-  if (end - start <= SHORT && !(bytes instanceof Buffer)) {
-    for (let i = start; i < end; i++) short[i - start] = bytes[i] as number;
-    return short.toString('latin1', 0, end - start);
+  const length = Math.min(end, bytes.length) - start;
+  if (length <= JOINED_TEXT) return shortText(bytes, start, Math.max(length, 0));
+  if (length <= SHORT) {
+    for (let i = 0; i < length; i++) short[i] = bytes[start + i] as number;
+    return short.toString('latin1', 0, length);
   }
-  const buffer = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  return buffer.toString('latin1', start, end);
+  return bufferOf(bytes).toString('latin1', start, end);
+}
+
+const characters = String.fromCharCode;
+
+/** Each call has a fixed number of arguments, which V8 turns into a few instructions: a fifth of the time of a `Buffer`. */
+function shortText(b: Uint8Array, i: number, length: number): string {
+  switch (length) {
+    case 0:
+      return '';
+    case 1:
+      return characters(b[i] as number);
+    case 2:
+      return characters(b[i] as number, b[i + 1] as number);
+    case 3:
+      return characters(b[i] as number, b[i + 1] as number, b[i + 2] as number);
+    default: {
+      const four = characters(b[i] as number, b[i + 1] as number, b[i + 2] as number, b[i + 3] as number);
+      return length === 4 ? four : four + shortText(b, i + 4, length - 4);
+    }
+  }
+}
+
+function bufferOf(bytes: Uint8Array): Buffer {
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** Writes a text with one character per byte to target[at…], and returns where it ends. */
+export function writeLatin1(target: Uint8Array, at: number, text: string): number {
+  const { length } = text;
+  if (length > SHORT) bufferOf(target).write(text, at, 'latin1');
+  else for (let i = 0; i < length; i++) target[at + i] = text.charCodeAt(i);
+  return at + length;
 }
 
 /** The bytes of a text with one character per byte. */
 export function bytesOf(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
-  if (text.length > SHORT) Buffer.from(bytes.buffer).write(text, 'latin1');
-  else for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  writeLatin1(bytes, 0, text);
   return bytes;
+}
+
+const POOL_BYTES = 16 * 1024;
+let pool = new ArrayBuffer(POOL_BYTES);
+let pooled = 0;
+
+/**
+ * Zeroed memory for what lives about as long as a request, cut from a pool: an array with memory of its own takes twenty times as long
+ * to make, or to take a view of. No part is given out twice, but whoever keeps one keeps the whole pool.
+ */
+export function pooledBytes(length: number): Uint8Array {
+  if (length > POOL_BYTES / 4) return new Uint8Array(length);
+  if (pooled + length > POOL_BYTES) {
+    pool = new ArrayBuffer(POOL_BYTES);
+    pooled = 0;
+  }
+  const start = pooled;
+  pooled += length;
+  return new Uint8Array(pool, start, length);
+}
+
+/** A copy of bytes[start, end) in `pooledBytes`. */
+export function pooledCopy(bytes: Bytes, start = 0, end = bytes.length): Uint8Array {
+  const copy = pooledBytes(end - start);
+  copyInto(copy, 0, bytes, start, end);
+  return copy;
 }
 
 /** Up to these lengths a loop copies faster than `set`; for a part of an array, which needs a view, it takes longer. */
@@ -63,8 +124,7 @@ export function copyInto(target: Uint8Array, at: number, source: Bytes, start = 
   if (length <= (isWhole ? LOOPED_WHOLE : LOOPED_PART)) {
     for (let i = 0; i < length; i++) target[at + i] = source[start + i] as number;
   } else if (isWhole) target.set(source, at);
-  // Cheaper than `subarray`, above all of a Buffer.
-  else target.set(new Uint8Array(source.buffer, source.byteOffset + start, length), at);
+  else target.set(source.subarray(start, end), at);
   return at + length;
 }
 

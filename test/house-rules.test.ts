@@ -34,7 +34,7 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Root files that every folder may import; the others belong to the program (`main.ts`). */
-const commonRoot = /^(?:env|assert|bytes|integer-text)\.ts$/;
+const commonRoot = /^(?:env|assert|bytes|integer-text|recurring-text)\.ts$/;
 
 /**
  * Files that import each other in a circle, if only for their types: none of them can be understood without the others.

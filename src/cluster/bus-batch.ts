@@ -18,7 +18,7 @@
  */
 
 import { assert } from '../assert.ts';
-import { readU32, writeU32 } from './big-endian.ts';
+import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 import { UNKNOWN, type BusOutcome, type Outgoing } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from './bus-method.ts';
 import { DamagedError } from './byte-cursor.ts';
@@ -387,13 +387,4 @@ class Answers implements PayloadWriter {
       at += length;
     }
   }
-}
-
-function readU16(bytes: Uint8Array, at: number): number {
-  return ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
-}
-
-function writeU16(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 8;
-  bytes[at + 1] = value;
 }

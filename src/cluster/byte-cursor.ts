@@ -4,7 +4,9 @@
  */
 
 import { assert } from '../assert.ts';
-import { textOf, utf8 } from '../bytes.ts';
+import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from '../bytes.ts';
+import { recurringText } from '../recurring-text.ts';
+import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 
 /** Bytes that do not follow their format: their sender is broken or foreign. */
 export class DamagedError extends Error {
@@ -15,9 +17,13 @@ export class DamagedError extends Error {
 /** Largest buffer that a writer keeps when it is cleared. */
 const MAX_KEPT_BYTES = 64 * 1024;
 
+const FIRST_BYTES = 256;
+
+const doubleBytes = new Uint8Array(8);
+const double = new DataView(doubleBytes.buffer);
+
 export class ByteWriter {
-  private bytes = new Uint8Array(256);
-  private view = new DataView(this.bytes.buffer);
+  private bytes = pooledBytes(FIRST_BYTES);
   private end = 0;
 
   get length(): number {
@@ -27,8 +33,7 @@ export class ByteWriter {
   /** Starts over in the same buffer, unless that has become unusually large. */
   clear(): this {
     if (this.bytes.length > MAX_KEPT_BYTES) {
-      this.bytes = new Uint8Array(256);
-      this.view = new DataView(this.bytes.buffer);
+      this.bytes = pooledBytes(FIRST_BYTES);
     }
     this.end = 0;
     return this;
@@ -36,21 +41,21 @@ export class ByteWriter {
 
   u8(value: number): this {
     this.reserve(1);
-    this.view.setUint8(this.end, value);
+    this.bytes[this.end] = value;
     this.end += 1;
     return this;
   }
 
   u16(value: number): this {
     this.reserve(2);
-    this.view.setUint16(this.end, value);
+    writeU16(this.bytes, this.end, value);
     this.end += 2;
     return this;
   }
 
   u32(value: number): this {
     this.reserve(4);
-    this.view.setUint32(this.end, value);
+    writeU32(this.bytes, this.end, value);
     this.end += 4;
     return this;
   }
@@ -62,16 +67,13 @@ export class ByteWriter {
   }
 
   f64(value: number): this {
-    this.reserve(8);
-    this.view.setFloat64(this.end, value);
-    this.end += 8;
-    return this;
+    double.setFloat64(0, value);
+    return this.raw(doubleBytes);
   }
 
-  raw(value: Uint8Array): this {
-    this.reserve(value.length);
-    this.bytes.set(value, this.end);
-    this.end += value.length;
+  raw(value: Bytes, start = 0, end = value.length): this {
+    this.reserve(end - start);
+    this.end = copyInto(this.bytes, this.end, value, start, end);
     return this;
   }
 
@@ -83,14 +85,21 @@ export class ByteWriter {
   }
 
   /** Bytes after a length of four bytes. */
-  block(value: Uint8Array): this {
-    return this.u32(value.length).raw(value);
+  block(value: Bytes, start = 0, end = value.length): this {
+    return this.u32(end - start).raw(value, start, end);
+  }
+
+  /** As `block`, of a text with one character per byte. */
+  name(value: string): this {
+    this.u32(value.length).reserve(value.length);
+    this.end = writeLatin1(this.bytes, this.end, value);
+    return this;
   }
 
   /** Overwrites four bytes that were written before. */
   patchU32(at: number, value: number): void {
     assert(at + 4 <= this.end, 'bytes that were written');
-    this.view.setUint32(at, value);
+    writeU32(this.bytes, at, value);
   }
 
   /** What was written; valid until the next write. */
@@ -104,22 +113,19 @@ export class ByteWriter {
 
   private reserve(count: number): void {
     if (this.end + count <= this.bytes.length) return;
-    const larger = new Uint8Array(Math.max(this.bytes.length * 2, this.end + count));
+    const larger = pooledBytes(Math.max(this.bytes.length * 2, this.end + count));
     larger.set(this.bytes.subarray(0, this.end));
     this.bytes = larger;
-    this.view = new DataView(larger.buffer);
   }
 }
 
 export class ByteReader {
   private readonly bytes: Uint8Array;
-  private readonly view: DataView;
   private at: number;
   private readonly end: number;
 
   constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
     this.bytes = bytes;
-    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.at = start;
     this.end = end;
   }
@@ -129,15 +135,15 @@ export class ByteReader {
   }
 
   u8(): number {
-    return this.view.getUint8(this.take(1));
+    return this.bytes[this.take(1)] as number;
   }
 
   u16(): number {
-    return this.view.getUint16(this.take(2));
+    return readU16(this.bytes, this.take(2));
   }
 
   u32(): number {
-    return this.view.getUint32(this.take(4));
+    return readU32(this.bytes, this.take(4));
   }
 
   /** A u64, which must be a safe integer. */
@@ -148,7 +154,8 @@ export class ByteReader {
   }
 
   f64(): number {
-    return this.view.getFloat64(this.take(8));
+    doubleBytes.set(this.raw(8));
+    return double.getFloat64(0);
   }
 
   /** A view into the bytes, not a copy. */
@@ -165,12 +172,19 @@ export class ByteReader {
     return this.raw(this.u32());
   }
 
+  /** A block as text with one character per byte. */
+  name(): string {
+    const from = this.take(this.u32());
+    return recurringText(this.bytes, from, this.at);
+  }
+
   /** Throws unless everything was read. */
   finish(): void {
     if (this.left !== 0) throw new DamagedError(`${this.left} bytes too many`);
   }
 
-  private take(count: number): number {
+  /** Steps over so many bytes, and returns where they begin. */
+  take(count: number): number {
     if (count > this.left) throw new DamagedError(`${count} bytes wanted, ${this.left} left`);
     const from = this.at;
     this.at += count;

@@ -1,5 +1,6 @@
 /** Integers in the words of commands, and sums of them: see integer-text.ts. */
 
+import { pooledBytes } from '../bytes.ts';
 import { CommandError, NOT_AN_INTEGER } from './errors.ts';
 import type { Args } from './args.ts';
 import {
@@ -48,7 +49,7 @@ export function integerBytes(value: number | bigint): Uint8Array {
   if (typeof value === 'number' && value >= 0 && value <= SMALL) return smallBytes(value);
   const text = String(value);
   // From the pool: memory of its own would cost more than the rest of an INCR.
-  const bytes = Buffer.allocUnsafe(text.length);
+  const bytes = pooledBytes(text.length);
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
   return bytes;
 }
@@ -58,7 +59,7 @@ const SMALL = 2 ** 30 - 1;
 
 /** Digit by digit, without a string in between. */
 function smallBytes(value: number): Uint8Array {
-  const bytes = Buffer.allocUnsafe(digitsOf(value));
+  const bytes = pooledBytes(digitsOf(value));
   writeWhole(value, bytes, 0);
   return bytes;
 }

@@ -34,7 +34,9 @@ export const COUNTED_KEYS: KeyFinder = {
   find: (args) => {
     const count = args.count < 3 ? 0 : parseSafeInteger(args.bytes, args.starts[2] as number, args.ends[2] as number);
     if (!(count > 0 && count <= args.count - 3)) return [];
-    return Array.from({ length: count }, (_, i) => 3 + i);
+    const indexes: number[] = [];
+    for (let i = 0; i < count; i++) indexes.push(3 + i);
+    return indexes;
   },
 };
 

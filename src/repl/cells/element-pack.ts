@@ -14,7 +14,7 @@
  */
 
 import { assert } from '../../assert.ts';
-import { type Bytes, compareRanges, copyInto, EMPTY } from '../../bytes.ts';
+import { type Bytes, compareRanges, copyInto, EMPTY, pooledBytes } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { varintBytes, writeVarint } from '../../engine/varint.ts';
 import { readStamp } from '../rows/row-key.ts';
@@ -87,7 +87,7 @@ function packedLength(count: number, meta: Uint8Array, elements: readonly Packed
 
 /** The value of a collection with these elements, which must ascend; without elements: the part before them. */
 export function packCollection(count: number, meta: Uint8Array, elements: readonly PackedElement[]): Uint8Array {
-  const bytes = new Uint8Array(packedLength(count, meta, elements));
+  const bytes = pooledBytes(packedLength(count, meta, elements));
   let at = writeCollectionHead(bytes, count, meta);
   for (const { tag, key, value } of elements) at = writeElement(bytes, at, tag, key, value);
   assert(at === bytes.length, 'a collection as long as was reckoned');
@@ -190,7 +190,7 @@ export class PackedElements implements ElementBase {
 
   /** As `writeChanged`, in a new array. */
   changed(count: number, meta: Uint8Array, change: ElementChange): Uint8Array {
-    const changed = new Uint8Array(this.writeChanged(count, meta, change, EMPTY));
+    const changed = pooledBytes(this.writeChanged(count, meta, change, EMPTY));
     this.writeChanged(count, meta, change, changed);
     return changed;
   }

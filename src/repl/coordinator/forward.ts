@@ -22,7 +22,7 @@
  * - A change with a learner reply has begun, and is never sent again.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { pooledCopy } from '../../bytes.ts';
 import { monotonicMs, type Env, type Timer } from '../../env.ts';
 import type { Asker } from '../../cluster/bus-batch.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from '../../cluster/bus-method.ts';
@@ -167,8 +167,8 @@ export class Forwarder implements Asker<Underway> {
   /** This node's number if it may learn of changes of the slot's rows from its own copy, else 0; sent with the request. */
   learnerFor(slot: number): MemberId {
     const { view } = this;
-    if (!view.owners(slot).current.includes(view.self) || this.nowMs() < this.doubtsUntilMs) return 0;
-    return view.self;
+    if (this.doubtsUntilMs !== 0 && this.nowMs() >= this.doubtsUntilMs) this.doubtsUntilMs = 0;
+    return this.doubtsUntilMs === 0 && view.owners(slot).current.includes(view.self) ? view.self : 0;
   }
 
   /** Sends a change to `target`, another node. The deadline is on the monotonic clock. */
@@ -246,15 +246,16 @@ export class Forwarder implements Asker<Underway> {
       this.giveUp(change);
       return;
     }
-    const reply = copyOf(payload);
-    change.learned = { ...foretold, reply, sinceMs: this.nowMs(), isHere: false, isAsked: false };
     this.counts.forwardsForetold++;
-    const sequence = this.owner.acceptedAt(foretold.row, foretold.version);
-    if (sequence === undefined) this.askWhatBecame(change, change.learned);
+    const { row, version, start } = foretold;
+    const sequence = this.owner.acceptedAt(row, version);
+    const isHere = sequence !== undefined;
+    const reply = pooledCopy(payload);
+    change.learned = { row, version, start, reply, sinceMs: this.nowMs(), isHere, isAsked: false };
+    if (!isHere) this.askWhatBecame(change, change.learned);
     else {
-      change.learned.isHere = true;
       this.owner.whenDurable(sequence, () => {
-        if (!change.isOver) this.answered(change, reply, foretold.start);
+        if (!change.isOver) this.answered(change, reply, start);
       });
     }
   }

@@ -4,7 +4,7 @@
  * Invariant: a row that was not given is a `Miss`, never an absent row; a row given as `undefined` was never written.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { recurringText } from '../../recurring-text.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { type Head, headFlag, rowType } from '../rows/head.ts';
 import type { RowName } from '../register/owner-message.ts';
@@ -67,7 +67,7 @@ export class GivenRows implements RowSource {
   /** Throws `Miss`; the caller then looks at `missed`. */
   fill(head: Uint8Array, headLength: number, before: Head): void {
     const at = this.placeOf(head, headLength);
-    const state = at < 0 ? this.guessed(latin1(head, 0, headLength)) : this.states[at];
+    const state = at < 0 ? this.guessed(recurringText(head, 0, headLength)) : this.states[at];
     if (state === undefined) return;
     readRowState(state, before);
   }
@@ -102,7 +102,7 @@ export class GivenRows implements RowSource {
 
   private placeOf(head: Uint8Array, headLength: number): number {
     const { names, count } = this;
-    if (count > LINEAR_ROWS) return this.placesByName().get(latin1(head, 0, headLength)) ?? -1;
+    if (count > LINEAR_ROWS) return this.placesByName().get(recurringText(head, 0, headLength)) ?? -1;
     for (let i = count - 1; i >= 0; i--) if (isName(names[i] as RowName, head, headLength)) return i;
     return -1;
   }
@@ -133,13 +133,13 @@ export function stateAfter(
     // Only the deadline has changed.
     if (isDelta(before)) return encodeRowState({ ...decodeRowState(before), expiresAtMs, modified: ballot });
     const siblings = (row.before.flags & headFlag.SIBLINGS) !== 0;
-    return stateOf({ ...parts, siblings }, view.stored(row));
+    return stateOf({ siblings, ...parts }, view.stored(row));
   }
-  if (row.siblings !== undefined) return stateOf({ ...parts, siblings: true }, encodeSiblings(row.siblings));
+  if (row.siblings !== undefined) return stateOf({ siblings: true, ...parts }, encodeSiblings(row.siblings));
   if (dot === undefined || type !== rowType.STRING) return stateOf(parts, row.value);
   const seen = before === undefined ? [] : vectorOf(before);
   const sibling = { dot, value: row.value, expiresAtMs: 0 };
-  return stateOf({ ...parts, siblings: true }, encodeSiblings(writeSibling(EMPTY_ROW, seen, sibling)));
+  return stateOf({ siblings: true, ...parts }, encodeSiblings(writeSibling(EMPTY_ROW, seen, sibling)));
 }
 
 function stateOf(parts: Omit<RowState, 'value'>, value: Uint8Array): Uint8Array {

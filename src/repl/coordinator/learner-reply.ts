@@ -24,7 +24,8 @@
  * Big-endian; these are messages of method FORWARD.
  */
 
-import { copyInto, latin1 } from '../../bytes.ts';
+import { copyInto, latin1, pooledBytes } from '../../bytes.ts';
+import { readU16, writeU16 } from '../../cluster/big-endian.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { isRowName, journalRowOf, type RowName } from '../register/owner-message.ts';
@@ -55,10 +56,10 @@ export interface Foretold {
 /** `answer`: what holds then. `home`: as in `RowTask.tellLearner`. */
 export function encodeLearnerReply(version: Version, answer: Uint8Array, home?: number): Uint8Array {
   const start = AFTER_VERSION + (home === undefined ? 0 : 2);
-  const bytes = Buffer.allocUnsafe(start + answer.length);
+  const bytes = pooledBytes(start + answer.length);
   bytes[0] = home === undefined ? LEARNER : JOURNAL_LEARNER;
   writeVersion(bytes, 1, version);
-  if (home !== undefined) bytes.writeUInt16BE(home, AFTER_VERSION);
+  if (home !== undefined) writeU16(bytes, AFTER_VERSION, home);
   copyInto(bytes, start, answer, 0, answer.length);
   return bytes;
 }
@@ -74,7 +75,7 @@ export function decodeLearnerReply(payload: Uint8Array, row: RowName): Foretold 
   if (payload.length <= start) return undefined;
   const version = readVersion(payload, 1);
   if (!isOfJournal) return { row, version, start };
-  const home = ((payload[AFTER_VERSION] as number) << 8) | (payload[AFTER_VERSION + 1] as number);
+  const home = readU16(payload, AFTER_VERSION);
   return { row: journalRowOf(home), version, start };
 }
 

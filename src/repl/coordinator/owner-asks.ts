@@ -12,7 +12,7 @@
  * that delivers it ends.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { pooledCopy } from '../../bytes.ts';
 import type { Asker } from '../../cluster/bus-batch.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
@@ -156,5 +156,5 @@ export class OwnerAsks {
 /** A copy of the answer's state: the bus's bytes are valid only during the call. */
 function ownState(answer: OwnerAnswer<Uint8Array>): OwnerAnswer<Uint8Array> {
   if ((answer.kind !== 'held' && answer.kind !== 'promised') || answer.value === undefined) return answer;
-  return { kind: answer.kind, version: answer.version, value: copyOf(answer.value) };
+  return { kind: answer.kind, version: answer.version, value: pooledCopy(answer.value) };
 }

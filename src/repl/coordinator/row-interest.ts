@@ -72,7 +72,7 @@ export class RowInterest {
         }
         let notice = byOwner.get(owner);
         if (notice === undefined) byOwner.set(owner, (notice = new ByteWriter().u32(leaseMs)));
-        notice.block(Buffer.from(row, 'latin1'));
+        notice.name(row);
         if (notice.length < NOTICE_BYTES) continue;
         send(owner, notice);
         byOwner.delete(owner);

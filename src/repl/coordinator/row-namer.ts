@@ -1,5 +1,6 @@
 /** Names of rows from the words of requests: see `RowName`. */
 
+import { recurringText } from '../../recurring-text.ts';
 import { HEAD_OVERHEAD, maxHeadLength, writeHeadKeyOf } from '../rows/row-key.ts';
 import type { RowName } from '../register/owner-message.ts';
 
@@ -12,5 +13,5 @@ const scratch = Buffer.allocUnsafeSlow(HEAD_OVERHEAD + 2 * KEPT_KEY_BYTES);
 export function rowNameOf(database: number, bytes: Uint8Array, start: number, end: number): RowName {
   const length = end - start;
   const target = length <= KEPT_KEY_BYTES ? scratch : Buffer.allocUnsafe(maxHeadLength(length));
-  return target.toString('latin1', 0, writeHeadKeyOf(target, 0, database, bytes, start, end));
+  return recurringText(target, 0, writeHeadKeyOf(target, 0, database, bytes, start, end));
 }

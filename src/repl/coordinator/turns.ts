@@ -17,7 +17,7 @@
  * - Whatever is not "yes" is judged by the core, which is told who had accepted until then.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { pooledCopy } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
@@ -136,7 +136,7 @@ class Turn implements DurableGroup {
   readonly epoch: number;
   readonly dueMs: number;
   /** The requests as a batch has them: u32 length | ACCEPT. */
-  readonly bytes: Buffer;
+  readonly bytes: Uint8Array;
   end = 0;
   readonly sent: Sent[] = [];
   /** One for each other owner. */
@@ -149,7 +149,7 @@ class Turn implements DurableGroup {
   /** What must be durable before this node's own owner may say that it has accepted. */
   sequence = 0;
 
-  constructor(epoch: number, dueMs: number, bytes: Buffer) {
+  constructor(epoch: number, dueMs: number, bytes: Uint8Array) {
     this.epoch = epoch;
     this.dueMs = dueMs;
     this.bytes = bytes;
@@ -184,7 +184,7 @@ class TurnBundle extends Bundle {
   get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
     if (this.count !== 1) return undefined;
     const [start, end] = this.ranges as [number, number];
-    const payload = copyOf(this.turn.bytes.subarray(start + REQUEST_HEADER, end));
+    const payload = pooledCopy(this.turn.bytes, start + REQUEST_HEADER, end);
     const { method, priority, deadlineMs, epoch } = this;
     this.letGo();
     return { outgoing: { method, priority, deadlineMs, epoch, payload }, ended: (outcome) => this.endAll(outcome) };
@@ -235,7 +235,7 @@ export class Turns {
   /** Those with changes under way, the oldest first. */
   private readonly turns = new Set<Turn>();
   private turn: Turn | undefined = undefined;
-  private readonly spare: Buffer[] = [];
+  private readonly spare: Uint8Array[] = [];
   /** When `wake` is wanted next; Infinity: nothing is under way. */
   wakeAtMs = Number.POSITIVE_INFINITY;
 
@@ -317,7 +317,7 @@ export class Turns {
     const epoch = view.topology?.epoch ?? 0;
     let { turn } = this;
     if (turn === undefined || turn.isSealed || turn.isFull || turn.epoch !== epoch) {
-      turn = new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.spare.pop() ?? Buffer.allocUnsafeSlow(BATCH_BYTES));
+      turn = new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.spare.pop() ?? new Uint8Array(BATCH_BYTES));
     }
     for (const member of members) {
       if (member === view.self || bundleOf(turn, member) !== undefined) continue;
@@ -345,7 +345,7 @@ export class Turns {
     });
   }
 
-  reuse(bytes: Buffer): void {
+  reuse(bytes: Uint8Array): void {
     if (this.spare.length < MAX_SPARE) this.spare.push(bytes);
   }
 

@@ -78,7 +78,7 @@ export function encodeEntry({ version, was, writes }: Entry): Uint8Array {
   putVersion(writer, version);
   writeVersions(writer, was);
   writeWrites(writer, writes);
-  return writer.finish();
+  return writer.written();
 }
 
 /** The states are views of the bytes. Throws `DamagedError`. */
@@ -122,7 +122,8 @@ export function decodeJournal(state: Uint8Array | undefined): Journal | undefine
   const id = takeVersion(reader);
   const chosen = takeVersion(reader);
   const discarded = readVersions(reader);
-  const past = Array.from({ length: reader.u8() }, () => ({ id: takeVersion(reader), chosen: takeVersion(reader) }));
+  const past: PastJournal[] = [];
+  for (let left = reader.u8(); left > 0; left--) past.push({ id: takeVersion(reader), chosen: takeVersion(reader) });
   const last = reader.left === 0 ? undefined : reader.raw(reader.left);
   return { isOpen: how !== CLOSED, isWide: how === OPEN_WIDE, id, chosen, discarded, past, last };
 }

@@ -18,7 +18,7 @@
  * after the write: `write` may freeze the memtable, and the counts are its last record.
  */
 
-import type { Bytes } from '../../bytes.ts';
+import { type Bytes, copyInto, writeLatin1 } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory, Changes } from '../cells/cell-memory.ts';
@@ -42,9 +42,6 @@ import { ceilingVersion, compareVersions, maxVersion, ZERO_VERSION, type Version
 import { Row } from '../rows/row.ts';
 
 const FIRST_KEY_BYTES = 256;
-
-/** Up to this length names are written byte by byte, which is quicker than a native call. */
-const SHORT_NAME = 64;
 
 const NOTHING = new Uint8Array(0);
 
@@ -357,7 +354,7 @@ export class OwnerRows {
     }
     const siblings = (before.flags & headFlag.SIBLINGS) !== 0;
     const state = newRowState({ type, expiresAtMs, modified, siblings, lock: before.lock }, end - start);
-    state.set(bytes.subarray(start, end), state.length - (end - start));
+    copyInto(state, state.length - (end - start), bytes, start, end);
     this.stateRead = state;
     return true;
   }
@@ -451,10 +448,7 @@ export class OwnerRows {
   private writeKey(row: RowName): void {
     const { length } = row;
     if (length > this.key.length) this.key = new Uint8Array(2 * length);
-    const { key } = this;
-    if (length <= SHORT_NAME) for (let i = 0; i < length; i++) key[i] = row.charCodeAt(i);
-    else Buffer.from(key.buffer, key.byteOffset, length).write(row, 'latin1');
-    this.keyLength = length;
+    this.keyLength = writeLatin1(this.key, 0, row);
   }
 }
 

@@ -142,13 +142,14 @@ export function deltaState(
   const head = packCollection(elements.count, elements.meta, []);
   if (head.length + size <= MIN_CELLS_BYTES) {
     const packed = elements.packed();
-    return encodeRowState({ ...parts, value: packed });
+    return encodeRowState({ value: packed, ...parts });
   }
   let length = head.length + 8;
   for (const { lower, upper } of dropped) length += RANGE_OVERHEAD + lower.length + upper.length;
   for (const change of staged)
     if (isChange(change)) length += CHANGE_OVERHEAD + change.key.length + (change.value?.length ?? 0);
-  const state = newRowState({ ...parts, cells: { ...cells, size } }, length);
+  const { type, expiresAtMs, modified, lock } = parts;
+  const state = newRowState({ type, expiresAtMs, modified, lock, cells: { ...cells, size } }, length);
   let at = state.length - length;
   const block = (bytes: Uint8Array | undefined): void => {
     writeU32(state, at, bytes?.length ?? 0);

@@ -24,7 +24,7 @@
  * bytes are a delta, and make a state only together with their base (row-delta.ts).
  */
 
-import { copyInto, EMPTY } from '../../bytes.ts';
+import { copyInto, EMPTY, pooledBytes } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { type Head, headFlag, rowType, type RowType } from '../rows/head.ts';
@@ -132,7 +132,7 @@ export function newRowState(state: Omit<RowState, 'value'>, valueLength: number)
   if (lock !== undefined) flags |= LOCKED;
   if (cells !== undefined) flags |= CELLS;
   const start = valueStartOf(flags);
-  const bytes = Buffer.allocUnsafe(start + valueLength);
+  const bytes = pooledBytes(start + valueLength);
   bytes[0] = FORMAT;
   bytes[1] = type;
   bytes[2] = flags;
@@ -183,7 +183,8 @@ export function decodeRowState(bytes: Uint8Array): RowState {
 }
 
 function isInRange({ base, generation, sizeBefore, size }: CellsBase): boolean {
-  return [base.stamp, generation, sizeBefore, size].every((each) => Number.isSafeInteger(each));
+  const { isSafeInteger } = Number;
+  return isSafeInteger(base.stamp) && isSafeInteger(generation) && isSafeInteger(sizeBefore) && isSafeInteger(size);
 }
 
 /** Fills `head` from the state, except for its version; creates no object. Throws `DamagedError`. */
@@ -253,7 +254,7 @@ export function lockedState(state: Uint8Array | undefined, lock: RowLock): Uint8
   const flags = flagsOf(before);
   const at = lockEndOf(flags | LOCKED) - LOCK_BYTES;
   const isLocked = (flags & LOCKED) !== 0;
-  const bytes = Buffer.allocUnsafe(before.length + (isLocked ? 0 : LOCK_BYTES));
+  const bytes = pooledBytes(before.length + (isLocked ? 0 : LOCK_BYTES));
   copyInto(bytes, 0, before, 0, at);
   copyInto(bytes, at + LOCK_BYTES, before, isLocked ? at + LOCK_BYTES : at, before.length);
   bytes[2] = flags | LOCKED;
@@ -267,7 +268,7 @@ export function unlockedState(state: Uint8Array): Uint8Array | undefined {
   if (state[1] === rowType.DELETED && readStamp(state, 3) === 0) return undefined;
   if ((flags & LOCKED) === 0) return state;
   const end = lockEndOf(flags);
-  const bytes = Buffer.allocUnsafe(state.length - LOCK_BYTES);
+  const bytes = pooledBytes(state.length - LOCK_BYTES);
   copyInto(bytes, 0, state, 0, end - LOCK_BYTES);
   copyInto(bytes, end - LOCK_BYTES, state, end, state.length);
   bytes[2] = flags & ~LOCKED;
@@ -277,7 +278,7 @@ export function unlockedState(state: Uint8Array): Uint8Array | undefined {
 /** The state with this modification version. */
 export function modifiedState(state: Uint8Array, modified: Version): Uint8Array {
   flagsOf(state);
-  const bytes = Buffer.allocUnsafe(state.length);
+  const bytes = pooledBytes(state.length);
   copyInto(bytes, 0, state, 0, state.length);
   writeStamp(bytes, 3, modified.stamp);
   writeU32(bytes, 11, modified.actor);

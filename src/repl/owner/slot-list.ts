@@ -105,7 +105,7 @@ export function encodeList(list: RowList): Uint8Array {
   const version = new Uint8Array(VERSION_BYTES);
   for (const row of list.rows) {
     writeVersion(version, 0, row.version);
-    writer.block(Buffer.from(row.name, 'latin1')).u8(row.type).raw(version).u64(row.expiresAtMs);
+    writer.name(row.name).u8(row.type).raw(version).u64(row.expiresAtMs);
   }
   return writer.finish();
 }

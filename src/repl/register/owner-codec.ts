@@ -19,7 +19,7 @@
  */
 
 import { unreachable } from '../../assert.ts';
-import { latin1 } from '../../bytes.ts';
+import { latin1, pooledBytes, writeLatin1 } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
 import { isByte, type Message } from '../../cluster/frame.ts';
@@ -51,7 +51,7 @@ export function encodeRequest(request: OwnerRequest<Uint8Array>): Uint8Array {
       return bytes;
     }
     case 'accept': {
-      const bytes = Buffer.allocUnsafe(acceptLength(request.row, request.value));
+      const bytes = pooledBytes(acceptLength(request.row, request.value));
       writeAccept(bytes, 0, request);
       return bytes;
     }
@@ -65,18 +65,17 @@ export function encodeRequest(request: OwnerRequest<Uint8Array>): Uint8Array {
   }
 }
 
-function begin(kind: number, row: RowName, more: number): Buffer {
-  const bytes = Buffer.allocUnsafe(NAME_AT + row.length + more);
+function begin(kind: number, row: RowName, more: number): Uint8Array {
+  const bytes = pooledBytes(NAME_AT + row.length + more);
   writeStart(bytes, 0, kind, row);
   return bytes;
 }
 
 /** Returns where the name ends. */
-function writeStart(bytes: Buffer, at: number, kind: number, row: RowName): number {
+function writeStart(bytes: Uint8Array, at: number, kind: number, row: RowName): number {
   bytes[at] = kind;
   writeU32(bytes, at + 1, row.length);
-  bytes.write(row, at + NAME_AT, 'latin1');
-  return at + NAME_AT + row.length;
+  return writeLatin1(bytes, at + NAME_AT, row);
 }
 
 /** Length of an ACCEPT in bytes. */
@@ -85,7 +84,7 @@ export function acceptLength(row: RowName, value: Uint8Array | undefined): numbe
 }
 
 /** Writes an ACCEPT to bytes[start…], and returns where it ends. Requires: there is room. */
-export function writeAccept(bytes: Buffer, start: number, request: AcceptRequest<Uint8Array>): number {
+export function writeAccept(bytes: Uint8Array, start: number, request: AcceptRequest<Uint8Array>): number {
   const { value } = request;
   const at = writeStart(bytes, start, requestKind.ACCEPT, request.row);
   writeVersion(bytes, at, request.ballot);
@@ -176,7 +175,7 @@ const NEED = Uint8Array.of(answerKind.NEED);
 
 /** The answer to a READ of a digest: `held` without a state. A new array. */
 export function encodeDigest(stamp: number, actor: number): Uint8Array {
-  const bytes = Buffer.allocUnsafe(2 + VERSION_BYTES);
+  const bytes = pooledBytes(2 + VERSION_BYTES);
   bytes[0] = answerKind.HELD;
   writeStamp(bytes, 1, stamp);
   writeU32(bytes, 9, actor);
@@ -189,7 +188,7 @@ export function encodeAnswer(answer: Exclude<OwnerAnswer<Uint8Array>, { kind: 'u
   switch (answer.kind) {
     case 'promised':
     case 'held': {
-      const bytes = Buffer.allocUnsafe(2 + VERSION_BYTES + (answer.value?.length ?? 0));
+      const bytes = pooledBytes(2 + VERSION_BYTES + (answer.value?.length ?? 0));
       bytes[0] = answer.kind === 'held' ? answerKind.HELD : answerKind.PROMISED;
       writeVersion(bytes, 1, answer.version);
       writeState(bytes, 1 + VERSION_BYTES, answer.value);

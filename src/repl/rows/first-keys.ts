@@ -9,7 +9,7 @@ const MOST_PASSED = 10_000;
 /** Up to `most` keys in order, copied; waits for blocks that are not in memory. Throws `EngineError`. */
 export async function firstKeys(store: Store, range: CursorOptions, most: number): Promise<Uint8Array[]> {
   const keys: Uint8Array[] = [];
-  const cursor = store.cursor({ ...range, mostPassed: MOST_PASSED });
+  const cursor = store.cursor({ mostPassed: MOST_PASSED, ...range });
   try {
     while (keys.length < most) {
       const step = cursor.next();

@@ -12,6 +12,7 @@
 import { type Bytes, copyOf, EMPTY, latin1 } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
+import { recurringText } from '../../recurring-text.ts';
 import type { CellsAhead } from '../cells/cells-ahead.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
 import { CellElements } from '../cells/element-cells.ts';
@@ -76,7 +77,7 @@ const HEAD_BYTES_BESIDE_KEY = 4;
  * Rows that a view reuses for its next command, and room for their keys, so that a small command creates no objects.
  * Nobody may keep a row beyond the command that asked for it.
  */
-const POOLED_ROWS = 32;
+const POOLED_ROWS = 256;
 const POOLED_HEAD_BYTES = 256;
 
 export class View {
@@ -563,7 +564,7 @@ export class View {
 }
 
 function headText(row: Row): string {
-  return latin1(row.head, 0, row.headLength);
+  return recurringText(row.head, 0, row.headLength);
 }
 
 function sameBytes(a: Uint8Array, b: Uint8Array, length: number): boolean {

@@ -1,18 +1,13 @@
 /** The new states of several rows, and their encoding: `u32 rows, each: u32 length, name | u8 has a state | u32 length, state`. */
 
-import { latin1 } from '../../bytes.ts';
 import { type ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { isRowName, type RowName } from '../register/owner-message.ts';
 
 /** The states that a transaction writes; `undefined`: never written. */
 export type Writes = ReadonlyMap<RowName, Uint8Array | undefined>;
 
-function writeName(writer: ByteWriter, row: RowName): void {
-  writer.block(Buffer.from(row, 'latin1'));
-}
-
 export function readName(reader: ByteReader): RowName {
-  const name = latin1(reader.block());
+  const name = reader.name();
   if (!isRowName(name)) throw new DamagedError('a row without a name');
   return name;
 }
@@ -20,7 +15,7 @@ export function readName(reader: ByteReader): RowName {
 export function writeWrites(writer: ByteWriter, writes: Writes): void {
   writer.u32(writes.size);
   for (const [row, state] of writes) {
-    writeName(writer, row);
+    writer.name(row);
     writer.u8(state === undefined ? 0 : 1);
     if (state !== undefined) writer.block(state);
   }

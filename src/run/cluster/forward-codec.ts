@@ -19,7 +19,7 @@
  */
 
 import { unreachable } from '../../assert.ts';
-import { latin1 } from '../../bytes.ts';
+import { latin1, pooledBytes, pooledCopy } from '../../bytes.ts';
 import { readU32 } from '../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -62,57 +62,33 @@ export type ForwardedOutcome =
 
 const NO_MARKS: readonly RowMark[] = [];
 
+const scratch = new ByteWriter();
+
 /** Returns a new array. */
-export function encodeForward(request: ForwardedRequest): Uint8Array {
-  const { row, commands } = request;
-  let length = NAME_AT + row.length + 2;
-  if (request.isExec) length += 2 + request.marks.length * 13;
-  for (let i = 0; i < commands.length; i++) length += commandBytes((commands[i] as ForwardedCommand).args);
-  const bytes = Buffer.allocUnsafe(length);
-  bytes[0] = FORMAT;
-  bytes[1] = (request.isResp3 ? flag.RESP3 : 0) | (request.isExec ? flag.EXEC : 0);
-  bytes.writeUInt32BE(Math.max(0, Math.min(0xffff_ffff, Math.ceil(request.leftMs))), 2);
-  bytes.writeUInt32BE(request.learner, 6);
-  bytes.writeUInt32BE(row.length, NAME_AT - 4);
-  bytes.write(row, NAME_AT, 'latin1');
-  let at = NAME_AT + row.length;
-  if (request.isExec) at = writeMarks(bytes, at, request.marks);
-  at = bytes.writeUInt16BE(commands.length, at);
-  for (let i = 0; i < commands.length; i++) at = writeCommand(bytes, at, commands[i] as ForwardedCommand);
-  return bytes;
+export function encodeForward({
+  isResp3,
+  isExec,
+  leftMs,
+  learner,
+  row,
+  marks,
+  commands,
+}: ForwardedRequest): Uint8Array {
+  const out = scratch.clear();
+  out.u8(FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (isExec ? flag.EXEC : 0));
+  out
+    .u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))))
+    .u32(learner)
+    .name(row);
+  if (isExec) writeMarks(out, marks);
+  out.u16(commands.length);
+  for (const command of commands) writeCommandTo(out, command);
+  return pooledCopy(out.written());
 }
 
-function commandBytes(args: Args): number {
-  let length = 6;
-  for (let i = 0; i < args.count; i++) length += 4 + args.length(i);
-  return length;
-}
-
-function writeMarks(bytes: Buffer, start: number, marks: readonly RowMark[]): number {
-  let at = bytes.writeUInt16BE(marks.length, start);
-  for (const mark of marks) {
-    at = bytes.writeUInt8(Number(mark.live), at);
-    at = bytes.writeBigUInt64BE(BigInt(mark.stamp), at);
-    at = bytes.writeUInt32BE(mark.actor, at);
-  }
-  return at;
-}
-
-function writeCommand(bytes: Buffer, start: number, { database, args }: ForwardedCommand): number {
-  let at = bytes.writeUInt16BE(database, start);
-  at = bytes.writeUInt32BE(args.count, at);
-  const from = args.bytes;
-  for (let i = 0; i < args.count; i++) {
-    const begin = args.starts[i] as number;
-    const end = args.ends[i] as number;
-    at = bytes.writeUInt32BE(end - begin, at);
-    if (end - begin < 32) for (let j = begin; j < end; j++) bytes[at++] = from[j] as number;
-    else {
-      bytes.set(from.subarray(begin, end), at);
-      at += end - begin;
-    }
-  }
-  return at;
+export function writeMarks(out: ByteWriter, marks: readonly RowMark[]): void {
+  out.u16(marks.length);
+  for (const { live, stamp, actor } of marks) out.u8(Number(live)).u64(stamp).u32(actor);
 }
 
 /** One command without EXEC: by far the most frequent request. */
@@ -220,9 +196,9 @@ export function readCommand(from: ByteReader, payload: Uint8Array): ForwardedCom
   if (words === 0 || words > from.left / 4) throw new DamagedError('more words announced than there are bytes');
   const args = new Args(payload, words);
   for (let i = 0; i < words; i++) {
-    const { length } = from.block();
-    const end = payload.length - from.left;
-    args.push(end - length, end);
+    const length = from.u32();
+    const start = from.take(length);
+    args.push(start, start + length);
   }
   return { database, args };
 }
@@ -230,10 +206,8 @@ export function readCommand(from: ByteReader, payload: Uint8Array): ForwardedCom
 /** Writes what `readCommand` reads. */
 export function writeCommandTo(out: ByteWriter, { database, args }: ForwardedCommand): void {
   out.u16(database).u32(args.count);
-  for (let i = 0; i < args.count; i++) out.block(args.at(i));
+  for (let i = 0; i < args.count; i++) out.block(args.bytes, args.starts[i], args.ends[i]);
 }
-
-const scratch = new ByteWriter();
 
 /** The answer to a change that this node has not begun, and another one may. */
 export const NOT_BEGUN = Uint8Array.of(answerTag.NOT_NOW);
@@ -252,7 +226,7 @@ export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint
       if (outcome.reply === OK) return encodeDoneOk(outcome.version);
       const out = scratch.clear().u8(answerTag.DONE).u64(outcome.version.stamp).u32(outcome.version.actor);
       writeReplyValue(out, outcome.reply);
-      return out.finish();
+      return pooledCopy(out.written());
     }
     default:
       return unreachable(outcome);
@@ -262,7 +236,7 @@ export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint
 const DONE_OK_BYTES = 2 + VERSION_BYTES;
 
 function encodeDoneOk(version: Version): Uint8Array {
-  const bytes = Buffer.allocUnsafe(DONE_OK_BYTES);
+  const bytes = pooledBytes(DONE_OK_BYTES);
   bytes[0] = answerTag.DONE;
   writeVersion(bytes, 1, version);
   bytes[DONE_OK_BYTES - 1] = OK_TAG;

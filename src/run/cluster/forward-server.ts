@@ -9,7 +9,7 @@
  * have seen that it did not happen, and has gone on.
  */
 
-import { utf8 } from '../../bytes.ts';
+import { pooledCopy, utf8 } from '../../bytes.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -85,7 +85,7 @@ export class ForwardServer implements ServedHost {
       return;
     }
     // The payload is valid only during the call.
-    const payload = Buffer.from(arrival.message.payload);
+    const payload = pooledCopy(arrival.message.payload);
     this.start(payload, 0, payload.length, answer);
   };
 
@@ -96,7 +96,7 @@ export class ForwardServer implements ServedHost {
       return;
     }
     const { coordinator } = this.options;
-    const payload = Buffer.from(arrival.message.payload);
+    const payload = pooledCopy(arrival.message.payload);
     for (let place = 0; place < batch.count; place++) {
       const start = batch.start(place);
       const nameEnd = forwardedNameEnd(payload, start);
@@ -151,7 +151,7 @@ export class ForwardServer implements ServedHost {
   }
 
   /** Handles the request in payload[start, end), which does not change. */
-  private start(payload: Buffer, start: number, end: number, answer: Answer): void {
+  private start(payload: Uint8Array, start: number, end: number, answer: Answer): void {
     const { coordinator, isMember, levels } = this.options;
     if (!coordinator.isReady || !isMember()) {
       answer(NOT_BEGUN);
@@ -175,7 +175,7 @@ export class ForwardServer implements ServedHost {
   }
 
   /** Fills `run` from the request in payload[start, end). False: it was handled otherwise, or refused. */
-  private read(payload: Buffer, start: number, end: number, run: ForwardedChange): boolean {
+  private read(payload: Uint8Array, start: number, end: number, run: ForwardedChange): boolean {
     const { answer } = run.asked;
     if (readSingle(payload, start, end, run)) {
       const command = this.commandOf(run.args);
@@ -196,7 +196,7 @@ export class ForwardServer implements ServedHost {
   }
 
   /** As `read`, for anything but a single command. Throws `DamagedError`. */
-  private readOther(payload: Buffer, run: ForwardedChange): boolean {
+  private readOther(payload: Uint8Array, run: ForwardedChange): boolean {
     const { answer } = run.asked;
     if (payload[0] === ROW_OP_FORMAT) {
       this.transactions.serve(payload, answer);

@@ -17,10 +17,11 @@
  * Valid if and only if the format and the numbers fit and nothing is left; else a `DamagedError`.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { bytesOf } from '../../bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { recurringText } from '../../recurring-text.ts';
 import { isRowName, slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
 import type { RowMark } from '../../repl/rows/row.ts';
@@ -31,6 +32,7 @@ import {
   readCommand,
   readMarks,
   writeCommandTo,
+  writeMarks,
 } from './forward-codec.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { replyBytes } from './reply-codec.ts';
@@ -77,13 +79,10 @@ export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: 
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
   if (learner !== 0) out.u32(learner);
   out.u16(rows.size);
-  for (const [row, marks] of rows) {
-    out.block(Buffer.from(row, 'latin1')).u16(marks.length);
-    for (const { live, stamp, actor } of marks) out.u8(Number(live)).u64(stamp).u32(actor);
-  }
+  for (const [row, marks] of rows) writeMarks(out.name(row), marks);
   out.u16(commands.length);
   for (const command of commands) writeCommandTo(out, command);
-  return out.finish();
+  return out.written();
 }
 
 /** Words are ranges of `payload`, which must not change while they are used. Throws `DamagedError`. */
@@ -96,7 +95,7 @@ export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
   const learner = (flags & flag.LEARNER) === 0 ? 0 : from.u32();
   const rows = new Map<RowName, readonly RowMark[]>();
   for (let left = from.u16(); left > 0; left--) {
-    const row = latin1(from.block());
+    const row = from.name();
     if (!isRowName(row)) throw new DamagedError('a transaction on what is no row');
     rows.set(row, readMarks(from));
   }
@@ -119,7 +118,7 @@ export function isTellable(replies: readonly Reply[], written: Iterable<RowName>
 
 export function encodeTransactionReply({ reply, written }: TransactionReply): Uint8Array {
   const versions: Reply[] = [];
-  for (const [row, { stamp, actor }] of written) versions.push(Buffer.from(row, 'latin1'), stamp, actor);
+  for (const [row, { stamp, actor }] of written) versions.push(bytesOf(row), stamp, actor);
   return encodeForwardAnswer({ kind: 'done', version: ZERO_VERSION, reply: [versions, reply] });
 }
 
@@ -134,7 +133,7 @@ export function readTransactionReply(reply: Reply): TransactionReply {
     if (!(row instanceof Uint8Array) || typeof stamp !== 'number' || typeof actor !== 'number') {
       throw new DamagedError('no version of a row');
     }
-    written.set(latin1(row), { stamp, actor });
+    written.set(recurringText(row, 0, row.length), { stamp, actor });
   }
   return { reply: reply[1] as Reply, written };
 }

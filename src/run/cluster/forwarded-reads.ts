@@ -50,7 +50,7 @@ export interface ForwardedRead {
 function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, row, command }: ForwardedRead): Uint8Array {
   const out = new ByteWriter();
   out.u8(READ_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (isAlone ? flag.ALONE : 0) | (takesAnyCopy ? flag.ONE : 0));
-  out.block(Buffer.from(row, 'latin1'));
+  out.name(row);
   writeCommandTo(out, command);
   return out.finish();
 }

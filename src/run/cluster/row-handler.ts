@@ -5,10 +5,11 @@
  * Invariant: handlers are synchronous, so one view serves all; its content is replaced by the next run.
  */
 
-import { copyInto, latin1 } from '../../bytes.ts';
+import { copyInto } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Env } from '../../env.ts';
+import { recurringText } from '../../recurring-text.ts';
 import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../repl/coordinator/given-rows.ts';
 import type { Keyspace } from '../../repl/rows/keyspace.ts';
 import { Miss } from '../../repl/rows/miss.ts';
@@ -292,7 +293,8 @@ export class RowHandler {
     let bytes = 0;
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
-      const name = latin1(row.head, 0, row.headLength);
+      if (!row.dirty && !row.expired) continue;
+      const name = recurringText(row.head, 0, row.headLength);
       const before = given.stateOf(name);
       const after = this.afterRow(row, name, before, ballot);
       if (after === before) continue;

@@ -31,7 +31,6 @@ import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { CommandFunctions, loadingGlobals, redisLibrary, type ScriptWorld, sha1, withPlace } from './lua-redis.ts';
 import { type LibraryFunction, registerFunction } from './lua-register.ts';
 import { DeepCall, LuaRunState, placeOf } from './lua-run.ts';
-import { luaText } from './lua-text.ts';
 import { errorText, replyOf } from './lua-values.ts';
 import { ScriptWatch, type WatchOptions } from './lua-watch.ts';
 import { WordWriter } from './lua-words.ts';
@@ -407,7 +406,7 @@ export class LuaHost {
 
 function tableOf(words: Words): LuaTable {
   const items: LuaValue[] = [undefined];
-  for (const word of words) items.push(typeof word === 'string' ? word : luaText(word));
+  for (const word of words) items.push(typeof word === 'string' ? word : latin1(word));
   return LuaTable.of(items);
 }
 

@@ -19,7 +19,6 @@ import { run } from '../../lua/run-state.ts';
 import { LuaTable } from '../../lua/table.ts';
 import type { LuaValue } from '../../lua/values.ts';
 import { doubleText } from '../../commands/double-text.ts';
-import { luaText } from './lua-text.ts';
 import {
   BigNumberReply,
   BooleanReply,
@@ -64,7 +63,7 @@ function textOf(text: string): string {
 
 export function luaValueOf(reply: Reply, resp: 2 | 3): LuaValue {
   if (typeof reply === 'number') return reply;
-  if (reply instanceof Uint8Array) return luaText(reply);
+  if (reply instanceof Uint8Array) return latin1(reply);
   if (typeof reply === 'string') return textOf(reply);
   if (typeof reply === 'bigint') return Number(reply);
   if (reply === null || reply instanceof NullArray) return resp === 3 ? undefined : false;

@@ -4,12 +4,11 @@ import { formatG } from '../../lua/number-text.ts';
 import type { LuaValue } from '../../lua/values.ts';
 import { Args } from '../../commands/args.ts';
 import { writeWhole } from '../../integer-text.ts';
-import { writeRecurring } from './lua-text.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 
 /** Up to this length a loop is faster than a call of the runtime. */
-const SHORT = 32;
+const SHORT = 48;
 
 const MAX_SAFE = 2 ** 53;
 
@@ -66,9 +65,7 @@ export class WordWriter {
       }
       const word = typeof value === 'number' ? wordOf(value) : (value as string);
       const { length: size } = word;
-      if (writeRecurring(word, bytes, start)) {
-        // Written.
-      } else if (size <= SHORT) for (let k = 0; k < size; k++) bytes[start + k] = word.charCodeAt(k);
+      if (size <= SHORT) for (let k = 0; k < size; k++) bytes[start + k] = word.charCodeAt(k);
       else this.chunk.write(word, start, 'latin1');
       this.at = start + size;
       args.push(start, start + size);

@@ -1,0 +1,38 @@
+/**
+ * Texts of bytes that come again and again: the keys of a script, the rows of a transaction. Comparing bytes takes a fraction of
+ * the time of making a text; and a text that was used before knows its hash, and is found in a map by its address.
+ */
+
+import { JOINED_TEXT, latin1 } from './bytes.ts';
+
+const LONGEST = 64;
+const PLACES = 512;
+
+/** Texts seen lately, each in the place that its length and its last bytes tell; and their bytes. */
+const seen: string[] = Array.from({ length: PLACES }, () => '');
+const seenBytes = new Uint8Array(PLACES * LONGEST);
+
+function placeOf(length: number, last: number, second: number, third: number, fifth: number): number {
+  return (last * 7 + second * 73 + third * 31 + fifth * 151 + length * 19) & (PLACES - 1);
+}
+
+/** As `latin1`, but mostly the same object each time. */
+export function recurringText(bytes: Uint8Array, start: number, end: number): string {
+  const length = end - start;
+  if (length <= JOINED_TEXT || length > LONGEST) return latin1(bytes, start, end);
+  const place = placeOf(
+    length,
+    bytes[end - 1] as number,
+    bytes[end - 2] as number,
+    bytes[end - 3] as number,
+    bytes[end - 5] as number,
+  );
+  const known = seen[place] as string;
+  const at = place * LONGEST;
+  // Keys mostly differ at their ends.
+  let i = length - 1;
+  if (known.length === length) while (i >= 0 && seenBytes[at + i] === bytes[start + i]) i--;
+  if (i < 0) return known;
+  for (; i >= 0; i--) seenBytes[at + i] = bytes[start + i] as number;
+  return (seen[place] = latin1(bytes, start, end));
+}
