@@ -51,7 +51,7 @@ export class EntryRows {
       if (isAmong(was, rows.held)) return undefined;
       copies?.note(row, version, value as Uint8Array);
       if (!equalVersions(base, rows.held) || !rows.takesDelta()) {
-        const found = this.wayTo(row, base, version);
+        const found = this.wayTo(row, base, version, was);
         if (found === undefined || 'then' in found) return found ?? 'lacking';
         from = found;
       }
@@ -63,15 +63,37 @@ export class EntryRows {
   }
 
   /** How to get to the base of a delta that this owner does not hold; undefined: it lacks something, which it begins to copy. */
-  private wayTo(row: RowName, base: Version, version: Version): BaseSource | Promise<void> | undefined {
+  private wayTo(
+    row: RowName,
+    base: Version,
+    version: Version,
+    was: readonly Version[],
+  ): BaseSource | Promise<void> | undefined {
     const { rows, copies } = this.parts;
     const held = rows.isInCells ? rows.held : undefined;
-    const way = copies?.wayTo(row, held, base, version);
+    let way = copies?.wayTo(row, held, base, version);
+    // Owners that have written the entry have its base no longer: what is copied from them has the entry's version of then.
+    for (const earlier of was) way ??= copies?.wayTo(row, undefined, base, earlier);
     if (way === undefined) {
       copies?.missed(row, held ?? ZERO_VERSION, base);
       return undefined;
     }
     return rows.lookUp(row) === lookup.MISS ? rows.fetch(row) : way;
+  }
+
+  /**
+   * Whether none of the rows has changed since the entry was first proposed. One may have, at an owner that has missed the whole
+   * journal, with the vote of the only one that has seen it closed: under its new version the entry would undo that change.
+   */
+  canRepeat({ version, was, writes }: Entry): Hindrance | undefined {
+    const { rows } = this.parts;
+    const [first] = was;
+    if (first === undefined) return undefined;
+    for (const row of writes.keys()) {
+      if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
+      if (compareVersions(rows.held, first) > 0 && !isAmong([version, ...was], rows.held)) return 'lacking';
+    }
+    return undefined;
   }
 
   /** Whether the entry could be written after those before it: the bases of its deltas are here. */
@@ -83,7 +105,7 @@ export class EntryRows {
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
       if (isAmong(was, rows.held) || (equalVersions(base, rows.held) && rows.takesDelta())) continue;
       if (copies?.at(row, base) !== undefined) continue;
-      const found = this.wayTo(row, base, base);
+      const found = this.wayTo(row, base, base, was);
       if (found === undefined || 'then' in found) return found ?? 'lacking';
     }
     return undefined;

@@ -150,7 +150,9 @@ export function nearerToClosed(journal: Journal, known: Version | undefined, bal
   if (known !== undefined && equalVersions(known, version)) {
     return { ...journal, isOpen: false, chosen: version, last: undefined };
   }
-  const again = encodeEntry({ version: ballot, was: [...was, version].slice(-MOST_PAST), writes });
+  // The first versions are the likeliest to stand in rows.
+  const kept = was.length < MOST_PAST ? was : was.toSpliced(MOST_PAST / 2, 1);
+  const again = encodeEntry({ version: ballot, was: [...kept, version], writes });
   return { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past: pastWith(journal), last: again };
 }
 

@@ -72,8 +72,8 @@ export interface WriterWorld {
   whole(row: RowName, state: Uint8Array): Uint8Array;
   /** Changes the journal's register. */
   propose(task: RowTask, deadlineMs: number): void;
-  /** Writes the entry, which is chosen, to this node's rows; false: it is not here. */
-  apply(version: Version): boolean | Promise<void>;
+  /** Writes the entry, which is chosen, to this node's rows: see `OwnerJournals.chosen`. */
+  apply(version: Version): boolean | Promise<boolean>;
   /** Tells the other owners that the entry is chosen. */
   tell(version: Version): void;
   nowMs(): number;
@@ -396,16 +396,15 @@ export class JournalWriter {
     else this.transactions.push(transaction);
   }
 
-  private chosen(turn: JournalTurn): void {
+  private chosen(turn: JournalTurn, mayApply = true): void {
     const { standing, version, isTooLarge } = turn;
     if (standing === 'lost' || isTooLarge) {
       this.sendElsewhere(turn);
       return;
     }
-    const applied = version.stamp === 0 ? true : this.world.apply(version);
+    const applied = version.stamp === 0 || (mayApply && this.world.apply(version));
     if (typeof applied !== 'boolean') {
-      const again = (): void => this.chosen(turn);
-      applied.then(again, again);
+      void applied.then((isLoaded) => this.chosen(turn, isLoaded));
       return;
     }
     if (!applied) {

@@ -21,8 +21,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
-import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError, monotonicMs, sleep, type Env, type Timer } from '../../env.ts';
+import { monotonicMs, sleep, type Env, type Timer } from '../../env.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { RowJournals } from '../coordinator/coordinator-world.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
@@ -523,18 +522,10 @@ export class Journals implements RowJournals {
     for (const member of distinctOwners(owners)) if (member !== view.self) tell(member, notice);
   }
 
-  private async apply(slot: number, version: Version): Promise<void> {
-    const { journals } = this.options.owner;
+  private async apply(home: number, version: Version): Promise<void> {
     for (;;) {
-      try {
-        const applied = journals.chosen(slot, version);
-        if (typeof applied === 'boolean') return;
-        await applied;
-      } catch (thrown) {
-        if (!(thrown instanceof EngineError) && !(thrown instanceof DiskError)) throw thrown;
-        // It stays pending; whoever needs the row has the journal closed.
-        return;
-      }
+      const applied = this.options.owner.journals.chosen(home, version);
+      if (typeof applied === 'boolean' || !(await applied)) return;
     }
   }
 

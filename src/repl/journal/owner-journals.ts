@@ -27,8 +27,9 @@
 import { type Bytes, latin1 } from '../../bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
-import { type Timers, turnEnd } from '../../env.ts';
+import { DiskError, type Timers, turnEnd } from '../../env.ts';
 import type { SlotRange } from '../owner/slot-list.ts';
 import { isJournalRow, journalRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -37,7 +38,7 @@ import type { RowListener } from '../rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { EntryRows, type EntryRowsParts, type Hindrance } from './entry-rows.ts';
 import { decodeEntry, decodeJournal, type Entry, fateOf, type Journal, versionOfEntry } from './journal-state.ts';
-import { HOMES, spanOfSlot, WideSpans } from './span.ts';
+import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 
 /** Slots looked at in one turn of the event loop. */
@@ -95,11 +96,30 @@ export class OwnerJournals implements RowListener {
   /** Finds out whether a journal of the slot is open. False: await `load`, and ask again. Throws `EngineError`. */
   learn(slot: number): boolean {
     if (this.states[slot] !== slotState.UNKNOWN) return true;
+    if (!this.learnHomes()) return false;
+    if (this.covers[slot] !== 0) this.states[slot] = slotState.OPEN;
+    return this.states[slot] !== slotState.UNKNOWN || this.learnOwn(slot);
+  }
+
+  private learnHomes(): boolean {
     for (; this.homesKnown < HOMES; this.homesKnown++) {
       if (this.states[this.homesKnown] === slotState.UNKNOWN && !this.learnOwn(this.homesKnown)) return false;
     }
-    if (this.covers[slot] !== 0) this.states[slot] = slotState.OPEN;
-    return this.states[slot] !== slotState.UNKNOWN || this.learnOwn(slot);
+    return true;
+  }
+
+  /**
+   * Has all wide journals closed; true: there is none. Moves wait for that: an entry can be proposed again only while all its slots
+   * have the same owners. Throws `EngineError`.
+   */
+  endWide(): boolean {
+    if (!this.learnHomes()) {
+      this.load(this.homesKnown).catch(failedOnDisk);
+      return false;
+    }
+    const wide = [...this.open.values()].filter(({ slots }) => slots !== NO_SLOTS);
+    for (const { home, id } of wide) this.wanted(home, id);
+    return wide.length === 0;
   }
 
   private learnOwn(slot: number): boolean {
@@ -219,24 +239,29 @@ export class OwnerJournals implements RowListener {
     if (served !== undefined) return served;
     if (journal?.isOpen !== true) return undefined;
     const isNew = open === undefined || !equalVersions(open.id, journal.id);
-    const hindrance = isNew ? this.canOpen(slot, journal) : undefined;
-    const { last } = journal;
-    if (hindrance !== undefined || last === undefined || isHeld) return hindrance;
-    const entry = decodeEntry(last);
-    const span = journal.isWide ? this.spans.at(slot) : spanOfSlot(slot);
+    const entry = journal.last === undefined ? undefined : decodeEntry(journal.last);
+    const span = this.spanOf(slot, journal, entry);
+    const hindrance = isNew ? this.canOpen(slot, journal.id, span?.slots) : undefined;
+    if (hindrance !== undefined || entry === undefined || isHeld) return hindrance;
     for (const row of entry.writes.keys()) {
       const each = slotOfRow(row);
       const isCovered = span?.has(each) === true && (isNew || this.openFor(each) === open);
       if (!isCovered || !speaksFor(each)) return 'lacking';
       if (compareVersions(entry.version, this.parts.promises.highestOfRows(each)) < 0) return 'lacking';
     }
-    return this.entries.canWrite(entry);
+    return this.entries.canRepeat(entry) ?? this.entries.canWrite(entry);
+  }
+
+  /** A journal that only proposes an entry again covers the slots of that entry, though they may have begun to move. */
+  private spanOf(home: number, { isWide }: Journal, entry: Entry | undefined): Span | undefined {
+    if (!isWide) return spanOfSlot(home);
+    if (entry === undefined || entry.was.length === 0) return this.spans.at(home);
+    return this.spans.including(home, [...entry.writes.keys()].map(slotOfRow));
   }
 
   /** Whether a journal that this node does not have yet can be taken. */
-  private canOpen(home: number, { id, isWide }: Journal): Hindrance | undefined {
+  private canOpen(home: number, id: Version, slots: readonly number[] | undefined): Hindrance | undefined {
     const { promises } = this.parts;
-    const slots = isWide ? this.spans.at(home)?.slots : [home];
     if (slots === undefined) return 'lacking';
     for (const slot of slots) {
       if (compareVersions(id, promises.highestOfRows(slot)) < 0) return 'lacking';
@@ -298,14 +323,21 @@ export class OwnerJournals implements RowListener {
     return open;
   }
 
-  /** The pending entry with this version is chosen. True: it is in the rows. Throws `EngineError`. */
-  chosen(slot: number, version: Version): boolean | Promise<void> {
+  /**
+   * The pending entry with this version is chosen. True: it is in the rows. False: it cannot be, as on a full disk, and stays pending;
+   * whoever needs its rows has the journal closed. A promise says whether it is worth trying again.
+   */
+  chosen(slot: number, version: Version): boolean | Promise<boolean> {
     const open = this.open.get(slot);
     const pending = open?.pending;
     if (open === undefined || pending === undefined || !equalVersions(pending.version, version)) return false;
-    const hindrance = this.entries.write(pending);
-    if (hindrance === 'lacking') return false;
-    if (hindrance !== undefined) return hindrance;
+    try {
+      const hindrance = this.entries.write(pending);
+      if (hindrance === 'lacking') return false;
+      if (hindrance !== undefined) return hindrance.then(() => true, failedOnDisk);
+    } catch (thrown) {
+      return failedOnDisk(thrown);
+    }
     open.pending = undefined;
     takeUp(open);
     return true;
@@ -347,6 +379,12 @@ export class OwnerJournals implements RowListener {
   close(): void {
     for (const open of this.open.values()) stopTimers(open);
   }
+}
+
+/** Rethrows what is a bug. */
+function failedOnDisk(thrown: unknown): false {
+  if (thrown instanceof EngineError || thrown instanceof DiskError) return false;
+  throw thrown;
 }
 
 function takeUp({ readers, others }: Open): void {

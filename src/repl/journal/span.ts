@@ -8,6 +8,7 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { sameMembers } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
 
@@ -55,6 +56,17 @@ export class WideSpans {
       if (found?.has(slot) !== true) return undefined;
     }
     return found;
+  }
+
+  /** The span with this home, as far as there is one, and these slots, moving or not; undefined: they have other owners by now. */
+  including(home: number, slots: readonly number[]): Span | undefined {
+    const ownersOf = (slot: number): readonly MemberId[] => this.view.topology?.slots[slot]?.owners.current ?? [];
+    if (!slots.every((slot) => sameMembers(ownersOf(slot), ownersOf(home)))) return undefined;
+    const all = new Set([home, ...slots, ...(this.at(home)?.slots ?? [])]);
+    return wideSpan(
+      home,
+      [...all].sort((a, b) => a - b),
+    );
   }
 
   /** Whether the span is still what it was. */

@@ -87,3 +87,19 @@ void test('a journal that nobody uses is closed, and all owners have the same ro
   assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
   assert.deepEqual(stage.violations, []);
 });
+
+void test('an owner that has missed changes of a large list takes the place of the dead writer', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 45 });
+  const { writer } = await withJournal(stage);
+  const [ahead, behind] = [(writer + 1) % 3, (writer + 2) % 3];
+  const push = (index: number): Promise<string | undefined> => stage.ask(index, 'RPUSH', '{slot}list', 'x'.repeat(800));
+  must(stage.machines[behind], 'an owner').end('killed');
+  for (let length = 1; length <= 5; length++) assert.equal(await push(writer), `:${length}`);
+  await stage.loop.advance(20);
+  must(stage.machines[writer], 'the writer').end('killed');
+  must(stage.machines[behind], 'an owner').start();
+  await stage.loop.advance(10_000);
+  assert.equal(await push(ahead), ':6');
+  assert.equal(await stage.ask(behind, 'LLEN', '{slot}list'), ':6');
+  assert.deepEqual(stage.violations, []);
+});

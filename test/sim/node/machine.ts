@@ -173,12 +173,13 @@ export class Machine {
     this.hasRotted = true;
   }
 
-  /** `kvorum repair`, which an operator runs if a node does not start. Requires: the process is down. */
+  /** `kvorum repair`, which an operator runs if a node does not start, after making room. Requires: the process is down. */
   async repair(): Promise<string> {
     const { loop, note } = this.world;
     const life = loop.life();
     const { faults } = this.disk;
     this.disk.faults = noFaults();
+    this.disk.capacityBytes = Number.POSITIVE_INFINITY;
     const disk = this.disk.mount(life);
     const lines: string[] = [];
     const openManifest = (directory: string): FileManifest => FileManifest.open(disk, directory);

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
 import { differingRows } from './equality.ts';
 import { Stage } from './stage.ts';
+import { idOf } from './inside.ts';
 
 const LEFT = 'left';
 const RIGHT = 'right';
@@ -100,5 +101,25 @@ void test('a wide journal that nobody uses is closed, and all owners have the sa
   await expectMoved(stage, [0, 1, 2], moved);
   const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
   assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
+  assert.deepEqual(stage.violations, []);
+});
+
+void test('a writer that is lost with an entry under way can be forgotten before anybody needs its rows', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 57 });
+  const { moved, writer } = await withJournal(stage);
+  const lost = must(stage.machines[writer], 'the writer');
+  const identity = must(idOf(lost.node), 'its identity');
+  await stage.loop.advance(100);
+  stage.isolate(writer, 'in');
+  void stage.begin(writer, 'EVAL', MOVE, '2', LEFT, RIGHT);
+  await stage.loop.advance(50);
+  lost.end('killed');
+  let reply: string | undefined;
+  for (let tries = 0; reply !== '+OK' && tries < 20; tries++) {
+    await stage.loop.advance(500);
+    reply = await stage.ask(0, 'CLUSTER', 'FORGET', identity);
+  }
+  assert.equal(reply, '+OK');
+  await expectMoved(stage, [0, 2], moved + 1);
   assert.deepEqual(stage.violations, []);
 });

@@ -1,0 +1,75 @@
+/** What an owner does with entries of a journal that it cannot, or must not, write to its rows. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { must } from '../../src/assert.ts';
+import { EngineError } from '../../src/engine/engine-error.ts';
+import {
+  decodeEntry,
+  encodeEntry,
+  encodeJournal,
+  type Entry,
+  type Journal,
+  MOST_PAST,
+  nearerToClosed,
+} from '../../src/repl/journal/journal-state.ts';
+import { Owner } from '../../src/repl/owner/owner.ts';
+import { journalRowOf, type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
+import { type Version, ZERO_VERSION } from '../../src/repl/register/version.ts';
+import { MemoryStore } from '../support/memory-store.ts';
+import { askNow, ballot, benchOwner, BenchView, rowOf, stringState, threeMembers } from './owner-bench.ts';
+
+const ROW = rowOf('key');
+const SLOT = slotOfRow(ROW);
+const ENTRY: Entry = { version: ballot(2), was: [], writes: new Map([[ROW, stringState('entry', ballot(2))]]) };
+const OPEN: Journal = {
+  isOpen: true,
+  isWide: false,
+  id: ballot(1),
+  chosen: ZERO_VERSION,
+  discarded: [],
+  past: [],
+  last: encodeEntry(ENTRY),
+};
+
+function accept(owner: Owner, row: RowName, value: Uint8Array, at: Version): string {
+  return askNow(owner, { kind: 'accept', row, ballot: at, value, next: at }).kind;
+}
+
+function acceptJournal(owner: Owner, journal: Journal, at: Version): string {
+  return accept(owner, journalRowOf(SLOT), encodeJournal(journal, at), at);
+}
+
+void test('a chosen entry stays pending while the disk is full', async (t) => {
+  const store = new MemoryStore();
+  const owner = benchOwner(store, new BenchView(threeMembers()));
+  assert.equal(acceptJournal(owner, OPEN, ENTRY.version), 'accepted');
+  const full = t.mock.method(store, 'write', () => {
+    throw new EngineError('refused', 'the disk is full');
+  });
+  assert.equal(owner.journals.chosen(SLOT, ENTRY.version), false);
+  assert.ok(owner.journals.isPending(SLOT, ROW));
+  full.mock.restore();
+  assert.equal(owner.journals.chosen(SLOT, ENTRY.version), true);
+  assert.deepEqual(owner.held(ROW)?.version, ENTRY.version);
+  await owner.close();
+});
+
+for (const [when, written, answer] of [
+  ['before', ballot(1), 'accepted'],
+  ['after', ballot(3), 'need'],
+] as const) {
+  void test(`an entry that is proposed again, at an owner whose row was written ${when} it: ${answer}`, async () => {
+    const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
+    assert.equal(accept(owner, ROW, stringState('other', written), written), 'accepted');
+    assert.equal(acceptJournal(owner, nearerToClosed(OPEN, undefined, ballot(9)), ballot(9)), answer);
+    await owner.close();
+  });
+}
+
+void test('an entry keeps its first version, however often it is proposed again', () => {
+  let journal = OPEN;
+  for (let count = 10; count < 10 + 3 * MOST_PAST; count++) journal = nearerToClosed(journal, undefined, ballot(count));
+  const { was } = decodeEntry(must(journal.last, 'an entry'));
+  assert.deepEqual([was.length, was[0]], [MOST_PAST, ENTRY.version]);
+});
