@@ -286,7 +286,7 @@ export class NodeRepair implements RepairControl {
   }
 
   /** What an owner tells of its hash trees; undefined: nothing now, or it is of a release without them. */
-  private askTrees(to: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> {
+  askTrees(to: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> {
     const { keeper, ask } = this.options;
     const { epoch } = keeper;
     if (to === keeper.self) return this.tellOfTrees(request, epoch);

@@ -62,6 +62,7 @@ export class ClusterTopology {
       keeper,
       coordinator: rows.coordinator,
       owner: rows.owner,
+      repair: rows.repair,
       ask: (to, request, answered) => rows.ask(to, request, answered),
     });
     this.moves = new SlotMoves({ env, view: keeper, world });

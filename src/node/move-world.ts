@@ -3,6 +3,7 @@
 import type { Env } from '../env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { ChosenCopies } from '../repl/owner/chosen-copies.ts';
+import { MovePace } from '../repl/owner/move-pace.ts';
 import type { Owner } from '../repl/owner/owner.ts';
 import type { SlotMoveWorld } from '../repl/owner/slot-move.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
@@ -16,12 +17,15 @@ export function moveWorld(options: {
   coordinator: Coordinator;
   owner: Owner;
   ask: SlotMoveWorld['ask'];
+  repair: Pick<SlotMoveWorld, 'askTrees'>;
 }): SlotMoveWorld {
   const { env, keeper, coordinator, ask } = options;
   const copies = new ChosenCopies(options);
   return {
     env,
+    pace: new MovePace(env),
     ask,
+    askTrees: (owner, request) => options.repair.askTrees(owner, request),
     copy: (row, copy, epoch, done) => {
       if (keeper.epoch < epoch) done(false);
       else copies.send(row, copy, done);

@@ -42,6 +42,8 @@ const HELP = `npm run bench -- repair [options]
 const BATCH = 200;
 const CONNECTIONS = 4;
 const IDLE_MS = 5_000;
+/** Long enough that the end of what came before does not pass for the usual. */
+const USUAL_MS = 30_000;
 const DIFFERING = 1_000;
 const WAIT_MS = 10 * 60_000;
 /** What keys and numbers take of the bytes. */
@@ -297,7 +299,7 @@ export async function run(words: readonly string[]): Promise<void> {
     }
     if (isWanted('wiped')) {
       const before = new Load(nodes.slice(0, 2), keys, filler);
-      await sleep(IDLE_MS);
+      await sleep(USUAL_MS);
       console.log(`before a disk is lost: ${await before.stop()}`);
       const identity = await ask(cluster.node(2), 'CLUSTER', 'MYID');
       await cluster.node(2).kill();

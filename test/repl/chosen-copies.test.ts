@@ -2,8 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/env.ts';
-import { createNodeEnv } from '../../src/env/node-env.ts';
 import { ChosenCopies } from '../../src/repl/owner/chosen-copies.ts';
 import { markRowOf, type OwnerAnswer, type RowName } from '../../src/repl/register/owner-message.ts';
 import type { Held } from '../../src/repl/register/register-world.ts';
@@ -19,7 +17,6 @@ async function send(
 ): Promise<{ isThere: boolean; asked: number }> {
   let asked = 0;
   const copies = new ChosenCopies({
-    env: createNodeEnv({ log: silentLog }),
     owner: { held: () => (held === 'none' ? undefined : held), load: () => Promise.resolve() },
     coordinator: {
       deliver: (_to, request, _priority, answered) => {

@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { applyChanges, type Topology } from '../../src/cluster/topology.ts';
 import { raiseMarks } from '../../src/repl/owner/flush-core.ts';
+import { MovePace } from '../../src/repl/owner/move-pace.ts';
 import { rowType } from '../../src/repl/rows/head.ts';
 import { markRowOf, slotOfRow, type RowName } from '../../src/repl/register/owner-message.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../src/repl/owner/row-state.ts';
@@ -179,6 +180,8 @@ class Scene {
     this.move = new SlotMove(
       {
         env: driver.env,
+        pace: new MovePace(driver.env),
+        askTrees: () => Promise.resolve(undefined),
         ask: (to_, request, answered) => driver.askMember(to_, request, answered),
         copy: (_row, _copy, _epoch, done) => done(false),
         settle: (row, _epoch, done) =>

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { busMethod } from '../../src/cluster/bus-method.ts';
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';
 import { applyChanges, type SlotEntry, type Topology } from '../../src/cluster/topology.ts';
+import { MovePace } from '../../src/repl/owner/move-pace.ts';
 import { rowType } from '../../src/repl/rows/head.ts';
 import { decodeRowState, encodeRowState } from '../../src/repl/owner/row-state.ts';
 import { batchesOf, decodeMoveRequest, encodeMoveRequest, SlotMove } from '../../src/repl/owner/slot-move.ts';
@@ -26,6 +27,8 @@ async function moveAll(cluster: TestCluster, before: Topology): Promise<{ topolo
     const move = new SlotMove(
       {
         env: driver.env,
+        pace: new MovePace(driver.env),
+        askTrees: () => Promise.resolve(undefined),
         ask: (to, request, answered) => driver.askMember(to, request, answered),
         copy: (_row, _copy, _epoch, done) => done(false),
         settle: (row, _epoch, done) => {
@@ -156,6 +159,8 @@ void test('incoming owners promise no less than those that were fenced before th
   const move = new SlotMove(
     {
       env: driver.env,
+      pace: new MovePace(driver.env),
+      askTrees: () => Promise.resolve(undefined),
       ask: (to, request, answered) => driver.askMember(to, request, answered),
       copy: (_row, _copy, _epoch, isThere) => isThere(true),
       settle: (_row, _epoch, settled) => settled(true),
@@ -193,6 +198,8 @@ void test('owners out of reach, which answer in the same moment, are asked again
   const move = new SlotMove(
     {
       env: driver.env,
+      pace: new MovePace(driver.env),
+      askTrees: () => Promise.resolve(undefined),
       ask: (to, request, answered) => {
         const isRaise = request.method === busMethod.MOVE && decodeMoveRequest(request.payload).kind === 'raise';
         if (!isRaise) driver.askMember(to, request, answered);

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { applyChanges, type Topology } from '../../src/cluster/topology.ts';
+import { MovePace } from '../../src/repl/owner/move-pace.ts';
 import { SlotMoves, type SlotMovesOptions } from '../../src/repl/owner/slot-moves.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { threeMembers } from './owner-bench.ts';
@@ -37,7 +38,14 @@ void test('a move that was cancelled and began anew is another one: what was cop
         return () => undefined;
       },
     },
-    world: { env, ask: () => undefined, copy: () => undefined, settle: () => undefined },
+    world: {
+      env,
+      pace: new MovePace(env),
+      askTrees: () => Promise.resolve(undefined),
+      ask: () => undefined,
+      copy: () => undefined,
+      settle: () => undefined,
+    },
   } satisfies SlotMovesOptions;
   const moves = new SlotMoves(options);
   let outcome = 'open';

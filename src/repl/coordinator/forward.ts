@@ -252,7 +252,7 @@ export class Forwarder implements Asker<Underway> {
     const isHere = sequence !== undefined;
     const reply = pooledCopy(payload);
     change.learned = { row, version, start, reply, sinceMs: this.nowMs(), isHere, isAsked: false };
-    if (!isHere) this.askWhatBecame(change, change.learned);
+    if (sequence === undefined) this.askWhatBecame(change, change.learned);
     else {
       this.owner.whenDurable(sequence, () => {
         if (!change.isOver) this.answered(change, reply, start);

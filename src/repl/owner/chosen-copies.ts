@@ -1,11 +1,7 @@
-/**
- * Sends this node's copies of rows to owners that lack them: versions that are known to be chosen (move-core.ts). A few at a
- * time, with pauses between, so that clients get their share.
- */
+/** Sends this node's copies of rows to owners that lack them: versions that are known to be chosen (move-core.ts). */
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { monotonicMs, type Env } from '../../env.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import { type AcceptRequest, isInSystem, type RowName } from '../register/owner-message.ts';
 import { compareVersions, equalVersions } from '../register/version.ts';
@@ -13,29 +9,16 @@ import type { ChosenCopy } from './move-core.ts';
 import type { Owner } from './owner.ts';
 import { isDelta } from './row-state.ts';
 
-/** Rows sent in one turn. */
-const SENT_IN_TURN = 16;
-
-/** A pause, as a share of the work before it. */
-const REST_SHARE = 0.5;
-const MIN_REST_MS = 1;
+/** Rows up to this size travel as one message, with the requests of clients; larger ones would hold these up. */
+const BATCHED_BYTES = 4_096;
 
 export interface ChosenCopiesOptions {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly coordinator: Pick<Coordinator, 'deliver'>;
   readonly owner: Pick<Owner, 'held' | 'load'>;
 }
 
-interface Waiting {
-  readonly row: RowName;
-  readonly copy: ChosenCopy;
-  readonly done: (isThere: boolean) => void;
-}
-
 export class ChosenCopies {
   private readonly options: ChosenCopiesOptions;
-  private waiting: Waiting[] = [];
-  private isResting = false;
 
   constructor(options: ChosenCopiesOptions) {
     this.options = options;
@@ -46,21 +29,7 @@ export class ChosenCopies {
    * system, or somebody has refused it.
    */
   send(row: RowName, copy: ChosenCopy, done: (isThere: boolean) => void): void {
-    this.waiting.push({ row, copy, done });
-    this.goOn();
-  }
-
-  private goOn(): void {
-    if (this.isResting || this.waiting.length === 0) return;
-    const { clock, timers } = this.options.env;
-    const beganMs = monotonicMs(clock);
-    const sent = this.waiting.splice(0, SENT_IN_TURN);
-    for (const { row, copy, done } of sent) this.copy(row, copy).then(done, () => done(false));
-    this.isResting = true;
-    timers.after(Math.max(MIN_REST_MS, REST_SHARE * (monotonicMs(clock) - beganMs)), () => {
-      this.isResting = false;
-      this.goOn();
-    });
+    this.copy(row, copy).then(done, () => done(false));
   }
 
   /** Rejects with an `EngineError`. */
@@ -79,8 +48,9 @@ export class ChosenCopies {
   }
 
   private deliver(to: MemberId, request: AcceptRequest<Uint8Array>): Promise<boolean> {
+    const level = (request.value?.length ?? 0) <= BATCHED_BYTES ? priority.CLIENT : priority.REPAIR;
     return new Promise((answered) => {
-      this.options.coordinator.deliver(to, request, priority.REPAIR, (answer) => {
+      this.options.coordinator.deliver(to, request, level, (answer) => {
         const hasNewer = answer.kind === 'conflict' && compareVersions(answer.held, request.ballot) >= 0;
         answered(answer.kind === 'accepted' || hasNewer);
       });

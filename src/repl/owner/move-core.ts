@@ -104,6 +104,7 @@ const DEFAULT_LIMITS: MoveLimits = {
 /** What is known of one current owner. */
 interface Source {
   readonly member: MemberId;
+  readonly bit: number;
   state: 'unknown' | 'fenced' | 'listed';
   /** The last row it has listed. */
   after: RowName | undefined;
@@ -113,10 +114,10 @@ interface Source {
   answeredMs: number;
 }
 
-/** The version in which a row was first listed, and the current owners that list it so. */
+/** The version in which a row was first listed, and the current owners that list it so: the bits of their sources. */
 interface Listed {
   readonly version: Version;
-  readonly at: MemberId[];
+  at: number;
 }
 
 export class MoveCore {
@@ -140,8 +141,9 @@ export class MoveCore {
     this.slot = options.slot;
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.incoming = options.owners.incoming;
-    this.sources = options.owners.current.map((member) => ({
+    this.sources = options.owners.current.map((member, i) => ({
       member,
+      bit: 1 << i,
       state: 'unknown',
       after: undefined,
       asked: 0,
@@ -204,10 +206,10 @@ export class MoveCore {
     source.after = name;
     let listed = this.known.get(name);
     if (listed === undefined) {
-      this.known.set(name, (listed = { version, at: [] }));
+      this.known.set(name, (listed = { version, at: 0 }));
       this.waiting.push(name);
     } else if (!equalVersions(listed.version, version)) return;
-    listed.at.push(source.member);
+    listed.at |= source.bit;
   }
 
   private wake(nowMs: number): void {
@@ -270,8 +272,9 @@ export class MoveCore {
   /** undefined: it is not known which version is chosen, or some owner that stays has told nothing. */
   private chosenCopy(row: RowName): ChosenCopy | undefined {
     const { version, at } = this.known.get(row) as Listed;
-    if (!this.isChosen(at.length)) return undefined;
-    const to = this.incoming.filter((member) => !at.includes(member));
+    const having = this.sources.filter(({ bit }) => (at & bit) !== 0);
+    if (!this.isChosen(having.length)) return undefined;
+    const to = this.incoming.filter((member) => !having.some((source) => source.member === member));
     const isSilent = this.sources.some(({ member, state }) => state !== 'listed' && to.includes(member));
     return isSilent ? undefined : { version, to };
   }

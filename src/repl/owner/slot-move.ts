@@ -10,6 +10,10 @@
  *              ─▶ whoever drives the move makes the next document
  * ```
  *
+ * Where owners only leave, as when a lost one is forgotten, hash trees stand in for long lists: in slots where all that stay have the
+ * same rows, and are a majority, the lists would show nothing to settle. Trees are asked for after a first page, since an owner gives
+ * that only when it is fenced and the entries of its journals are in its rows.
+ *
  * Why promises are handed on: an owner that is not fenced yet may take a change from before the move, for a row that
  * nobody lists. Its ballot was promised by a majority of the current owners, so by one that is fenced. What the
  * incoming owners choose later must be above it, or that old change could later pass for the newer one.
@@ -31,6 +35,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs, type Env, type Timer } from '../../env.ts';
+import { type TreeRequest, unequalSlots } from '../repair/tree-answers.ts';
 import {
   type ChosenCopy,
   MoveCore,
@@ -40,6 +45,7 @@ import {
   type MoveLimits,
 } from './move-core.ts';
 import type { RowName } from '../register/owner-message.ts';
+import { MovePace, stepCost } from './move-pace.ts';
 import {
   ANY_DATABASE,
   decodeList,
@@ -64,7 +70,8 @@ const MAX_BATCH_SLOTS = 1_024;
 /** Rows of a batch settled at a time: fills the round trips to other machines, and leaves clients their share. */
 const BATCH_SETTLE_WINDOW = 64;
 
-const LIST_ROWS = 1_024;
+/** Rows of a page of a list: an owner reads them in one go, while its clients wait. */
+const LIST_ROWS = 96;
 
 /** Wait before asking incoming owners again that have not promised yet. */
 const RAISE_RETRY_MS = 50;
@@ -84,6 +91,7 @@ export interface SlotBatch {
 
 export interface SlotMoveWorld {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly pace: Pick<MovePace, 'add'>;
   /**
    * Asks a member, which may be this node, in this epoch; `undefined`: no answer, or a failure. The answer's
    * `payload` is valid only during the call.
@@ -93,6 +101,8 @@ export interface SlotMoveWorld {
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
     answered: (payload: Uint8Array | undefined) => void,
   ): void;
+  /** What an owner tells of its hash trees; undefined: nothing. */
+  askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Brings this version of the row to the owners that lack it; `done` is called once, false: not all have it. */
   copy(row: RowName, copy: ChosenCopy, epoch: number, done: (isThere: boolean) => void): void;
   /** Makes a no-op change, at a quorum of an epoch not before `epoch`; `done` is called once. */
@@ -104,6 +114,10 @@ export class SlotMove {
   private readonly world: SlotMoveWorld;
   private readonly batch: SlotBatch;
   private readonly ranges: readonly SlotRange[];
+  /** The slots whose rows have to be listed. */
+  private listed: readonly SlotRange[];
+  /** Owners that have given a page of their list, and have more. */
+  private readonly listing = new Set<MemberId>();
   private readonly core: MoveCore;
   private readonly done: () => void;
   private readonly timer: WakeTimer;
@@ -121,6 +135,7 @@ export class SlotMove {
     this.done = done;
     this.timer = new WakeTimer(world.env, () => this.step({ kind: 'wake' }));
     this.ranges = slotRanges(batch.slots);
+    this.listed = this.ranges;
     const limits = { listLimit: LIST_ROWS, settleWindow: BATCH_SETTLE_WINDOW, ...world.limits };
     this.core = new MoveCore({ slot: batch.slots[0] ?? 0, owners: batch.owners, limits });
   }
@@ -148,7 +163,9 @@ export class SlotMove {
   private carryOut(effect: MoveEffect): void {
     switch (effect.kind) {
       case 'ask':
-        this.ask(effect);
+        // The first page is all there is of empty slots, which move at once.
+        if (effect.request.kind === 'fence' || effect.request.after === undefined) this.ask(effect);
+        else this.inPace(stepCost.PAGE, () => this.ask(effect));
         break;
       case 'settle':
         this.settle(effect);
@@ -164,15 +181,25 @@ export class SlotMove {
     const end = (done: boolean): void => this.step({ kind: 'settled', row, done });
     const change = (): void => world.settle(row, batch.epoch, end);
     if (copy === undefined) change();
-    else world.copy(row, copy, batch.epoch, (isThere) => (isThere ? end(true) : change()));
+    else
+      this.inPace(stepCost.COPY, () =>
+        world.copy(row, copy, batch.epoch, (isThere) => (isThere ? end(true) : change())),
+      );
+  }
+
+  private inPace(cost: number, begin: () => void): void {
+    this.world.pace.add(cost, () => {
+      if (!this.over) begin();
+    });
   }
 
   private ask({ id, to, request }: Extract<MoveEffect, { kind: 'ask' }>): void {
     const isFence = request.kind === 'fence';
+    if (!isFence && request.after !== undefined) this.noteLongList(to);
     const payload = isFence
       ? encodeMoveRequest({ kind: 'fence', slots: this.ranges })
       : encodeListRequest({
-          slots: this.ranges,
+          slots: this.listed,
           database: ANY_DATABASE,
           deleted: true,
           limit: request.limit,
@@ -183,6 +210,23 @@ export class SlotMove {
     this.world.ask(to, { method, payload, epoch: this.batch.epoch, timeoutMs }, (answered) =>
       this.step({ kind: 'answer', id, answer: this.answerOf(to, isFence, answered) }),
     );
+  }
+
+  private noteLongList(owner: MemberId): void {
+    const { listing } = this;
+    const { current, incoming } = this.batch.owners;
+    if (listing.has(owner) || !incoming.includes(owner)) return;
+    listing.add(owner);
+    if (listing.size === incoming.length && 2 * listing.size > current.length) void this.leaveOutEqual();
+  }
+
+  private async leaveOutEqual(): Promise<void> {
+    const { slots, owners } = this.batch;
+    const request = { kind: 'digests', slots: this.ranges } as const;
+    const digests = await Promise.all(owners.incoming.map((owner) => this.world.askTrees(owner, request)));
+    const unequal = new Set(digests.flatMap((each) => unequalSlots(slots, digests[0], each) ?? slots));
+    // With the first and the last one, the row at which a list goes on stays within its slots.
+    this.listed = slotRanges(slots.filter((slot, i) => unequal.has(slot) || i === 0 || i === slots.length - 1));
   }
 
   private answerOf(from: MemberId, isFence: boolean, payload: Uint8Array | undefined): MoveAnswer {
@@ -267,13 +311,14 @@ export function decodeMoveRequest(payload: Uint8Array): MoveQuestion {
 export interface MoveOwner {
   /** The slots that it votes on: of the others it may have forgotten something. */
   readonly recall: { votes(slot: number): boolean };
+  readonly journals: { endWide(): boolean };
   /** The highest promise for any row of these slots. */
   highestPromise(slots: readonly SlotRange[]): Version;
   /** Promises at least this version for every row of these slots. False: it cannot yet. */
   raisePromises(slots: readonly SlotRange[], version: Version): boolean;
 }
 
-/** Answers MOVE. `epochInForce`: of the document that this node serves with. Throws `DamagedError`. */
+/** Answers MOVE. `epochInForce`: of the document that this node serves with. Throws `DamagedError`, `EngineError`. */
 export function answerMove(payload: Uint8Array, epoch: number, epochInForce: number, owner: MoveOwner): Uint8Array {
   const request = decodeMoveRequest(payload);
   if (epochInForce < epoch) return NOT_YET;
@@ -284,6 +329,7 @@ export function answerMove(payload: Uint8Array, epoch: number, epochInForce: num
   for (const { from, end } of request.slots) {
     for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
   }
+  if (!owner.journals.endWide()) return NOT_YET;
   const answer = new Uint8Array(1 + VERSION_BYTES);
   answer[0] = YES;
   writeVersion(answer, 1, owner.highestPromise(request.slots));

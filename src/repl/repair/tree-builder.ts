@@ -14,7 +14,7 @@ import { databaseStart, slotOfHead } from '../rows/row-key.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from './hash-trees.ts';
 
 /** Work at most, before a pause that is REST_FACTOR times as long as the work was. */
-const WORK_MS = 5;
+const WORK_MS = 1;
 const REST_FACTOR = 4;
 
 /** Slots looked at together, to find those without any row. */
@@ -66,7 +66,8 @@ export class TreeBuilder {
         const filled = this.buildEmpty(slot);
         if (filled > slot) slot = filled - 1;
         else if (!(await this.build(slot))) await sleep(env.timers, IDLE_MS);
-      } else if (++idle >= SLOT_COUNT) {
+      } else {
+        if (++idle < SLOT_COUNT) continue;
         idle = 0;
         await sleep(env.timers, IDLE_MS);
         beganMs = monotonicMs(env.clock);
