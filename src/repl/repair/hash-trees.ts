@@ -43,14 +43,36 @@ const KNOWN_BYTES = SLOTS_IN_CHUNK / 8;
 const DELETED_AT = 8 + KNOWN_BYTES + SLOTS_IN_CHUNK * SLOT_WORDS * 4;
 const CHUNK_BYTES = DELETED_AT + SLOTS_IN_CHUNK * 4;
 
+/** Changes of leaves that are made together: one by one each would wait for its memory, together they wait once. */
+const GATHERED = 128;
+
 const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
 
 /** The leaves of a number of rows, to which rows are added and from which they are taken in the same way. */
 export class RowHasher {
-  readonly words: Uint32Array;
+  private readonly leaves: Uint32Array;
+  /** Changes that are not in the leaves yet: place, and what to XOR its two words with. */
+  private readonly changes = new Int32Array(3 * GATHERED);
+  private end = 0;
 
   constructor(words: Uint32Array) {
-    this.words = words;
+    this.leaves = words;
+  }
+
+  /** The leaves, with all changes. */
+  get words(): Uint32Array {
+    this.applyChanges();
+    return this.leaves;
+  }
+
+  private applyChanges(): void {
+    const { leaves, changes, end } = this;
+    for (let i = 0; i < end; i += 3) {
+      const at = changes[i] as number;
+      leaves[at] = (leaves[at] as number) ^ (changes[i + 1] as number);
+      leaves[at + 1] = (leaves[at + 1] as number) ^ (changes[i + 2] as number);
+    }
+    this.end = 0;
   }
 
   /** Index of the leaf of the row with this head key, within a slot. */
@@ -73,7 +95,7 @@ export class RowHasher {
   }
 
   private change(name: number, stamp: number, actor: number, at: number): void {
-    const { words } = this;
+    const { changes, end } = this;
     // Murmur3's mixing, with the name and the parts of the version as its blocks.
     let hash = Math.imul(name ^ (stamp >>> 0), 0xcc9e2d51);
     hash = (hash << 15) | (hash >>> 17);
@@ -81,9 +103,12 @@ export class RowHasher {
     hash ^= hash >>> 13;
     hash = Math.imul(hash ^ actor, 0xc2b2ae35);
     hash ^= hash >>> 16;
-    words[at] = (words[at] as number) ^ hash;
     const other = Math.imul(hash ^ name, 0x1b873593);
-    words[at + 1] = (words[at + 1] as number) ^ (other ^ (other >>> 15));
+    changes[end] = at;
+    changes[end + 1] = hash;
+    changes[end + 2] = other ^ (other >>> 15);
+    this.end = end + 3;
+    if (this.end === changes.length) this.applyChanges();
   }
 }
 
@@ -97,8 +122,7 @@ function nameHash(key: Bytes, start: number, end: number): number {
 
 export class HashTrees implements RowListener {
   isListening = false;
-  private readonly words = new Uint32Array(SLOT_COUNT * SLOT_WORDS);
-  private readonly hasher = new RowHasher(this.words);
+  private readonly hasher = new RowHasher(new Uint32Array(SLOT_COUNT * SLOT_WORDS));
   private readonly states = new Uint8Array(SLOT_COUNT);
   private readonly deleted = new Int32Array(SLOT_COUNT);
   private readonly state: Pick<KeyspaceState, 'isGone'>;
@@ -107,6 +131,10 @@ export class HashTrees implements RowListener {
 
   constructor(state: Pick<KeyspaceState, 'isGone'>) {
     this.state = state;
+  }
+
+  private get words(): Uint32Array {
+    return this.hasher.words;
   }
 
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
