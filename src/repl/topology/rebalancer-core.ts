@@ -185,6 +185,8 @@ export class RebalancerCore {
   }
 
   private run(nowMs: number): void {
+    // Slots that begin together share their lists: filling each gap at once would make these groups smaller and smaller.
+    if (this.running.size > this.limits.concurrency / 2) return;
     let waiting: Running[] | undefined;
     while (this.running.size < this.limits.concurrency) {
       const next = this.queue.pop();
