@@ -176,6 +176,7 @@ export class FakeNode {
         loop.post(0, () => answer(owner.answer(request)));
       },
       held: (row: RowName) => owner.held(row),
+      tell: () => undefined,
       askPlain: () => false,
       tellPlain: () => undefined,
       whenDurable: (_sequence: number, run: () => void) => run(),

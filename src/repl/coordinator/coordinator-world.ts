@@ -41,6 +41,8 @@ export interface CoordinatorOwner {
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
   /** As `ask`, for an encoded request; false: it is not plain, and nothing was done. */
   askPlain(request: Uint8Array, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): boolean;
+  /** Answers at once, or does nothing; the answer must not leave before the group is durable. */
+  tell(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
   /** As `Owner.tellPlain`. */
   tellPlain(bytes: Uint8Array, start: number, end: number, epoch: number, group: DurableGroup): Uint8Array | undefined;
   whenDurable(sequence: number, run: () => void): void;

@@ -1,9 +1,9 @@
 /**
  * The changes that one turn of the event loop begins are sent as a group: most rows are idle, have a promised ballot and
- * become a short string, and so need no more than one ACCEPT, whose answer is yes.
+ * get a short state, and so need no more than one ACCEPT, whose answer is yes.
  *
  * ```
- * change ─ the row is idle, its ballot is promised ─▶ run ─▶ a short string, taken by this node's own owner ─▶ the turn's group
+ * change ─ the row is idle, its ballot is promised ─▶ run ─▶ a short state,  taken by this node's own owner ─▶ the turn's group
  *                                                       └─ anything else ─▶ register-core
  * group ─ end of the turn: the same bytes for all owners ─▶ "all accepted" ─ a majority ─▶ done
  *              └─ refused, unanswered, or another change of the row comes ─▶ register-core takes that row over
@@ -26,8 +26,9 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
-import { isDelta, isPlainString } from '../owner/row-state.ts';
+import { isDelta } from '../owner/row-state.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
+import { InFlight } from '../register/in-flight.ts';
 import { ACCEPTED_BYTES, acceptLength, writeAccept } from '../register/owner-codec.ts';
 import {
   type AcceptRequest,
@@ -141,8 +142,6 @@ class Turn implements DurableGroup {
   readonly sent: Sent[] = [];
   /** One for each other owner. */
   readonly bundles: TurnBundle[] = [];
-  /** Changes that are still under way here. */
-  open = 0;
   /** Bundles that still have to copy the bytes. */
   unwritten = 0;
   isSealed = false;
@@ -220,20 +219,18 @@ class TurnBundle extends Bundle {
   }
 
   protected end(place: number, outcome: BusOutcome): void {
-    this.turns.answered(this.sent[place] as Sent, this.owner, outcome);
+    this.turns.answered([this.sent[place] as Sent], this.owner, outcome);
   }
 
   protected endAll(outcome: BusOutcome): void {
-    for (const sent of this.sent) this.turns.answered(sent, this.owner, outcome);
+    this.turns.answered(this.sent, this.owner, outcome);
   }
 }
 
 export class Turns {
   private readonly options: TurnsOptions;
-  /** By their rows. */
-  private readonly underWay = new Map<RowName, Sent>();
-  /** Those with changes under way, the oldest first. */
-  private readonly turns = new Set<Turn>();
+  /** By their rows, the oldest first. */
+  private readonly underWay = new InFlight<RowName, Sent>();
   private turn: Turn | undefined = undefined;
   private readonly spare: Uint8Array[] = [];
   /** When `wake` is wanted next; Infinity: nothing is under way. */
@@ -248,7 +245,7 @@ export class Turns {
   }
 
   hasWork(isSuch: (row: RowName) => boolean): boolean {
-    for (const row of this.underWay.keys()) if (isSuch(row)) return true;
+    for (const { row } of this.underWay.values()) if (isSuch(row)) return true;
     return false;
   }
 
@@ -287,12 +284,14 @@ export class Turns {
   private accept(sent: Sent): boolean {
     const { owner, view } = this.options;
     const { row, value, turn, tally } = sent;
-    if (value === undefined || !isPlainString(value, 0, value.length)) return false;
+    // An owner may ask for the whole of a delta.
+    if (isDelta(sent.value)) return false;
     if (acceptLength(row, value) > MAX_REQUEST_BYTES - REQUEST_HEADER) return false;
     const start = turn.end + REQUEST_HEADER;
     const end = writeAccept(turn.bytes, start, sent);
     try {
-      if (owner.tellPlain(turn.bytes, start, end, turn.epoch, turn) !== ACCEPTED_BYTES) return false;
+      const isPlain = owner.tellPlain(turn.bytes, start, end, turn.epoch, turn) === ACCEPTED_BYTES;
+      if (!isPlain && owner.tell(sent, turn.epoch, turn)?.kind !== 'accepted') return false;
     } catch (thrown) {
       if (!(thrown instanceof EngineError)) throw thrown;
       return false;
@@ -303,7 +302,6 @@ export class Turns {
     }
     turn.end = end;
     turn.sent.push(sent);
-    if (turn.open++ === 0) this.turns.add(turn);
     if (turn.dueMs < this.wakeAtMs) this.wakeAtMs = turn.dueMs;
     this.underWay.set(row, sent);
     return true;
@@ -312,13 +310,15 @@ export class Turns {
   /** The group that is open, if it reaches all these owners. */
   private turnFor(owners: Owners, nowMs: number): Turn | undefined {
     const { view, bus } = this.options;
-    const { members } = tallyOf(owners);
-    for (const member of members) if (!view.isHealthy(member)) return undefined;
     const epoch = view.topology?.epoch ?? 0;
     let { turn } = this;
-    if (turn === undefined || turn.isSealed || turn.isFull || turn.epoch !== epoch) {
-      turn = new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.spare.pop() ?? new Uint8Array(BATCH_BYTES));
+    if (turn !== undefined && (turn.isSealed || turn.isFull || turn.epoch !== epoch)) turn = undefined;
+    const { members } = tallyOf(owners);
+    for (const member of members) {
+      const isReached = turn !== undefined && bundleOf(turn, member) !== undefined;
+      if (!isReached && !view.isHealthy(member)) return undefined;
     }
+    turn ??= new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.spare.pop() ?? new Uint8Array(BATCH_BYTES));
     for (const member of members) {
       if (member === view.self || bundleOf(turn, member) !== undefined) continue;
       const bundle = new TurnBundle(this, turn, member);
@@ -351,14 +351,15 @@ export class Turns {
 
   // --- answers -----------------------------------------------------------------------------------------------------
 
-  answered(sent: Sent, from: MemberId, outcome: BusOutcome): void {
+  answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void {
     const answer = this.options.answerOf(from, outcome);
-    if (answer.kind === 'accepted') {
-      this.accepted(sent, from);
-      return;
+    for (const sent of changes) {
+      if (answer.kind === 'accepted') this.accepted(sent, from);
+      else {
+        if (!sent.isChosen) this.leave(sent, this.options.nowMs());
+        this.options.answered(from, sent, answer);
+      }
     }
-    if (!sent.isChosen) this.leave(sent, this.options.nowMs());
-    this.options.answered(from, sent, answer);
   }
 
   private accepted(sent: Sent, from: MemberId): void {
@@ -376,7 +377,7 @@ export class Turns {
   private choose(sent: Sent): void {
     const { row, ballot, next, owners, turn } = sent;
     sent.isChosen = true;
-    this.close(sent);
+    this.underWay.delete(sent.row);
     this.options.register.release();
     this.options.ballots.put(row, { ballot: next, version: ballot, owners, sinceMs: turn.dueMs - PHASE_TIMEOUT_MS });
     sent.change.done({ kind: 'done', reply: undefined, version: ballot });
@@ -402,26 +403,20 @@ export class Turns {
 
   private leave(sent: Sent, nowMs: number): void {
     if (sent.attempt !== NO_ATTEMPT) return;
-    this.close(sent);
+    this.underWay.delete(sent.row);
     sent.attempt = this.options.register.adopt(sent, nowMs);
-  }
-
-  private close({ row, turn }: Sent): void {
-    this.underWay.delete(row);
-    if (--turn.open === 0) this.turns.delete(turn);
   }
 
   /** Leaves what is overdue to the core. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     this.wakeAtMs = Number.POSITIVE_INFINITY;
-    for (const turn of this.turns) {
-      if (turn.dueMs > nowMs) {
-        this.wakeAtMs = turn.dueMs;
+    for (const sent of this.underWay.values()) {
+      if (sent.dueMs > nowMs) {
+        this.wakeAtMs = sent.dueMs;
         return;
       }
-      for (const sent of turn.sent) if (!sent.isChosen) this.leave(sent, nowMs);
-      this.turns.delete(turn);
+      this.leave(sent, nowMs);
     }
   }
 }

@@ -6,7 +6,7 @@
  * Requires: the row was looked up in this turn (owner-rows.ts).
  */
 
-import { copyOf } from '../../bytes.ts';
+import { pooledCopy } from '../../bytes.ts';
 import type { Store } from '../../engine/store.ts';
 import { lookup } from '../../engine/store.ts';
 import { decodeJournal } from '../journal/journal-state.ts';
@@ -145,7 +145,7 @@ export class AcceptRequests {
     if (isJournalRow(row)) {
       const sequence = journals.writing(() => rows.apply(ballot, state));
       // The request's bytes are gone when it has been answered.
-      journals.follow(slotOfRow(row), value === undefined ? undefined : decodeJournal(copyOf(value)));
+      journals.follow(slotOfRow(row), value === undefined ? undefined : decodeJournal(pooledCopy(value)));
       return sequence;
     }
     copies?.taken(row);

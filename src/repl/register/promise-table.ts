@@ -19,21 +19,22 @@ import { compareVersions, maxVersion, type Version } from './version.ts';
 /** Promises kept: about 72 bytes each. The oldest are evicted; nobody uses ballots that old (ballot-cache.ts). */
 const MAX_PROMISES = 1_000_000;
 
-/** Fields of a record, as offsets from its start. */
-const field = { STAMP: FIRST_FIELD, ACTOR: FIRST_FIELD + 1 } as const;
+/** Where a record has its promise: a stamp and an actor. */
+const PROMISE_FIELD = FIRST_FIELD;
 
 /** From here on a record has room for what `HeldRows` remembers: zero for a new row. */
 export const HELD_FIELD = FIRST_FIELD + 2;
 const FIELDS = 6;
 
+/** Of a slot: what is promised for all its rows, and the highest promise ever made for one of them. Each is a stamp and an actor. */
+const slotField = { FLOOR: 0, HIGHEST: 2 } as const;
+const SLOT_FIELDS = 4;
+
 export class PromiseTable {
   /** Records in use are kept: one that is evicted raises the promise of its slot, and so of all its rows. */
   readonly rows: RowRecords;
-  private readonly slotStamps = new Float64Array(SLOT_COUNT);
-  private readonly slotActors = new Uint32Array(SLOT_COUNT);
-  /** The highest promise ever made for a row of the slot. */
-  private readonly highestStamps = new Float64Array(SLOT_COUNT);
-  private readonly highestActors = new Uint32Array(SLOT_COUNT);
+  /** Side by side, since every ACCEPT looks at both: see `slotField`. */
+  private readonly slots = new Float64Array(SLOT_COUNT * SLOT_FIELDS);
   private promisedBefore: Version;
 
   constructor(options: { promisedBefore: Version; limit?: number }) {
@@ -49,10 +50,7 @@ export class PromiseTable {
     const slot = slotOfRow(row);
     if (speaksForSlot(row)) return this.highestIn(slot);
     const own = this.ownOf(this.rows.find(row));
-    const stamp = this.slotStamps[slot] as number;
-    // Most rows have a promise of their own above the general ones.
-    if (own !== undefined && own.stamp > stamp && own.stamp > this.promisedBefore.stamp) return own;
-    const general = maxVersion(this.promisedBefore, { stamp, actor: this.slotActors[slot] as number });
+    const general = maxVersion(this.promisedBefore, versionAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR));
     return own === undefined ? general : maxVersion(own, general);
   }
 
@@ -64,17 +62,13 @@ export class PromiseTable {
 
   /** As `isAbove`, for the row with this record (-1: it has none), which does not speak for its slot. */
   isAboveAt(at: number, slot: number, ballot: Version): boolean {
-    const { stamp, actor } = ballot;
-    if (isHigher(this.promisedBefore.stamp, this.promisedBefore.actor, stamp, actor)) return true;
-    if (isHigher(this.slotStamps[slot] as number, this.slotActors[slot] as number, stamp, actor)) return true;
-    if (at < 0) return false;
-    const { numbers } = this.rows;
-    return isHigher(numbers[at + field.STAMP] as number, numbers[at + field.ACTOR] as number, stamp, actor);
+    if (compareVersions(this.promisedBefore, ballot) > 0 || this.isSlotAbove(slot, ballot)) return true;
+    return at >= 0 && isHigherAt(this.rows.numbers, at + PROMISE_FIELD, ballot);
   }
 
   /** Whether the ballot is refused for every row of the slot. */
-  isSlotAbove(slot: number, { stamp, actor }: Version): boolean {
-    return isHigher(this.slotStamps[slot] as number, this.slotActors[slot] as number, stamp, actor);
+  isSlotAbove(slot: number, ballot: Version): boolean {
+    return isHigherAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR, ballot);
   }
 
   /** Promises to refuse ballots below `ballot` for this row. */
@@ -89,21 +83,13 @@ export class PromiseTable {
 
   /** As `raise`, for the row with this record, which does not speak for its slot. */
   raiseAt(at: number, slot: number, ballot: Version): void {
-    const { numbers } = this.rows;
-    const { stamp, actor } = ballot;
     this.rows.use(at);
-    if (!isHigher(stamp, actor, numbers[at + field.STAMP] as number, numbers[at + field.ACTOR] as number)) return;
-    numbers[at + field.STAMP] = stamp;
-    numbers[at + field.ACTOR] = actor;
-    if (!isHigher(stamp, actor, this.highestStamps[slot] as number, this.highestActors[slot] as number)) return;
-    this.highestStamps[slot] = stamp;
-    this.highestActors[slot] = actor;
+    raiseTo(this.rows.numbers, at + PROMISE_FIELD, ballot);
+    raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
   private ownOf(at: number): Version | undefined {
-    if (at < 0) return undefined;
-    const { numbers } = this.rows;
-    return { stamp: numbers[at + field.STAMP] as number, actor: numbers[at + field.ACTOR] as number };
+    return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }
 
   /** A record for a new row; the promise of the row that had it before goes to its slot. */
@@ -123,25 +109,33 @@ export class PromiseTable {
 
   /** At least every promise made for any row of the slot. */
   highestIn(slot: number): Version {
-    const floor = { stamp: this.slotStamps[slot] as number, actor: this.slotActors[slot] as number };
+    const floor = versionAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR);
     return maxVersion(this.highestOfRows(slot), floor);
   }
 
   /** At least every promise for the slot's rows, and so every version taken, not counting its flush mark. */
   highestOfRows(slot: number): Version {
-    const highest = { stamp: this.highestStamps[slot] as number, actor: this.highestActors[slot] as number };
+    const highest = versionAt(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST);
     return maxVersion(this.promisedBefore, highest);
   }
 
   /** Promises to refuse ballots below `ballot` for every row of the slot. */
   raiseSlot(slot: number, ballot: Version): void {
-    const held = { stamp: this.slotStamps[slot] as number, actor: this.slotActors[slot] as number };
-    if (compareVersions(held, ballot) >= 0) return;
-    this.slotStamps[slot] = ballot.stamp;
-    this.slotActors[slot] = ballot.actor;
+    raiseTo(this.slots, slot * SLOT_FIELDS + slotField.FLOOR, ballot);
   }
 }
 
-function isHigher(stamp: number, actor: number, thanStamp: number, thanActor: number): boolean {
-  return stamp > thanStamp || (stamp === thanStamp && actor > thanActor);
+function versionAt(numbers: Float64Array, at: number): Version {
+  return { stamp: numbers[at] as number, actor: numbers[at + 1] as number };
+}
+
+function isHigherAt(numbers: Float64Array, at: number, { stamp, actor }: Version): boolean {
+  const own = numbers[at] as number;
+  return own > stamp || (own === stamp && (numbers[at + 1] as number) > actor);
+}
+
+function raiseTo(numbers: Float64Array, at: number, version: Version): void {
+  if (isHigherAt(numbers, at, version)) return;
+  numbers[at] = version.stamp;
+  numbers[at + 1] = version.actor;
 }

@@ -17,6 +17,7 @@
 
 import { AssertionError, must } from '../../assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { InFlight } from './in-flight.ts';
 import { slotOfRow, type AcceptRequest, type OwnerAnswer, type ReadRequest, type RowName } from './owner-message.ts';
 import { bitCount, tallyOf, type Tally } from './quorum.ts';
 import type { Owners } from '../../cluster/owners.ts';
@@ -114,7 +115,7 @@ export class ReadCore<V> {
   private readonly world: ReadWorld;
   private readonly maxReads: number;
   /** Every read under way, by the number of its present round. */
-  private readonly attempts = new Map<number, ReadWork<V>>();
+  private readonly attempts = new InFlight<number, ReadWork<V>>();
   private readonly tickMs: number;
   /** Infinity when nothing is under way. */
   private nextTickMs = Number.POSITIVE_INFINITY;

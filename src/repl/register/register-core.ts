@@ -35,6 +35,7 @@ import { assert } from '../../assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { BallotCache, type CachedBallot, isOld } from './ballot-cache.ts';
 import { STAMPS_PER_MS } from './hlc.ts';
+import { InFlight } from './in-flight.ts';
 import {
   isMarkRow,
   slotOfRow,
@@ -66,7 +67,7 @@ export class RegisterCore<V, C, R> {
   protected readonly ballots: BallotCache;
   private readonly world: RegisterWorld<V, C, R>;
   private readonly limits: RegisterLimits;
-  private readonly rows = new Map<RowName, RowWork<V, C, R>>();
+  private readonly rows = new InFlight<RowName, RowWork<V, C, R>>();
   private readonly attempts = new AttemptTable<V, C, R>();
   /** Infinity when nothing is under way. */
   private nextTickMs = Number.POSITIVE_INFINITY;
@@ -122,7 +123,7 @@ export class RegisterCore<V, C, R> {
 
   /** Whether changes of such a row are under way or wait. */
   hasWork(isSuch: (row: RowName) => boolean): boolean {
-    for (const row of this.rows.keys()) if (isSuch(row)) return true;
+    for (const { row } of this.rows.values()) if (isSuch(row)) return true;
     return false;
   }
 
@@ -585,9 +586,7 @@ export class RegisterCore<V, C, R> {
     if (doubt?.changes.some((waiting) => waiting.deadlineMs <= nowMs) === true) {
       work.doubt = this.doubtOf(doubt.changes, doubt.replies, doubt.version, nowMs);
     }
-    let late = 0;
-    for (const waiting of work.waiting) if (waiting.deadlineMs <= nowMs) late++;
-    if (late === 0) return;
+    if (work.waiting.every((waiting) => waiting.deadlineMs > nowMs)) return;
     const all = work.waiting;
     work.waiting = all.filter((waiting) => waiting.deadlineMs > nowMs);
     for (const waiting of all) if (waiting.deadlineMs <= nowMs) this.reply(waiting, { kind: 'no-quorum' });
