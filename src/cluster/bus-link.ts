@@ -53,13 +53,13 @@ export class BusLink implements ConnectionEvents {
   readonly openedMs: number;
   /** What the other side was told about this node. */
   readonly told: HelloSelf;
-  peer: HelloPeer | undefined;
+  peer: HelloPeer | undefined = undefined;
   isClosed = false;
   private readonly connection: Connection;
   private readonly owner: LinkOwner;
   private readonly handshake: Handshake;
   private readonly reader = new FrameReader(MAX_HELLO_FRAME_BYTES);
-  private taker: LinkPeer | undefined;
+  private taker: LinkPeer | undefined = undefined;
   private readonly take = (message: Message): void => this.received(message);
 
   constructor(options: { connection: Connection; role: HandshakeRole; owner: LinkOwner; openedMs: number }) {

@@ -93,9 +93,9 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   isHealthy = false;
   /** It belongs to another cluster. */
   isForeign = false;
-  clusterId: string | undefined;
+  clusterId: string | undefined = undefined;
   rttMs = Number.POSITIVE_INFINITY;
-  link: BusLink | undefined;
+  link: BusLink | undefined = undefined;
   /** Since when it is known here, in listening time. */
   readonly sinceMs: number;
   private readonly core: BusCore<Ended | Bundle>;

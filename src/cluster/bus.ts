@@ -120,7 +120,7 @@ export class Bus {
   private isFlushPlanned = false;
   private readonly listeners: Listener[] = [];
   private readonly roundTimer: Timer;
-  private wakeTimer: Timer | undefined;
+  private wakeTimer: Timer | undefined = undefined;
   /** The cluster that all peers were told. */
   private clusterId: string | undefined;
   private isClosed = false;

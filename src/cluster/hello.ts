@@ -127,8 +127,8 @@ export class Handshake {
   /** `judge` has returned `later`. */
   private isUndecided = false;
   /** The other side's HELLO, encoded and decoded. */
-  private others: Uint8Array | undefined;
-  private peer: HelloPeer | undefined;
+  private others: Uint8Array | undefined = undefined;
+  private peer: HelloPeer | undefined = undefined;
 
   /**
    * `judge` is called when the peer is known, right before this node's proof is sent (on the called side, after the

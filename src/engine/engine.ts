@@ -72,7 +72,7 @@ export class Engine implements Store {
   lastSequence: number;
   writeCount = 0;
   writeDelayMs = 0;
-  refusal: Refusal | undefined;
+  refusal: Refusal | undefined = undefined;
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;

@@ -24,14 +24,10 @@ class NodeClock implements Clock {
  */
 class NodeTimers implements Timers {
   #atEnd: (() => void)[] = [];
-  #spare: (() => void)[] = [];
   readonly #runAtEnd = (): void => {
     const callbacks = this.#atEnd;
-    this.#atEnd = this.#spare;
-    this.#spare = [];
+    this.#atEnd = [];
     for (const callback of callbacks) callback();
-    callbacks.length = 0;
-    this.#spare = callbacks;
   };
 
   after(delayMs: number, callback: () => void): Timer {

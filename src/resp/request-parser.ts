@@ -83,7 +83,7 @@ export class RequestParser {
   private bulkLength = -1;
   /** The incomplete line that begins at `at` has no end before this offset. */
   private scannedTo = 0;
-  private own: Buffer | undefined;
+  private own: Buffer | undefined = undefined;
 
   constructor(limits: { readonly protoMaxBulkBytes: number }, pool: BufferPool) {
     this.limits = limits;

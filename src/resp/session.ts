@@ -13,7 +13,7 @@
 
 import { Args } from '../commands/args.ts';
 import { AfterPending, PendingReply } from '../run/pending-reply.ts';
-import { ownBytes, PushReply, Replies, type Reply } from '../commands/reply.ts';
+import { ownBytes, PushReply, QUEUED, Replies, type Reply } from '../commands/reply.ts';
 import { assert } from '../assert.ts';
 import type { Connection, ConnectionEvents } from '../env.ts';
 import type { BufferPool } from './buffer-pool.ts';
@@ -48,6 +48,9 @@ const halt = {
   /** The maximum of replies is under way. */
   FULL: 32,
 } as const;
+
+const OK_BYTES = '+OK\r\n'.length;
+const QUEUED_BYTES = '+QUEUED\r\n'.length;
 
 /** The keys of the commands that a session is about to run; used only within a call. */
 const expectedKeys = new Args();
@@ -97,12 +100,14 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   isBlocked = false;
   isListed = false;
   isWaiting = false;
+  /** How many of the last replies were QUEUED. */
+  private queued = 0;
   private readonly connection: Connection;
   private readonly port: CommandPort<Client>;
   private readonly host: SessionHost;
   private readonly parser: RequestParser;
   private readonly output: Output;
-  private client: Client | undefined;
+  private client: Client | undefined = undefined;
   private halted = 0;
   private isReadingStopped = false;
   private isInputOver = false;
@@ -279,16 +284,28 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
 
   /** Sends what is durable. False: some output waits for durability. */
   flush(durableSequence: number): boolean {
-    if ((this.halted & halt.CLOSED) !== 0) return true;
+    if ((this.halted & halt.CLOSED) !== 0 || this.holdsQueued()) return true;
     const isAllDurable = this.isDraining || this.sendUpTo(durableSequence);
     if (this.isDraining || !isAllDurable) this.checkOutputLimit();
     if (this.halted !== 0) this.flushedWhileHalted();
     return isAllDurable;
   }
 
+  /**
+   * Whether the output is only the OK of MULTI and its QUEUEDs, while the EXEC that came with them is under way: they leave with its
+   * reply, or with the next sweep, which saves both sides a system call.
+   */
+  private holdsQueued(): boolean {
+    const { queued, output } = this;
+    const isOnlyThese = output.sealedBytes === 0 && output.length === OK_BYTES + queued * QUEUED_BYTES;
+    return queued > 0 && this.halted === halt.AWAITING && isOnlyThese;
+  }
+
   /** Closes the session if it was idle for too long, or its client reads too slowly. */
   sweep(nowSeconds: number): void {
     if ((this.halted & halt.CLOSED) !== 0) return;
+    if (this.holdsQueued()) this.host.hasOutput(this);
+    this.queued = 0;
     if (this.isInputOver || (this.halted & halt.CLOSING) !== 0) {
       if (nowSeconds - this.lastProgressSeconds > CLOSE_GRACE_SECONDS) this.close();
       return;
@@ -409,6 +426,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       if (output.length > 0 && output.sequence === output.lastSealedSequence) this.seal();
       output.sequence = sequence;
     }
+    this.queued = reply === QUEUED ? this.queued + 1 : 0;
     const before = output.sealedBytes;
     writeReply(output, reply, this.protocol);
     if (!this.isListed) this.host.hasOutput(this);

@@ -91,7 +91,7 @@ export class Wal {
   /** A group was written with the last of the space. */
   onFull: (error: DiskError) => void = () => {};
   /** Set once the disk has failed for good. */
-  failure: EngineError | undefined;
+  failure: EngineError | undefined = undefined;
   /** Counters for metrics. */
   groupCount = 0;
   writtenBytes = 0;

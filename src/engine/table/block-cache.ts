@@ -39,18 +39,18 @@ type Place = (typeof place)[keyof typeof place];
 
 export class CachedBlock {
   /** Undefined in a ghost. */
-  bytes: Uint8Array | undefined;
+  bytes: Uint8Array | undefined = undefined;
   /** The frame that holds `bytes`; undefined: they have memory of their own. */
-  frame: Frame | undefined;
+  frame: Frame | undefined = undefined;
   /** The block as an index, where it is a partition of one. */
-  index: KeyIndex | undefined;
+  index: KeyIndex | undefined = undefined;
   /** Hits since the block entered its queue, at most 3. */
   frequency = 0;
   place: Place = place.NOWHERE;
   pinnedUntil = 0;
   /** Number of readers that are positioned in this block, or will need it once they have loaded other data. */
   holds = 0;
-  next: CachedBlock | undefined;
+  next: CachedBlock | undefined = undefined;
   readonly slots: (CachedBlock | undefined)[];
   readonly slot: number;
 

@@ -87,7 +87,7 @@ export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: numb
 
 export class Table {
   readonly meta: TableMeta;
-  tail: TableTail | undefined;
+  tail: TableTail | undefined = undefined;
   /** Set by every use, cleared by the table cache when it looks for a tail to evict. */
   tailUsed = false;
   tailPinnedUntil = 0;
@@ -96,7 +96,7 @@ export class Table {
   /** Cached blocks and partitions; allocated when the tail is loaded for the first time. */
   blocks: (CachedBlock | undefined)[] = [];
   partitions: (CachedBlock | undefined)[] = [];
-  damage: EngineError | undefined;
+  damage: EngineError | undefined = undefined;
   /** How often a block or partition was asked for and was in memory. */
   uses = 0;
   /** After MISS: what is missing. */

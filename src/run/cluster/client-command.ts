@@ -13,7 +13,7 @@
  * Invariants: a run ends once, by `finish`; it is then reused, so nobody may keep a reference to it.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { copyInto, copyOf, pooledBytes } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
 import type { Coordinator, ReadTask, RowTask } from '../../repl/coordinator/coordinator.ts';
@@ -117,10 +117,8 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
     const from = words.starts[0] as number;
     const end = words.ends[words.count - 1] as number;
     const length = end - from;
-    const memory = length <= KEPT_WORD_BYTES ? this.memory : new Uint8Array(length);
-    const bytes = words.bytes;
-    if (length <= 64) for (let i = 0; i < length; i++) memory[i] = bytes[from + i] as number;
-    else memory.set(bytes.subarray(from, end));
+    const memory = length <= KEPT_WORD_BYTES ? this.memory : pooledBytes(length);
+    copyInto(memory, 0, words.bytes, from, end);
     args.bytes = memory;
     args.count = 0;
     for (let i = 0; i < words.count; i++) {
@@ -411,7 +409,7 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
   private own(reply: Reply): Reply {
     if (this.isOwned) return reply;
     if (typeof reply !== 'object' || reply === null || reply instanceof SimpleString) return reply;
-    if (reply instanceof Uint8Array) return reply.buffer === this.args.bytes.buffer ? copyOf(reply) : reply;
+    if (reply instanceof Uint8Array) return reply.buffer === this.memory.buffer ? copyOf(reply) : reply;
     return ownBytes(reply);
   }
 }

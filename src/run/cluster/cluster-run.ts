@@ -575,8 +575,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     }
     if (planned.every(({ rows, places }) => rows.size === 0 && !places.includes(AFTERWARDS))) return undefined;
     const isFlush = queue.some((queued) => this.isFlushBeyond(client, queued.command));
-    const rows = planned.flatMap((part) => [...part.rows.keys()]);
-    const mistake = isFlush ? FLUSH_AT_MAJORITY : this.mistakeIn(client, rows, false);
+    let mistake = isFlush ? FLUSH_AT_MAJORITY : undefined;
+    for (const { rows } of planned) mistake ??= this.mistakeIn(client, rows.keys(), false);
     const beyond = this.levels.beyondOf(client);
     forgetTransaction(client);
     if (mistake !== undefined) return this.refuse(client, command, args, startUs, mistake);

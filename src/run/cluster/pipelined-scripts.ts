@@ -19,10 +19,10 @@ import { keyIndexes } from '../../commands/table.ts';
 import { PendingReply } from '../pending-reply.ts';
 
 /**
- * Scripts of one transaction. They run in one turn of the event loop, where a script of a job queue takes up to a
+ * Scripts of one transaction. They run in one turn of the event loop, where a script of a job queue takes a fifth of a
  * millisecond; and if the outcome is uncertain, it is so for all.
  */
-const MAX_TOGETHER = 12;
+const MAX_TOGETHER = 25;
 
 /** Bytes of their words: they are sent to another node in one message. */
 const MAX_TOGETHER_BYTES = 1 << 20;

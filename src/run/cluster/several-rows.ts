@@ -242,11 +242,12 @@ export class SeveralRows {
    * Runs scripts of one client as one transaction. Returns their replies, or an error that is true of all; null: nothing
    * was changed, and each must run by itself.
    */
-  async changeTogether(client: Client, calls: readonly RowCommand[]): Promise<Reply> {
+  async changeTogether(
+    client: Client,
+    calls: readonly (RowCommand & { readonly rows: readonly RowName[] })[],
+  ): Promise<Reply> {
     const rows = new Map<RowName, readonly RowMark[]>();
-    for (const { command, args, database } of calls) {
-      for (const i of keyIndexes(command, args)) rows.set(this.runs.rowAt(database, args, i), NO_MARKS);
-    }
+    for (const call of calls) for (const row of call.rows) rows.set(row, NO_MARKS);
     await this.prepare(client, calls);
     const { reply, written } = await this.transactAnywhere(client, rows, calls, this.runs.deadlineMs());
     if (!Array.isArray(reply)) return reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
@@ -321,8 +322,10 @@ export class SeveralRows {
    */
   private async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
     const { levelRun, transactions } = this.runs;
+    const wanting = [...rows].filter((row) => beyond(row) !== undefined);
+    if (wanting.length === 0) return reply;
     const missing = await Promise.all(
-      [...rows].map(async (row) => {
+      wanting.map(async (row) => {
         const level = beyond(row);
         if (level === undefined) return undefined;
         const version = await transactions.appliedVersion(row, deadlineMs);
