@@ -36,15 +36,6 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
 /** Root files that every folder may import; the others belong to the program (`main.ts`). */
 const commonRoot = /^(?:env|assert|bytes|integer-text|recurring-text)\.ts$/;
 
-/**
- * Files that import each other in a circle, if only for their types: none of them can be understood without the others.
- * This list may only become shorter.
- */
-const circles: Readonly<Record<string, string>> = {
-  // A value may be a table, and a table holds values.
-  lua: 'table values',
-};
-
 const bannedModules = ['node:fs', 'node:fs/promises', 'node:net', 'node:tls', 'node:worker_threads', 'node:timers'];
 const bannedCalls =
   /\b(?:Date\.now|new Date\(\)|Math\.random|performance\.now|process\.hrtime)|\b(?:setTimeout|setInterval|setImmediate)\(/;
@@ -245,18 +236,7 @@ function filesInCircles(withTypes: boolean): string[] {
 
 void test('imports under src/ make no cycle', () => {
   none(filesInCircles(false), 'no import cycles');
-  const listed = Object.entries(circles).flatMap(([folder, names]) =>
-    names.split(/\s+/).flatMap((name) => (name === '' ? [] : [`${folder}/${name}.ts`])),
-  );
-  const inCircles = filesInCircles(true);
-  none(
-    inCircles.filter((path) => !listed.includes(path)),
-    'no cycles of types either',
-  );
-  none(
-    listed.filter((path) => !inCircles.includes(path)),
-    'these are in no cycle any more: take them off the list `circles`',
-  );
+  none(filesInCircles(true), 'no cycles of types either');
 });
 
 void test('every file under src/ is reached from main.ts or started as a thread', (context) => {

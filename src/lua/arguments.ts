@@ -4,8 +4,7 @@ import { numberText } from './number-text.ts';
 import { fail, toNumber, typeName } from './operators.ts';
 import { run } from './run-state.ts';
 import { siteAt } from './sites.ts';
-import { LuaTable } from './table.ts';
-import { CALLS_BACK, LuaFunction, type LuaValue, type Pausable, type Plain, SINGLE } from './values.ts';
+import { CALLS_BACK, LuaFunction, LuaTable, type LuaValue, type Pausable, type Plain, SINGLE } from './values.ts';
 
 /** Fails with the name that the caller uses for the function. */
 export function argumentError(i: number, why: string): never {

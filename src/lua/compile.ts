@@ -11,8 +11,7 @@ import { findNumbers } from './numbers-known.ts';
 import { parse } from './parser.ts';
 import { RUNTIME } from './runtime.ts';
 import { SHOWN_IN_SYNTAX, shownName, Sites } from './sites.ts';
-import type { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue, type Pausable, type Plain } from './values.ts';
+import { LuaFunction, type LuaTable, type LuaValue, type Pausable, type Plain } from './values.ts';
 
 export interface ChunkOptions {
   /** `@user_script`, `=name`, or the source itself. */

@@ -14,8 +14,7 @@ import { isNumber } from './numbers-known.ts';
 import { isMulti } from './parser.ts';
 import type { Operand, Sites } from './sites.ts';
 import type { Binary, Call, Expression, FunctionBody, Global, Index, Table, Variable } from './syntax.ts';
-import { FEW_KEYS, LuaTable } from './table.ts';
-import { CALLS_BACK, LuaFunction, type LuaValue, SINGLE } from './values.ts';
+import { CALLS_BACK, FEW_KEYS, LuaFunction, LuaTable, type LuaValue, SINGLE } from './values.ts';
 
 /** What all functions of a chunk share while they are compiled. */
 export interface ChunkText {

@@ -15,8 +15,7 @@ import { scheduled } from './coroutine.ts';
 import { index } from './operators.ts';
 import { missing } from './runtime.ts';
 import { run } from './run-state.ts';
-import { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue } from './values.ts';
+import { LuaFunction, LuaTable, type LuaValue } from './values.ts';
 
 /** `more`: further globals, such as `redis`. `uncaught`: the value of an error that no `pcall` catches. */
 export function createGlobals(

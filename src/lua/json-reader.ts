@@ -2,8 +2,7 @@
 
 import { fail } from './operators.ts';
 import { run } from './run-state.ts';
-import { FEW_KEYS, LuaTable } from './table.ts';
-import { type LuaValue, NULL_POINTER } from './values.ts';
+import { FEW_KEYS, LuaTable, type LuaValue, NULL_POINTER } from './values.ts';
 
 type Invalid = 'off' | 'on' | 'null';
 

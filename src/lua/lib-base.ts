@@ -8,8 +8,7 @@ import { deeper, fail, index, metatableOf, rawSet, READONLY, toNumber, typeName 
 import { iterators } from './runtime.ts';
 import { run } from './run-state.ts';
 import { NO_SITE, placeText } from './sites.ts';
-import { LuaTable } from './table.ts';
-import { all, first, LuaFunction, type LuaValue, NONE, Pointer, type Results, type Steps } from './values.ts';
+import { all, first, LuaFunction, LuaTable, type LuaValue, NONE, Pointer, type Results, type Steps } from './values.ts';
 
 /** Most results of `unpack`, as in Lua. */
 const MAX_UNPACKED = 7999;

@@ -1,8 +1,7 @@
 /** The library `bit` (Lua BitOp 1.0, bitop.luajit.org): 32-bit operations, results as signed numbers. */
 
 import { library, number, single } from './arguments.ts';
-import type { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue } from './values.ts';
+import { LuaFunction, type LuaTable, type LuaValue } from './values.ts';
 
 /** Added to a double, it moves the lower 32 bits of the rounded value to the lower half of the mantissa. */
 const SHIFTER = 6_755_399_441_055_744;

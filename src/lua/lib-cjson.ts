@@ -8,8 +8,7 @@ import { JsonReader, type JsonSettings } from './json-reader.ts';
 import { formatG, numberText } from './number-text.ts';
 import { fail, isTrue, typeName } from './operators.ts';
 import { run, spend } from './run-state.ts';
-import { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue, NULL_POINTER, type Results } from './values.ts';
+import { LuaFunction, LuaTable, type LuaValue, NULL_POINTER, type Results } from './values.ts';
 
 /** Deepest nesting. */
 const MAX_DEPTH = 1000;

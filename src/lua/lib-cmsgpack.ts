@@ -7,8 +7,7 @@ import { argumentError, integer, library, single, text } from './arguments.ts';
 import { LuaError } from './errors.ts';
 import { fail } from './operators.ts';
 import { run } from './run-state.ts';
-import { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue, type Results } from './values.ts';
+import { LuaFunction, LuaTable, type LuaValue, type Results } from './values.ts';
 
 const MAX_DEPTH = 16;
 

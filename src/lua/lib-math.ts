@@ -3,8 +3,7 @@
 import { argumentError, int, library, number, single, toInteger } from './arguments.ts';
 import { fail, power } from './operators.ts';
 import { run } from './run-state.ts';
-import type { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue } from './values.ts';
+import { LuaFunction, type LuaTable, type LuaValue } from './values.ts';
 
 const MULTIPLIER_HIGH = 0x5de;
 const MULTIPLIER_LOW = 0xece66d;

@@ -17,8 +17,7 @@ import { call, invoke } from './lib-base.ts';
 import { fail, typeName } from './operators.ts';
 import { isPlain, Matcher } from './pattern.ts';
 import { run, spend } from './run-state.ts';
-import { LuaTable } from './table.ts';
-import { first, LuaFunction, type LuaValue, NONE, type Results, type Steps } from './values.ts';
+import { first, LuaFunction, LuaTable, type LuaValue, NONE, type Results, type Steps } from './values.ts';
 import { numberText } from './number-text.ts';
 
 const MAX_BYTES_AT_ONCE = 7999;

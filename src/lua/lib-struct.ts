@@ -9,8 +9,7 @@ import { argumentError, library, number, optionalInteger, single, text } from '.
 import { unsigned64 } from './number-text.ts';
 import { fail } from './operators.ts';
 import { run, spend } from './run-state.ts';
-import type { LuaTable } from './table.ts';
-import { LuaFunction, type LuaValue, type Results } from './values.ts';
+import { LuaFunction, type LuaTable, type LuaValue, type Results } from './values.ts';
 
 const NATIVE_ALIGN = 8;
 const MAX_INTEGER_BYTES = 32;

@@ -7,8 +7,7 @@ import { numberText } from './number-text.ts';
 import { fail, READONLY, typeName } from './operators.ts';
 import { run, spend } from './run-state.ts';
 import { sortPlainly, sortSteps } from './sort.ts';
-import type { LuaTable } from './table.ts';
-import { first, LuaFunction, type LuaValue, NONE, type Steps } from './values.ts';
+import { first, LuaFunction, type LuaTable, type LuaValue, NONE, type Steps } from './values.ts';
 
 /** Lowest position of an insertion: all elements above it are moved, even absent ones. */
 const LOWEST_PLACE = -100_000;

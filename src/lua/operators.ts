@@ -10,8 +10,7 @@ import { LuaError } from './errors.ts';
 import { numberText, parseNumber } from './number-text.ts';
 import { MAX_LEVELS, MORE, run } from './run-state.ts';
 import { type Operand, placeText, siteAt } from './sites.ts';
-import { LuaTable } from './table.ts';
-import { first, LuaFunction, type LuaValue, Pointer, type Results, type Steps } from './values.ts';
+import { first, LuaFunction, LuaTable, type LuaValue, Pointer, type Results, type Steps } from './values.ts';
 
 /** Most tables that an index goes through by `__index`. */
 const MAX_LOOP = 100;

@@ -3,8 +3,7 @@
  * any moment; whoever starts or resumes a script sets it.
  */
 
-import type { LuaTable } from './table.ts';
-import type { LuaValue, Results, Steps } from './values.ts';
+import type { LuaTable, LuaValue, Results, Steps } from './values.ts';
 
 /** Looks after a running script: time and memory. */
 export interface Watch {

@@ -19,8 +19,7 @@ import {
   setIndex,
 } from './operators.ts';
 import { MORE, run, TAIL } from './run-state.ts';
-import { LuaTable } from './table.ts';
-import { all, first, LuaFunction, type LuaValue, NONE, type Results } from './values.ts';
+import { all, first, LuaFunction, LuaTable, type LuaValue, NONE, type Results } from './values.ts';
 
 /** `table.name`. */
 function field(table: LuaValue, name: string, site: number): Results {

@@ -12,8 +12,7 @@ import { call, invoke } from './lib-base.ts';
 import { fail, isLess as isLessByDefault, isTrue } from './operators.ts';
 import { run } from './run-state.ts';
 import { placeText } from './sites.ts';
-import type { LuaTable } from './table.ts';
-import { first, type LuaFunction, type LuaValue, type Results, type Steps } from './values.ts';
+import { first, type LuaFunction, type LuaTable, type LuaValue, type Results, type Steps } from './values.ts';
 
 /** What is being compared. */
 const step = { BEGIN: 0, ENDS: 1, MIDDLE_FIRST: 2, LAST_MIDDLE: 3, UP: 4, DOWN: 5 } as const;

@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { JsonReader } from '../../src/lua/json-reader.ts';
-import { LuaTable } from '../../src/lua/table.ts';
-import type { LuaValue } from '../../src/lua/values.ts';
+import { LuaTable, type LuaValue } from '../../src/lua/values.ts';
 
 const SETTINGS = {
   encodeDepth: 10,

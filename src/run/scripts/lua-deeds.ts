@@ -5,8 +5,7 @@
  * would live until the script ends, and in a loop collecting them would take longer than running the commands.
  */
 
-import { LuaTable } from '../../lua/table.ts';
-import type { LuaValue } from '../../lua/values.ts';
+import { LuaTable, type LuaValue } from '../../lua/values.ts';
 import { ownBytes, type Reply } from '../../commands/reply.ts';
 import { luaValueOf } from './lua-values.ts';
 

@@ -23,8 +23,7 @@ import { errorOf, Fatal, FormChange, isStackFull, LuaSyntaxError } from '../../l
 import { createGlobals } from '../../lua/globals.ts';
 import { plainText } from '../../lua/lib-base.ts';
 import { run } from '../../lua/run-state.ts';
-import { LuaTable } from '../../lua/table.ts';
-import { first, type LuaFunction, type LuaValue, type Results } from '../../lua/values.ts';
+import { first, type LuaFunction, LuaTable, type LuaValue, type Results } from '../../lua/values.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';

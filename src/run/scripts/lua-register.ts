@@ -1,8 +1,7 @@
 /** `redis.register_function`, which exists while a library of functions is loaded. */
 
 import { isTrue } from '../../lua/operators.ts';
-import { LuaTable } from '../../lua/table.ts';
-import { LuaFunction, type LuaValue, NONE } from '../../lua/values.ts';
+import { LuaFunction, LuaTable, type LuaValue, NONE } from '../../lua/values.ts';
 import { raise } from './lua-redis.ts';
 
 /** Flags of scripts and functions; only `no-writes` has an effect here. */

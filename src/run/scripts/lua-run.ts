@@ -6,12 +6,11 @@
  * other commands then; it starts over altogether.
  */
 
-import type { LuaTable } from '../../lua/table.ts';
 import { Fatal, FormChange } from '../../lua/errors.ts';
 import { random } from '../../lua/lib-math.ts';
 import { run } from '../../lua/run-state.ts';
 import { siteAt, sitesOf } from '../../lua/sites.ts';
-import type { LuaValue } from '../../lua/values.ts';
+import type { LuaTable, LuaValue } from '../../lua/values.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { Deeds } from './lua-deeds.ts';

@@ -16,8 +16,7 @@
 import { bytesOf, latin1, utf8 } from '../../bytes.ts';
 import { isAscii } from '../../lua/lib-string.ts';
 import { run } from '../../lua/run-state.ts';
-import { LuaTable } from '../../lua/table.ts';
-import type { LuaValue } from '../../lua/values.ts';
+import { LuaTable, type LuaValue } from '../../lua/values.ts';
 import { doubleText } from '../../commands/double-text.ts';
 import {
   BigNumberReply,
