@@ -411,6 +411,7 @@ export class NodeRepair implements RepairControl {
       comparisonAgeSeconds: Math.floor(comparison.oldestMs / 1000),
       rowsDiffered: comparison.counts.rowsDiffered,
       rowsPurged: this.gone.removedRows,
+      treesToBuild: this.missingTrees,
       tablesHealed: this.damage.healed,
       // 0: nobody.
       purgeWaitsForMember: this.purge.waitsFor[0]?.member ?? 0,

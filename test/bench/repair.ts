@@ -104,12 +104,20 @@ function loopbackBytes(): number {
 
 const mebibytes = (bytes: number): string => `${fixed(bytes / 2 ** 20, 2)} MiB`;
 
+async function tellAll(nodes: readonly ServerProcess[], word: 'PAUSE' | 'RESUME'): Promise<void> {
+  for (const node of nodes) await ask(node, 'KV.REPAIR', word);
+}
+
 /** Has one node compare all its rows with the other owners; what that took beyond what idle nodes take. */
 async function compare(nodes: readonly ServerProcess[], node: ServerProcess): Promise<string> {
   const used = (): { bytes: number; us: number } => ({
     bytes: loopbackBytes(),
     us: nodes.reduce((sum, each) => sum + cpuUs(each.pid), 0),
   });
+  // Nothing else is compared meanwhile; START lets this one go on.
+  await tellAll(nodes, 'PAUSE');
+  for (const each of nodes) await until('the hash trees', async () => (await info(each, 'trees_to_build')) === 0);
+  const differed = await info(node, 'rows_differed');
   const first = used();
   await sleep(IDLE_MS);
   const idle = used();
@@ -120,7 +128,9 @@ async function compare(nodes: readonly ServerProcess[], node: ServerProcess): Pr
   const share = (seconds * 1000) / IDLE_MS;
   const bytes = after.bytes - idle.bytes - share * (idle.bytes - first.bytes);
   const us = after.us - idle.us - share * (idle.us - first.us);
-  return `${mebibytes(bytes)}, ${fixed(Math.max(0, us) / 1e6, 2)} s of CPU at all nodes, ${fixed(seconds, 1)} s`;
+  const found = (await info(node, 'rows_differed')) - differed;
+  await tellAll(nodes, 'RESUME');
+  return `${found} rows differ, ${mebibytes(bytes)}, ${fixed(Math.max(0, us) / 1e6, 2)} s of CPU at all nodes, ${fixed(seconds, 1)} s`;
 }
 
 /** Clients that read and write known values until they are stopped. */
@@ -275,6 +285,8 @@ export async function run(words: readonly string[]): Promise<void> {
     await forAll(nodes, keys, set);
     await until('all rows at all nodes', () => isWhole(nodes));
     console.log(`written in ${fixed((performance.now() - began) / 1000, 0)} s`);
+    // Compactions of what was written would pass for the cost of what follows.
+    await sleep(USUAL_MS);
     if (isWanted('equal')) console.log(`equal owners compared: ${await compare(nodes, cluster.node(0))}`);
     if (isWanted('damaged')) {
       const before = new Load(nodes, keys, filler);
@@ -292,7 +304,9 @@ export async function run(words: readonly string[]): Promise<void> {
       );
     }
     if (isWanted('differing')) {
+      await tellAll(nodes, 'PAUSE');
       await restart(cluster, 1, (directory) => dropKeys(directory, keys));
+      await tellAll(nodes, 'PAUSE');
       await cluster.settle(3);
       await sleep(IDLE_MS);
       console.log(`${DIFFERING} keys missing at one owner: ${await compare(nodes, cluster.node(0))}`);
