@@ -330,7 +330,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     while (this.halted === 0) {
       const state = parser.next();
       if (state === parsed.COMMAND) {
-        this.run(parser.args, follows);
+        this.dispatchRequest(parser.args, follows);
         follows = true;
       } else {
         if (state === parsed.BROKEN) this.breakOff();
@@ -344,7 +344,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (parser.heldBytes >= HELD_INPUT_MAX_BYTES) this.boundInput();
   }
 
-  private run(args: Args, follows: boolean): void {
+  private dispatchRequest(args: Args, follows: boolean): void {
     this.modeBefore = this.replyMode;
     this.isModeNew = false;
     this.isExecuting = true;
@@ -403,7 +403,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       this.deferred = undefined;
       this.halted &= ~halt.AWAITING;
       this.isRunning = true;
-      if (!this.isClosing()) this.run(deferred, false);
+      if (!this.isClosing()) this.dispatchRequest(deferred, false);
       this.isRunning = false;
       this.unhalt(halt.FULL);
     } else if ((this.halted & halt.FULL) !== 0 && !this.underWay.isFull) this.unhalt(halt.FULL);

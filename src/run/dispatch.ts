@@ -144,7 +144,7 @@ export class Dispatcher {
     const delay =
       server.observer.before(client, command, args) ?? this.pace.untilWritable(command) ?? server.busy.delay(command);
     if (delay !== undefined) return this.runLater(client, command, args.copy(), delay);
-    return this.start(client, command, args);
+    return this.route(client, command, args);
   }
 
   /** Runs the inner command of a wrapping one. */
@@ -162,7 +162,7 @@ export class Dispatcher {
     }
   }
 
-  private start(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> | PendingReply {
+  private route(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> | PendingReply {
     const { cluster } = this;
     if (cluster?.takes(command) === true) {
       this.endedUs = 0;
@@ -490,7 +490,7 @@ export class Dispatcher {
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;
     this.endedUs = 0;
-    const reply = this.start(client, command, args);
+    const reply = this.route(client, command, args);
     client.cluster.once = undefined;
     if (reply instanceof Promise) return await reply;
     if (reply instanceof PendingReply) return await whenSettled(reply);

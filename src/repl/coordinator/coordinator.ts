@@ -209,7 +209,7 @@ export class Coordinator {
         else this.deliver(to, request, priority.REPAIR, ignored);
       },
       // Changes of a row may wait for this very read (row-catch-up.ts).
-      change: (row, task, deadlineMs) => this.start(row, task, deadlineMs),
+      change: (row, task, deadlineMs) => this.coordinate(row, task, deadlineMs),
       waits: () => this.wakeInTime(),
     });
   }
@@ -285,7 +285,7 @@ export class Coordinator {
   /** As `change`, without closures. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.catchUp.isBusy && this.catchUp.holdsBack(row, task, () => this.submit(row, task, deadlineMs))) return;
-    this.start(row, task, deadlineMs);
+    this.coordinate(row, task, deadlineMs);
   }
 
   /** Changes that `submitAll` submits begin together: those of one row in one ACCEPT. */
@@ -322,13 +322,13 @@ export class Coordinator {
     this.owner.touchExpected();
   }
 
-  private start(row: RowName, task: RowTask, deadlineMs: number): void {
+  private coordinate(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.journals?.take(row, task, deadlineMs) === true) return;
     const nowMs = this.nowMs();
     if (this.isClosed || !this.mayBegin(nowMs)) {
       this.whenReady(
         deadlineMs,
-        () => this.start(row, task, deadlineMs),
+        () => this.coordinate(row, task, deadlineMs),
         () => task.done({ kind: 'no-quorum' }),
       );
       return;
@@ -336,7 +336,7 @@ export class Coordinator {
     this.hasBegun = true;
     this.counts.changes++;
     const change = this.watched?.(row, task) ?? task;
-    if (this.turns.take(row, change, deadlineMs, nowMs)) this.wakeInTime();
+    if (this.turns.propose(row, change, deadlineMs, nowMs)) this.wakeInTime();
     else this.carryOut(this.register.step({ kind: 'submit', row, change, deadlineMs }, nowMs));
   }
 

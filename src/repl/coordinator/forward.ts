@@ -220,7 +220,7 @@ export class Forwarder implements Asker<Underway> {
         return;
       }
       if (method === METHOD_ANSWERED && payload.length > 0 && payload[0] !== NOT_NOW) {
-        this.answered(change, payload);
+        this.handAnswer(change, payload);
         return;
       }
       this.remove(change);
@@ -232,7 +232,7 @@ export class Forwarder implements Asker<Underway> {
     } else this.giveUp(change);
   }
 
-  private answered(change: Underway, payload: Uint8Array, start = 0): void {
+  private handAnswer(change: Underway, payload: Uint8Array, start = 0): void {
     this.remove(change);
     change.isOver = true;
     change.task.answered(payload, start, payload.length);
@@ -255,7 +255,7 @@ export class Forwarder implements Asker<Underway> {
     if (sequence === undefined) this.askWhatBecame(change, change.learned);
     else {
       this.owner.whenDurable(sequence, () => {
-        if (!change.isOver) this.answered(change, reply, start);
+        if (!change.isOver) this.handAnswer(change, reply, start);
       });
     }
   }
@@ -276,7 +276,7 @@ export class Forwarder implements Asker<Underway> {
     this.bus.request(this.view.nameOf(target), question, (outcome) => {
       if (change.isOver) return;
       const isTold = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
-      if (isTold && outcome.message.payload[0] === LEARNER) this.answered(change, learned.reply, learned.start);
+      if (isTold && outcome.message.payload[0] === LEARNER) this.handAnswer(change, learned.reply, learned.start);
       // A copy on its way to the disk will tell.
       else if (!learned.isHere) this.giveUp(change);
     });

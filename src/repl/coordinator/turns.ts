@@ -253,7 +253,7 @@ export class Turns {
    * Begins the change if it needs no more than an ACCEPT. False: it is for the core, which has all earlier changes of the row
    * by now.
    */
-  take(row: RowName, change: RowTask, deadlineMs: number, nowMs: number): boolean {
+  propose(row: RowName, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, ballots, view, owner } = this.options;
     if (this.handOver(row, nowMs) || !register.isIdle(row)) return false;
     if (change.looks === true || deadlineMs <= nowMs || isInSystem(row)) return false;
@@ -274,14 +274,14 @@ export class Turns {
     }
     const value = change.run(held.value, modified, this.options.wholeOf(row));
     const sent = new Sent({ row, ballot, value, next, change, deadlineMs, owners, turn });
-    if (this.accept(sent)) return true;
+    if (this.addToGroup(sent)) return true;
     sent.attempt = register.adopt(sent, nowMs);
     this.options.ask(sent, sent.tally.members);
     return true;
   }
 
   /** Has this node's own owner take the change, and all others be asked for it; false: it is none for a group. */
-  private accept(sent: Sent): boolean {
+  private addToGroup(sent: Sent): boolean {
     const { owner, view } = this.options;
     const { row, value, turn, tally } = sent;
     // An owner may ask for the whole of a delta.
@@ -341,7 +341,7 @@ export class Turns {
     for (const { count } of turn.bundles) if (count > 0) turn.unwritten++;
     if (turn.unwritten === 0) this.reuse(turn.bytes);
     owner.whenDurable(turn.sequence, () => {
-      for (const sent of turn.sent) this.accepted(sent, view.self);
+      for (const sent of turn.sent) this.countVote(sent, view.self);
     });
   }
 
@@ -354,7 +354,7 @@ export class Turns {
   answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void {
     const answer = this.options.answerOf(from, outcome);
     for (const sent of changes) {
-      if (answer.kind === 'accepted') this.accepted(sent, from);
+      if (answer.kind === 'accepted') this.countVote(sent, from);
       else {
         if (!sent.isChosen) this.leave(sent, this.options.nowMs());
         this.options.answered(from, sent, answer);
@@ -362,7 +362,7 @@ export class Turns {
     }
   }
 
-  private accepted(sent: Sent, from: MemberId): void {
+  private countVote(sent: Sent, from: MemberId): void {
     if (sent.isChosen) return;
     if (sent.attempt !== NO_ATTEMPT) {
       this.options.answered(from, sent, ACCEPTED);

@@ -354,7 +354,7 @@ export class Owner {
   private takePlain(bytes: Uint8Array, start: number, end: number, group: DurableGroup): boolean {
     const { store } = this;
     if (this.deferred.isAnyMarkAwaited || store.refusal !== undefined || store.writeDelayMs > 0) return false;
-    const sequence = this.plain.take(bytes, start, end);
+    const sequence = this.plain.accept(bytes, start, end);
     if (sequence === 0) return false;
     this.counts.accepts++;
     if (sequence > group.sequence) group.sequence = sequence;

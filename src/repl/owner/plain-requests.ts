@@ -88,7 +88,7 @@ export class PlainRequests {
    * anybody may learn of it, or 0: it is not plain. Throws `EngineError` if the engine refuses the write; only the
    * promise was raised then.
    */
-  take(bytes: Uint8Array, start: number, end: number): number {
+  accept(bytes: Uint8Array, start: number, end: number): number {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;
     if (!findAccept(bytes, start, end, places) || !isPlainString(bytes, places.state, end)) return 0;
     const { nameStart, nameEnd } = places;

@@ -325,7 +325,7 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
     if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
       this.publish(this.notes);
-      this.changed(this.modified, this.own(this.reply));
+      this.acknowledge(this.modified, this.own(this.reply));
     } else if (this.tries > MAX_TRIES && this.host.coordinator.nowMs() < this.deadlineMs) {
       // Reads see through locks: if they waited, the next transaction might be there first, again and again.
       this.tries = 0;
@@ -337,7 +337,7 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
   }
 
   /** A majority has accepted the change. */
-  private changed(version: Version, reply: Reply): void {
+  private acknowledge(version: Version, reply: Reply): void {
     const { host, client, row, level } = this;
     host.noteChange(client, row, version, false);
     if (reply instanceof ErrorReply || !host.waitsForMore(this)) {
@@ -377,7 +377,7 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
       this.failed(outcome.kind);
       return;
     }
-    this.changed(outcome.version, outcome.reply);
+    this.acknowledge(outcome.version, outcome.reply);
   }
 
   failed(reason: Failure): void {

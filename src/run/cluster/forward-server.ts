@@ -86,7 +86,7 @@ export class ForwardServer implements ServedHost {
     }
     // The payload is valid only during the call.
     const payload = pooledCopy(arrival.message.payload);
-    this.start(payload, 0, payload.length, answer);
+    this.serveRequest(payload, 0, payload.length, answer);
   };
 
   /** As `serve`, for a batch. */
@@ -105,7 +105,7 @@ export class ForwardServer implements ServedHost {
     coordinator.touchExpected();
     for (let place = 0; place < batch.count; place++) {
       const answer: Answer = (said, method) => batch.answer(place, said, method);
-      this.start(payload, batch.start(place), batch.end(place), answer);
+      this.serveRequest(payload, batch.start(place), batch.end(place), answer);
     }
   };
 
@@ -151,7 +151,7 @@ export class ForwardServer implements ServedHost {
   }
 
   /** Handles the request in payload[start, end), which does not change. */
-  private start(payload: Uint8Array, start: number, end: number, answer: Answer): void {
+  private serveRequest(payload: Uint8Array, start: number, end: number, answer: Answer): void {
     const { coordinator, isMember, levels } = this.options;
     if (!coordinator.isReady || !isMember()) {
       answer(NOT_BEGUN);
@@ -161,7 +161,7 @@ export class ForwardServer implements ServedHost {
     const run = this.free.pop() ?? new ForwardedChange(this);
     this.underway++;
     run.asked.answer = answer;
-    if (!this.read(payload, start, end, run)) {
+    if (!this.decodeInto(payload, start, end, run)) {
       this.release(run);
       return;
     }
@@ -175,7 +175,7 @@ export class ForwardServer implements ServedHost {
   }
 
   /** Fills `run` from the request in payload[start, end). False: it was handled otherwise, or refused. */
-  private read(payload: Uint8Array, start: number, end: number, run: ForwardedChange): boolean {
+  private decodeInto(payload: Uint8Array, start: number, end: number, run: ForwardedChange): boolean {
     const { answer } = run.asked;
     if (readSingle(payload, start, end, run)) {
       const command = this.commandOf(run.args);
@@ -195,7 +195,7 @@ export class ForwardServer implements ServedHost {
     }
   }
 
-  /** As `read`, for anything but a single command. Throws `DamagedError`. */
+  /** As `decodeInto`, for anything but a single command. Throws `DamagedError`. */
   private readOther(payload: Uint8Array, run: ForwardedChange): boolean {
     const { answer } = run.asked;
     if (payload[0] === ROW_OP_FORMAT) {

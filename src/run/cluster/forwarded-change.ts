@@ -116,7 +116,7 @@ export class ForwardedChange implements RowTask, RowCommand, SingleCommand {
     const read = await long;
     if (read?.isOfOneMoment === true) {
       this.reply = read.reply;
-      this.end(this.answered());
+      this.end(this.encodedAnswer());
       return;
     }
     this.mayTakeTurns = false;
@@ -126,10 +126,10 @@ export class ForwardedChange implements RowTask, RowCommand, SingleCommand {
   /** Publishes events now: the client gets its reply as soon as its node has the version. */
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
     if (this.locked === undefined && this.long === undefined && areTraces(this.notes))
-      this.asked.tellLearner(version, this.answered, home);
+      this.asked.tellLearner(version, this.encodedAnswer, home);
   }
 
-  private readonly answered = (): Uint8Array =>
+  private readonly encodedAnswer = (): Uint8Array =>
     encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply });
 
   done(outcome: ChangeOutcome<undefined>): void {
@@ -147,7 +147,7 @@ export class ForwardedChange implements RowTask, RowCommand, SingleCommand {
       });
     } else {
       host.handler.publish(this.notes);
-      this.end(this.answered());
+      this.end(this.encodedAnswer());
     }
   }
 

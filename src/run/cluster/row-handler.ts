@@ -174,7 +174,7 @@ export class RowHandler {
    * row's new state.
    */
   run(call: RowCommand, context: ClientContext, row: RowName, state: Uint8Array | undefined, ballot?: Version): Reply {
-    if (ballot !== undefined && this.isPlainSet(call)) return this.set(call.args, ballot);
+    if (ballot !== undefined && this.isPlainSet(call)) return this.runPlainSet(call.args, ballot);
     this.begin(call.database);
     this.given.give(row, state);
     const reply = this.reply(call.command, call.args, context);
@@ -190,7 +190,7 @@ export class RowHandler {
   }
 
   /** By far the most frequent change, without a view. */
-  private set({ bytes, starts, ends }: Args, modified: Version): Reply {
+  private runPlainSet({ bytes, starts, ends }: Args, modified: Version): Reply {
     const start = starts[2] as number;
     const end = ends[2] as number;
     const state = newRowState({ type: rowType.STRING, expiresAtMs: 0, modified }, end - start);
