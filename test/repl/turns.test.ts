@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { latin1 } from '../../src/bytes.ts';
 import { applyChanges, type Topology } from '../../src/cluster/topology.ts';
-import { decodeRowState } from '../../src/repl/owner/row-state.ts';
+import { decodeRowState, deletedRowState } from '../../src/repl/owner/row-state.ts';
 import { type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../src/repl/register/register-world.ts';
 import { Prng } from '../sim/prng.ts';
@@ -78,6 +78,30 @@ void test('a turn asks each owner once, whatever the number of rows', async () =
   await appendAll('a');
   assert.equal(await appendAll('b'), 4);
   assert.deepEqual(replies, [...rows.map(() => 'a '), ...rows.map(() => 'a b ')]);
+  cluster.close();
+});
+
+void test('deadlines and deletions travel in the group too', async () => {
+  const rows = Array.from({ length: 50 }, (_, i) => rowOf(`key:${i}`));
+  const cluster = new TestCluster({ members: 3, topology: sharedBy(rows), random: new Prng(1) });
+  const { coordinator } = cluster.node(1);
+  for (const row of rows) append(cluster.node(1), row, 'a', () => undefined);
+  await cluster.run(cluster.kernel.nowMs + 20);
+  const before = cluster.messages;
+  for (const [i, row] of rows.entries()) {
+    coordinator.change(
+      row,
+      (_state, ballot) => ({
+        state: i % 2 === 0 ? deletedRowState(ballot) : stringState('b', ballot, 2 ** 45),
+        reply: 0,
+      }),
+      coordinator.nowMs() + 500,
+      ({ kind }) => assert.equal(kind, 'done'),
+    );
+  }
+  await cluster.run(cluster.kernel.nowMs + 20);
+  assert.equal(cluster.messages - before, 4);
+  for (const [i, row] of rows.entries()) assert.equal(await textAt(cluster, row), i % 2 === 0 ? '' : 'b');
   cluster.close();
 });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { ErrorReply, NO_REPLY, OK, PushReply, type Reply } from '../../src/commands/reply.ts';
+import { ErrorReply, NO_REPLY, OK, PushReply, QUEUED, type Reply } from '../../src/commands/reply.ts';
 import type { ClientConnection } from '../../src/run/client-connection.ts';
 import { PendingReply } from '../../src/run/pending-reply.ts';
 import {
@@ -515,4 +515,25 @@ test('counters tell what CLIENT LIST shows', async () => {
   resp.second();
   const { bytesIn, bytesOut, idleSeconds, outputBuffer } = session.counters();
   assert.deepEqual([bytesIn, bytesOut, idleSeconds, outputBuffer], [33, 9, 1, 0]);
+});
+
+test('QUEUED waits for the EXEC that came with it, but not for long, and holds up no other reply', async () => {
+  const exec = deferred<Reply>();
+  const replies: Record<string, Reply | Promise<Reply>> = { multi: OK, incr: QUEUED, exec: exec.promise };
+  const resp = await FakeRespServer.open((_client, args) => replies[args.text(0)] ?? 7);
+  const [whole, stepwise, behind] = [resp.newConnection(), resp.newConnection(), resp.newConnection()];
+  const queued = '+OK\r\n+QUEUED\r\n';
+  whole.send('multi\r\nincr\r\nexec\r\n');
+  stepwise.send('multi\r\nincr\r\n');
+  behind.send('get\r\nmulti\r\nincr\r\nexec\r\n');
+  await resp.settle();
+  assert.deepEqual([whole.received, stepwise.received, behind.received], ['', queued, `:7\r\n${queued}`]);
+  resp.second();
+  assert.equal(whole.received, queued);
+  const late = resp.newConnection();
+  late.send('multi\r\nincr\r\nexec\r\n');
+  await resp.settle();
+  exec.resolve(1);
+  await resp.settle();
+  assert.deepEqual([whole.received, late.received], [`${queued}:1\r\n`, `${queued}:1\r\n`]);
 });
