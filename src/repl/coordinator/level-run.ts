@@ -279,9 +279,7 @@ class ReadRun implements Run {
     const isEnough = isEnoughToRead(this.level, tally, tally.currentMask, host.centres);
     this.ranked = host.coordinator.rank(isEnough ? owners.current : tally.members);
     this.spared = isEnough ? ~tally.currentMask : 0;
-    this.asked = 0;
-    this.answered = 0;
-    this.failed = 0;
+    this.asked = this.answered = this.failed = 0;
     this.best = ZERO_VERSION;
     this.state = undefined;
     this.holders = 0;
@@ -465,27 +463,28 @@ class WriteRun implements Run {
     if (this.isOver) this.leaveHint(from);
   }
 
-  /** No further try brings the write to an owner that has refused it. */
+  /** No further try brings the write to an owner that lacks it. What nobody has taken leaves no hint: it has not happened. */
   private end(): void {
     const { host, tally } = this;
     host.end(this);
     if ((this.written | this.touched) === 0) return;
-    for (const owner of tally.members) if ((this.refused & tally.bitOf(owner)) !== 0) this.leaveHint(owner);
+    const lacking = this.refused | this.missed;
+    for (const owner of tally.members) if ((lacking & tally.bitOf(owner)) !== 0) this.leaveHint(owner);
   }
 
   private leaveHint(target: MemberId): boolean {
-    const { host, request, row } = this;
-    return host.keepHint?.(target, row, request.ballot, request.value, true) === true;
+    return this.host.keepHint?.(target, this.row, this.request.ballot, this.request.value, true) === true;
   }
 
-  /** Keeps a hint for an owner that is out of reach. */
+  /** An owner is out of reach. At level `available` a hint stands in for it. */
   private miss(target: MemberId, bit: number): void {
     const { host, request } = this;
-    const isKept = this.leaveHint(target);
-    if (!isKept || this.level.name !== 'available') {
+    const isKept = (this.isOver || this.level.name === 'available') && this.leaveHint(target);
+    if (!isKept) {
       this.missed |= bit;
       return;
     }
+    this.touched |= bit;
     host.whenKept(() => {
       if (this.isOver || request !== this.request) return;
       this.written |= bit;

@@ -105,6 +105,17 @@ void test('one of three owners answers no quorum, and says so', async () => {
   assert.equal(await stage.ask(1, 'GET', 'k'), '$v');
 });
 
+void test('a write below quorum that is refused does not come later as a hint', async () => {
+  const stage = await Stage.open({ nodes: 4, seed: 2 });
+  const stranger = stage.machines.findIndex((_, index) => !stage.ownersOf('k').includes(index));
+  stage.isolate(stranger, 'both');
+  await stage.loop.advance(1_000);
+  assert.match((await stage.ask(stranger, 'KV.WITH', 'one', 'SET', 'k', 'v')) ?? '', /^-NOQUORUM/);
+  stage.network.mendAll();
+  await stage.loop.advance(5_000);
+  assert.equal(await stage.ask(stranger, 'GET', 'k'), 'nil');
+});
+
 void test('a session does not read behind what it wrote, though a majority has not got it', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 3 });
   const session = ['KV.LEVEL', 'session'];
