@@ -255,10 +255,15 @@ async function deleteAll(nodes: readonly ServerProcess[], keys: number, scanBefo
   const part = (): number => Math.max(...folderBytes(nodes).map((bytes, i) => bytes / (before[i] as number)));
   await until('the space is free', () => Promise.resolve(part() < 0.05)).catch(() => undefined);
   const seconds = (performance.now() - began) / 1000;
-  const scanAfterMs = await scanMs(nodes[0] as ServerProcess);
+  // The last deleted rows take little space, but are in the way of a walk.
+  const node = nodes[0] as ServerProcess;
+  await until('the last are removed', async () => (await info(node, 'rows_purged')) >= keys).catch(() => undefined);
+  await sleep(USUAL_MS);
+  const scanS = (performance.now() - began) / 1000;
+  const scanAfterMs = await scanMs(node);
   return (
     `deleted in ${fixed(deletedS, 0)} s; ${fixed(seconds, 0)} s later the folders have at most ${fixed(100 * part(), 1)} % of ` +
-    `${before.map(mebibytes).join(', ')}; SCAN over ${REST} keys ${fixed(scanAfterMs, 0)} ms, in a fresh cluster ${fixed(scanBeforeMs, 0)}`
+    `${before.map(mebibytes).join(', ')}; after ${fixed(scanS, 0)} s SCAN over ${REST} keys ${fixed(scanAfterMs, 0)} ms, in a fresh cluster ${fixed(scanBeforeMs, 0)}`
   );
 }
 
