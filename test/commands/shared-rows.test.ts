@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { latin1 } from '../../src/bytes.ts';
 import { ErrorReply, type Reply } from '../../src/commands/reply.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
@@ -39,7 +40,7 @@ void test('they gather at one node, and plain changes of their rows get through'
   const counts = await cluster.loop.settle(Promise.all(clients));
   await cluster.loop.settle(plain);
   const total = counts.reduce((sum, count) => sum + count, 0);
-  assert.equal(String(await cluster.run(1, 'GET', 'd')), String(total), 'each is made once');
+  assert.equal(latin1((await cluster.run(1, 'GET', 'd')) as Uint8Array), String(total), 'each is made once');
   // Where each node runs those of its own clients, most of the time goes by in waiting for locks.
   assert.ok(total > 600, `${total} in 300 ms`);
   assert.ok(changes > 20 && longestUs < 20_000, `${changes} plain changes, the longest took ${longestUs} us`);

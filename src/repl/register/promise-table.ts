@@ -62,7 +62,8 @@ export class PromiseTable {
 
   /** As `isAbove`, for the row with this record (-1: it has none), which does not speak for its slot. */
   isAboveAt(at: number, slot: number, ballot: Version): boolean {
-    if (compareVersions(this.promisedBefore, ballot) > 0 || this.isSlotAbove(slot, ballot)) return true;
+    if (compareVersions(this.promisedBefore, ballot) > 0) return true;
+    if (this.isSlotAbove(slot, ballot)) return true;
     return at >= 0 && isHigherAt(this.rows.numbers, at + PROMISE_FIELD, ballot);
   }
 

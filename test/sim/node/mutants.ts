@@ -143,7 +143,7 @@ export const mutants = {
   forgetsPromises: {
     why: 'promises of earlier lives count for nothing, and ballots are kept when an owner comes back',
     file: 'repl/register/promise-table.js',
-    find: 'if (isHigher(this.promisedBefore.stamp, this.promisedBefore.actor, stamp, actor))\n            return true;',
+    find: 'if (compareVersions(this.promisedBefore, ballot) > 0)\n            return true;',
     replace: '',
     also: { file: 'node/cluster-rows.js', find: 'this.coordinator.forgetBallots();', replace: ';' },
     nodes: 3,
