@@ -6,6 +6,14 @@ import { RespError } from '../support/resp-decoder.ts';
 import { cpuUs } from './process-cpu.ts';
 import type { Measured, Shape } from './redis-benchmark.ts';
 
+/** Transactions that are encoded in advance: the clients share the processors with the servers. */
+const READY = 2;
+
+function encoded(inside: readonly (readonly string[])[]): { bytes: Buffer; replies: number } {
+  const all = inside.length === 1 ? inside : [['MULTI'], ...inside, ['EXEC']];
+  return { bytes: Buffer.concat(all.map((words) => encodeCommand(words))), replies: all.length };
+}
+
 /**
  * Runs `shape.requests` transactions, or as many as fit into `seconds`, `shape.pipeline` of them sent together; the clients are
  * spread over `asked`.
@@ -28,6 +36,7 @@ export async function measureTransactions(
       RawClient.connect({ port: (asked[i % asked.length] as ServerProcess).port }),
     ),
   );
+  const ready = Array.from({ length: READY }, (_, number) => encoded(commands(number)));
   const run = async (client: RawClient): Promise<void> => {
     while (left > 0 && performance.now() < endMs) {
       const count = Math.min(shape.pipeline, left);
@@ -35,10 +44,10 @@ export async function measureTransactions(
       const sent: Buffer[] = [];
       let replies = 0;
       for (let i = 0; i < count; i++) {
-        const inside = commands(Math.floor(Math.random() * Math.max(1, shape.keys)));
-        const all = inside.length === 1 ? inside : [['MULTI'], ...inside, ['EXEC']];
-        sent.push(...all.map((words) => encodeCommand(words)));
-        replies += all.length;
+        const number = Math.floor(Math.random() * Math.max(1, shape.keys));
+        const transaction = ready[number] ?? encoded(commands(number));
+        sent.push(transaction.bytes);
+        replies += transaction.replies;
       }
       const started = performance.now();
       client.send(Buffer.concat(sent));
