@@ -29,6 +29,7 @@ import type { Guess } from '../transactions/row-guesses.ts';
 import { hasMarks } from '../transactions/transaction-batch.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { Writes } from '../transactions/row-writes.ts';
+import { ChosenNotices, type NoticeWorld } from './chosen-notices.ts';
 import {
   type JournaledChange,
   type JournaledTransaction,
@@ -58,7 +59,7 @@ const LOOK_MS = 10;
 /** How often a transaction may begin again because it met data that had to be read from disk. */
 const MOST_LOADS = 64;
 
-export interface WriterWorld {
+export interface WriterWorld extends NoticeWorld {
   /** The slot that has the journal. */
   readonly home: number;
   /** As `Coordinator.notChosen`. */
@@ -74,12 +75,8 @@ export interface WriterWorld {
   propose(task: RowTask, deadlineMs: number): void;
   /** Writes the entry, which is chosen, to this node's rows: see `OwnerJournals.chosen`. */
   apply(version: Version): boolean | Promise<boolean>;
-  /** Tells the other owners that the entry is chosen. */
-  tell(version: Version): void;
-  nowMs(): number;
   wallMs(): number;
   atTurnEnd(run: () => void): void;
-  after(ms: number, run: () => void): void;
   /** As `RowInterest.watched`. */
   watched(row: RowName, task: RowTask): RowTask;
   /** The row has this state now. */
@@ -96,6 +93,7 @@ const NO_CHANGES: readonly JournaledChange[] = [];
 
 export class JournalWriter {
   readonly world: WriterWorld;
+  private readonly notices: ChosenNotices;
   /** The ballot of the change that opened the journal; undefined: it is not open yet, and everything waits. */
   private id: Version | undefined = undefined;
   /** The last entry of the journal that this node knows to be chosen, and has in its rows; zero: there is none. */
@@ -118,6 +116,7 @@ export class JournalWriter {
 
   constructor(world: WriterWorld) {
     this.world = world;
+    this.notices = new ChosenNotices(world);
     this.usedMs = world.nowMs();
   }
 
@@ -217,6 +216,7 @@ export class JournalWriter {
     for (const change of changes) deadlineMs = Math.min(deadlineMs, change.deadlineMs);
     const turn = new JournalTurn(this, transactions, changes);
     this.turn = turn;
+    this.notices.followed();
     this.world.propose(turn, deadlineMs);
     return true;
   }
@@ -493,12 +493,13 @@ export class JournalWriter {
   }
 
   /**
-   * The next turn begins, or the others are told, before anybody is answered: so whoever then asks another owner finds the
-   * rows there.
+   * The next turn begins, or the others are told, before anybody is answered: so whoever then asks another owner mostly
+   * finds the rows there.
    */
   private goOn(answers: readonly (() => void)[], turn?: JournalTurn): void {
     const { world } = this;
-    if (!this.next() && turn !== undefined && turn.version.stamp !== 0) world.tell(turn.version);
+    if (!this.next() && turn !== undefined && turn.version.stamp !== 0)
+      this.notices.chosen(turn.version, turn.writes.size);
     if (turn !== undefined) for (const [row, state] of turn.writes) world.changed(row, state);
     for (const answer of answers) answer();
     if (this.locked.length > 0) this.world.after(LOOK_MS, () => this.tryLocked());
