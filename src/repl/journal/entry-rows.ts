@@ -97,13 +97,15 @@ export class EntryRows {
   }
 
   /** Whether the entry could be written after those before it: the bases of its deltas are here. */
-  canWrite({ was, writes }: Entry): Hindrance | undefined {
+  canWrite({ version, was, writes }: Entry): Hindrance | undefined {
     const { rows, copies } = this.parts;
     for (const [row, value] of writes) {
       const base = value === undefined ? undefined : decodeRowState(value).cells?.base;
       if (base === undefined) continue;
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
-      if (isAmong(was, rows.held) || (equalVersions(base, rows.held) && rows.takesDelta())) continue;
+      // It is written already: repair proposes the state of a journal again, as that of any row.
+      if (equalVersions(version, rows.held) || isAmong(was, rows.held)) continue;
+      if (equalVersions(base, rows.held) && rows.takesDelta()) continue;
       if (copies?.at(row, base) !== undefined) continue;
       const found = this.wayTo(row, base, base, was);
       if (found === undefined || 'then' in found) return found ?? 'lacking';

@@ -13,7 +13,7 @@ interface Inside {
   readonly cluster: NodeCluster | undefined;
 }
 
-function clusterOf(node: Node): NodeCluster | undefined {
+export function clusterOf(node: Node): NodeCluster | undefined {
   return (node as unknown as Inside).cluster;
 }
 

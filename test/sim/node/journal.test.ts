@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
+import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { differingRows } from './equality.ts';
+import { clusterOf, rowOf } from './inside.ts';
 import { Stage } from './stage.ts';
 
 const LEFT = '{slot}left';
@@ -102,4 +104,22 @@ void test('an owner that has missed changes of a large list takes the place of t
   assert.equal(await push(ahead), ':6');
   assert.equal(await stage.ask(behind, 'LLEN', '{slot}list'), ':6');
   assert.deepEqual(stage.violations, []);
+});
+
+void test('repair of the journal’s own row leaves it open, though its last entry has changed a large list', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 46 });
+  const { writer } = await withJournal(stage);
+  const push = (): Promise<string | undefined> => stage.ask(writer, 'RPUSH', '{slot}list', 'x'.repeat(800));
+  for (let length = 1; length <= 5; length++) assert.equal(await push(), `:${length}`);
+  await stage.loop.advance(20);
+  const { coordinator } = must(clusterOf(must(stage.machines[writer]?.node, 'the writer')), 'its cluster').rows;
+  const outcome = await stage.loop.settle(
+    new Promise<{ kind: string }>((done) => {
+      const row = journalRowOf(slotOfRow(rowOf(LEFT)));
+      coordinator.changeHead(row, (state) => ({ state, reply: 0 }), coordinator.nowMs() + 500, done);
+    }),
+  );
+  assert.equal(outcome.kind, 'done');
+  assert.equal(await push(), ':6');
+  assert.equal(await infoOf(stage, writer, 'journals'), 1);
 });
