@@ -15,6 +15,11 @@ const MAX_HZ = 500;
 const SWEEP_BUDGET_US = 25_000;
 
 export interface Background {
+  /**
+   * To be called once it is known whether rows are shared. A member that ended a row of its old copy by itself would give that
+   * deletion a new version, which wins over all that was written while it was away.
+   */
+  beginSweeps(): void;
   /** Resolves when nothing runs any more. */
   stop(): Promise<void>;
 }
@@ -42,6 +47,7 @@ class Ticker implements Background {
   private readonly mayWrite: () => boolean;
   private timer: Timer | undefined = undefined;
   private sweep: Promise<void> | undefined = undefined;
+  private maySweep = false;
   private stopped = false;
   private lastFailure = '';
 
@@ -55,6 +61,10 @@ class Ticker implements Background {
       this.timer?.cancel();
       if (!this.stopped) this.timer = server.env.timers.every(1000 / Math.min(hz, MAX_HZ), () => this.tick());
     });
+  }
+
+  beginSweeps(): void {
+    this.maySweep = true;
   }
 
   async stop(): Promise<void> {
@@ -72,7 +82,8 @@ class Ticker implements Background {
     if (this.stopped || server.keyspace.store.refusal !== undefined) return;
     this.hlc.keepAhead();
     void server.rows?.followUsers();
-    if (!server.sweepsExpired || this.sweep !== undefined || server.pause.mode !== 'none' || server.busy.isOn) return;
+    if (!this.maySweep || !server.sweepsExpired) return;
+    if (this.sweep !== undefined || server.pause.mode !== 'none' || server.busy.isOn) return;
     this.sweep = this.sweepExpired(nowUs)
       .catch((error: unknown) => this.noteFailure(error))
       .finally(() => {

@@ -106,6 +106,7 @@ export class Node {
       await takeOverUsers(node.server, isOwn);
       await node.openCluster(options, state, identity);
       purge.isAllowed = () => node.cluster?.isShared !== true;
+      node.background.beginSweeps();
       await node.server.saves.tidy();
       await node.cluster?.start((reason) =>
         node.giveUp(options, { what: 'this node cannot join its cluster', reason }),

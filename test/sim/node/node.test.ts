@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { must } from '../../../src/assert.ts';
 import { transactionMutants } from '../transaction/mutants.ts';
 import { History } from './history.ts';
 import { patched, type Patch } from './mutant-loader.ts';
@@ -114,6 +115,23 @@ void test('a write below quorum that is refused does not come later as a hint', 
   stage.network.mendAll();
   await stage.loop.advance(5_000);
   assert.equal(await stage.ask(stranger, 'GET', 'k'), 'nil');
+});
+
+void test('a member that starts slowly does not end a key whose deadline was lifted while it was away', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 6 });
+  const machine = must(stage.machines[2], 'a machine');
+  assert.equal(await stage.ask(0, 'SET', 'k', 'old', 'PX', '1000'), '+OK');
+  await stage.loop.advance(100);
+  machine.end('killed');
+  await stage.loop.advance(100);
+  assert.equal(await stage.ask(0, 'SET', 'k', 'new'), '+OK');
+  await stage.loop.advance(5_000);
+  machine.diskFaults.slowness = 100;
+  machine.start();
+  await stage.until(() => machine.node !== undefined, 'it serves', 10);
+  machine.heal();
+  await stage.loop.advance(15_000);
+  for (const index of [2, 1, 0]) assert.equal(await stage.ask(index, 'GET', 'k'), '$new');
 });
 
 void test('a session does not read behind what it wrote, though a majority has not got it', async () => {
