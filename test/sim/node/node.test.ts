@@ -126,12 +126,14 @@ void test('a member that starts slowly does not end a key whose deadline was lif
   await stage.loop.advance(100);
   assert.equal(await stage.ask(0, 'SET', 'k', 'new'), '+OK');
   await stage.loop.advance(5_000);
+  // So that it is part of every majority.
+  must(stage.machines[1], 'a machine').end('killed');
   machine.diskFaults.slowness = 100;
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves', 10);
   machine.heal();
   await stage.loop.advance(15_000);
-  for (const index of [2, 1, 0]) assert.equal(await stage.ask(index, 'GET', 'k'), '$new');
+  for (const index of [2, 0]) assert.equal(await stage.ask(index, 'GET', 'k'), '$new');
 });
 
 void test('a session does not read behind what it wrote, though a majority has not got it', async () => {
