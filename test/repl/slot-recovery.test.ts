@@ -194,6 +194,27 @@ void test('after a repair what stands apart from its head is brought anew: it ma
   cluster.close();
 });
 
+void test('after a repair a version that no other owner has is forgotten if a part of it is gone, and kept if not', async () => {
+  const cluster = newCluster();
+  const [damaged, whole] = [rowOf('damaged'), rowOf('whole')];
+  const acceptBoth = ({ owner }: TestNode, version: Version): void => {
+    const request = { kind: 'accept', ballot: version, value: collection(100, version), next: version } as const;
+    for (const row of [damaged, whole]) assert.equal(askNow(owner, { ...request, row }).kind, 'accepted');
+  };
+  for (const node of cluster.nodes) acceptBoth(node, ballot(1));
+  acceptBoth(cluster.node(1), ballot(2));
+  damage(cluster.node(1), damaged, /field1000$/, undefined);
+  const repaired = new Repaired(cluster);
+  await repaired.run();
+  for (const row of [damaged, whole]) {
+    const version = ballot(row === damaged ? 1 : 2);
+    const told = askNow(repaired.owner, { kind: 'read', row, digest: false });
+    assert.ok(told.kind === 'held');
+    assert.deepEqual([told.version, told.value], [version, collection(100, version)]);
+  }
+  cluster.close();
+});
+
 void test('a row that nobody has whole any more does not keep the others from being got back', async () => {
   const cluster = newCluster();
   const row = rowOf('key');

@@ -8,6 +8,7 @@
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
 import type { Waiter } from '../journal/waiting-line.ts';
@@ -119,7 +120,8 @@ export class OwnerRecall {
 
   /**
    * Takes another owner's version, if it is newer, whatever was promised: slot-recovery.ts says why it may. `anew`:
-   * the same version too. True: it is durable here. Requires: the slot is suspect.
+   * the same version too, and an older one in place of a row that has lost a part. True: it is durable here.
+   * Requires: the slot is suspect.
    */
   async restore(row: RowName, version: Version, value: Uint8Array | undefined, anew = false): Promise<boolean> {
     const { rows, marks, acceptor } = this.parts;
@@ -129,8 +131,9 @@ export class OwnerRecall {
       const state = value === undefined ? undefined : decodeRowState(value);
       for (;;) {
         if (this.parts.isStopped()) return false;
-        if (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
-        else if (compareVersions(rows.floor, version) >= (anew ? 1 : 0)) return true;
+        const isKept = rows.lookUpWhole(row) === lookup.MISS ? undefined : this.isKept(version, anew);
+        if (isKept === undefined) await rows.fetch(row);
+        else if (isKept) return true;
         else if (isMark && !marks.prepare(slotOfRow(row), state)) await marks.load();
         else break;
       }
@@ -142,6 +145,20 @@ export class OwnerRecall {
     } catch (error) {
       this.parts.unableFor(error);
       return false;
+    }
+  }
+
+  /** Whether the row that was looked up last stays in place of this version; undefined: fetch it. */
+  private isKept(version: Version, anew: boolean): boolean | undefined {
+    const { rows, copies } = this.parts;
+    const order = compareVersions(rows.floor, version);
+    if (!anew) return order >= 0;
+    if (order <= 0) return false;
+    try {
+      return rows.readToSend(copies?.limit ?? Infinity) ? true : undefined;
+    } catch (error) {
+      if (error instanceof EngineError && error.code === 'corruption') return false;
+      throw error;
     }
   }
 

@@ -23,7 +23,8 @@
  *
  * After a repair that has lost records, or where a damaged table has lost some (repair/damaged-tables.ts), what stands apart from a row's head (elements, a long string, the record
  * behind a flush mark) may be gone, or older than the head says, without a sign. So it is fetched again even where
- * the versions are the same. A row whose version nobody else can tell is left as it is.
+ * the versions are the same. A version that nobody else has is left as it is, unless a part of it is seen to be gone: then it is
+ * forgotten, as if its head were too. Else every change would build on it, and no other owner could ever get it.
  *
  * ```
  * RECALL request   u8 1 raise | u64 stamp, u32 actor | slots      answer   u8 1 | u8 1: trusted;  or u8 0: not yet
@@ -381,7 +382,7 @@ export class SlotRecovery {
     const held = await owner.recall.held(row);
     if (held === undefined) return false;
     const order = compareVersions(held.version, version);
-    const isRenewal = order === 0 && held.standsApart && hasLostRecords && !this.renewed.has(row);
+    const isRenewal = order >= 0 && held.standsApart && hasLostRecords && !this.renewed.has(row);
     if (order >= 0 && !isRenewal) return true;
     const answer = await this.ask(from, encodeRecall({ kind: 'read', row }), epoch);
     if (answer === undefined || this.isClosed) return false;
@@ -393,7 +394,7 @@ export class SlotRecovery {
     if (told.kind !== 'held') return false;
     if (!(await owner.recall.restore(row, told.version, told.value, isRenewal))) return false;
     this.restored++;
-    if (hasLostRecords) this.renewed.add(row);
+    if (hasLostRecords && order <= 0) this.renewed.add(row);
     return true;
   }
 
