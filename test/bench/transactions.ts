@@ -25,7 +25,7 @@ type Words = readonly string[];
 
 interface Line {
   readonly name: string;
-  readonly commands: (number: number) => readonly Words[];
+  readonly commands: (number: number, tags: readonly string[]) => readonly Words[];
   /** `commands` gets a number below it. */
   readonly keys: number;
   readonly isAlone?: boolean;
@@ -63,9 +63,9 @@ const LINES: readonly Line[] = [
     name: 'one client: MULTI, one hash tag',
     keys: 0,
     isAlone: true,
-    commands: () => increments((name) => `{u}${name}`),
+    commands: (_number, tags) => increments((name) => `{${tags[0]}}${name}`),
   },
-  { name: 'one client: SET', keys: 0, isAlone: true, commands: () => [['SET', '{u}x', 'xxx']] },
+  { name: 'one client: SET', keys: 0, isAlone: true, commands: (_number, tags) => [['SET', `{${tags[1]}}x`, 'xxx']] },
 ];
 
 interface Contender {
@@ -85,27 +85,41 @@ export async function run(words: readonly string[]): Promise<void> {
       only: { type: 'string', default: '' },
     },
   });
+  const measure = async (line: Line, servers: readonly ServerProcess[]): Promise<Measured> => {
+    const clients = line.isAlone === true ? 1 : Number(values.clients);
+    const requests = Math.ceil(Number(values.requests) / (line.isAlone === true ? 10 : 1));
+    const shape = { clients, requests, keys: line.keys, pipeline: 1, valueBytes: 3 };
+    await prepare(servers, line.before ?? []);
+    const tags = line.isAlone === true ? await forwardedTags(servers) : [];
+    return await measureTransactions(
+      servers,
+      servers,
+      shape,
+      (number) => line.commands(number, tags),
+      Number(values.seconds),
+    );
+  };
   const started: { stop(): Promise<unknown> }[] = [];
   const rows: string[][] = [];
   console.log(`${await machine()}; three nodes, ${values.clients} clients, ${values.rounds} rounds\n`);
   try {
     const contenders = await start(values.beside, started);
     const wanted = values.only.toLowerCase().split(',');
-    for (const line of LINES) {
-      if (!wanted.some((word) => line.name.toLowerCase().includes(word))) continue;
-      const clients = line.isAlone === true ? 1 : Number(values.clients);
-      const requests = Math.ceil(Number(values.requests) / (line.isAlone === true ? 10 : 1));
-      const shape = { clients, requests, keys: line.keys, pipeline: 1, valueBytes: 3 };
-      const samples = contenders.map((): Measured[] => []);
+    const lines = LINES.filter(({ name }) => wanted.some((word) => name.toLowerCase().includes(word)));
+    // Those of a client alone are compared with each other, so they take turns too; and come first, before any journal is open.
+    const alone = lines.filter(({ isAlone }) => isAlone === true);
+    for (const group of [alone, ...lines.filter((line) => !alone.includes(line)).map((line) => [line])]) {
+      const samples = group.map(() => contenders.map((): Measured[] => []));
       for (let round = 0; round < Number(values.rounds); round++) {
         const turn = [...contenders.entries()];
         for (const [i, { servers }] of round % 2 === 0 ? turn : turn.toReversed()) {
-          await prepare(servers, line.before ?? []);
-          samples[i]?.push(await measureTransactions(servers, servers, shape, line.commands, Number(values.seconds)));
+          for (const [at, line] of group.entries()) samples[at]?.[i]?.push(await measure(line, servers));
         }
       }
-      rows.push([line.name, ...samples.map(cellOf)]);
-      console.error(rows.at(-1)?.join('  '));
+      for (const [at, { name }] of group.entries()) {
+        rows.push([name, ...(samples[at] ?? []).map(cellOf)]);
+        console.error(rows.at(-1)?.join('  '));
+      }
     }
     console.log(markdownTable(['a second / p50 ms / CPU µs', ...contenders.map(({ name }) => name)], rows));
   } finally {
@@ -134,6 +148,18 @@ async function prepare([first]: readonly ServerProcess[], commands: readonly Wor
   const client = await RawClient.connect({ port: first.port });
   await client.pipeline(commands);
   await client.close();
+}
+
+/** Two hash tags whose changes the first server forwards, as it does most; in one slot a SET would go through the other's journal. */
+async function forwardedTags([first]: readonly ServerProcess[]): Promise<string[]> {
+  const client = await RawClient.connect({ port: (first as ServerProcess).port });
+  const tags: string[] = [];
+  for (let i = 0; tags.length < 2; i++) {
+    const explained = String(await client.call('KV.EXPLAIN', 'DEL', `{u${i}}`));
+    if (!explained.includes('coordinator,1,')) tags.push(`u${i}`);
+  }
+  await client.close();
+  return tags;
 }
 
 function cellOf(samples: readonly Measured[]): string {
