@@ -12,7 +12,11 @@ const PLACES = 512;
 const seen: string[] = Array.from({ length: PLACES }, () => '');
 const seenBytes = new Uint8Array(PLACES * LONGEST);
 
-function placeOf(length: number, last: number, second: number, third: number, fifth: number): number {
+function placeOf(bytes: Uint8Array, end: number, length: number): number {
+  const last = bytes[end - 1] as number;
+  const second = bytes[end - 2] as number;
+  const third = bytes[end - 3] as number;
+  const fifth = bytes[end - 5] as number;
   return (last * 7 + second * 73 + third * 31 + fifth * 151 + length * 19) & (PLACES - 1);
 }
 
@@ -20,13 +24,7 @@ function placeOf(length: number, last: number, second: number, third: number, fi
 export function recurringText(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start;
   if (length <= JOINED_TEXT || length > LONGEST) return latin1(bytes, start, end);
-  const place = placeOf(
-    length,
-    bytes[end - 1] as number,
-    bytes[end - 2] as number,
-    bytes[end - 3] as number,
-    bytes[end - 5] as number,
-  );
+  const place = placeOf(bytes, end, length);
   const known = seen[place] as string;
   const at = place * LONGEST;
   // Keys mostly differ at their ends.

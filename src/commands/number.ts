@@ -1,6 +1,6 @@
 /** Integers in the words of commands, and sums of them: see integer-text.ts. */
 
-import { pooledBytes } from '../bytes.ts';
+import { pooledBytes, writeLatin1 } from '../bytes.ts';
 import { CommandError, NOT_AN_INTEGER } from './errors.ts';
 import type { Args } from './args.ts';
 import {
@@ -50,7 +50,7 @@ export function integerBytes(value: number | bigint): Uint8Array {
   const text = String(value);
   // From the pool: memory of its own would cost more than the rest of an INCR.
   const bytes = pooledBytes(text.length);
-  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  writeLatin1(bytes, 0, text);
   return bytes;
 }
 

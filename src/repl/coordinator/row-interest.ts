@@ -86,7 +86,7 @@ export class RowInterest {
     const reader = new ByteReader(payload);
     const leaseMs = reader.u32();
     while (reader.left > 0) {
-      const row = latin1(reader.block());
+      const row = reader.name();
       if (!isRowName(row)) throw new DamagedError('somebody wants to hear of what is no row');
       this.note(from, row, leaseMs);
     }

@@ -18,6 +18,7 @@
  */
 
 import { copyOf, latin1 } from '../../bytes.ts';
+import { readU16 } from '../../cluster/big-endian.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import type { RowName } from '../register/owner-message.ts';
 import {
@@ -176,8 +177,4 @@ export class DeltaLog {
     kept.bytes += bytes;
     this.bytes += bytes;
   }
-}
-
-function readU16(bytes: Uint8Array, at: number): number {
-  return ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
 }

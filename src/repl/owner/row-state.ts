@@ -24,7 +24,7 @@
  * bytes are a delta, and make a state only together with their base (row-delta.ts).
  */
 
-import { copyInto, EMPTY, pooledBytes } from '../../bytes.ts';
+import { copyInto, EMPTY, pooledBytes, pooledCopy } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { type Head, headFlag, rowType, type RowType } from '../rows/head.ts';
@@ -278,8 +278,7 @@ export function unlockedState(state: Uint8Array): Uint8Array | undefined {
 /** The state with this modification version. */
 export function modifiedState(state: Uint8Array, modified: Version): Uint8Array {
   flagsOf(state);
-  const bytes = pooledBytes(state.length);
-  copyInto(bytes, 0, state, 0, state.length);
+  const bytes = pooledCopy(state);
   writeStamp(bytes, 3, modified.stamp);
   writeU32(bytes, 11, modified.actor);
   return bytes;

@@ -165,7 +165,12 @@ export class SlotMove {
       case 'ask':
         // The first page is all there is of empty slots, which move at once.
         if (effect.request.kind === 'fence' || effect.request.after === undefined) this.ask(effect);
-        else this.inPace(stepCost.PAGE, () => this.ask(effect));
+        else {
+          this.inPace(stepCost.PAGE, () => {
+            this.noteLongList(effect.to);
+            this.ask(effect);
+          });
+        }
         break;
       case 'settle':
         this.settle(effect);
@@ -195,7 +200,6 @@ export class SlotMove {
 
   private ask({ id, to, request }: Extract<MoveEffect, { kind: 'ask' }>): void {
     const isFence = request.kind === 'fence';
-    if (!isFence && request.after !== undefined) this.noteLongList(to);
     const payload = isFence
       ? encodeMoveRequest({ kind: 'fence', slots: this.ranges })
       : encodeListRequest({

@@ -30,6 +30,7 @@
  */
 
 import { assert, unreachable } from '../../assert.ts';
+import { writeLatin1 } from '../../bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -223,7 +224,7 @@ export function encodeRowOp(row: RowName, op: RowOp, leftMs: number, asker: Memb
   writeU32(bytes, 1, Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
   writeU32(bytes, 5, asker);
   writeU32(bytes, BEFORE_NAME - 4, row.length);
-  for (let i = 0; i < row.length; i++) bytes[BEFORE_NAME + i] = row.charCodeAt(i);
+  writeLatin1(bytes, BEFORE_NAME, row);
   bytes[nameEnd] = op.kind === 'look' && op.light === true ? opTag.lookLightly : opTag[op.kind];
   writeLock(bytes, nameEnd + 1, op.lock);
   if (op.kind === 'lock') {

@@ -170,7 +170,7 @@ function decodeAny(payload: Uint8Array): ForwardedRequest {
   const isExec = (flags & flag.EXEC) !== 0;
   const leftMs = from.u32();
   const learner = from.u32();
-  const row = latin1(from.block());
+  const row = from.name();
   if (!isRowName(row)) throw new DamagedError('a forwarded command without a row');
   const marks = isExec ? readMarks(from) : NO_MARKS;
   const count = from.u16();

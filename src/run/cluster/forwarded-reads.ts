@@ -13,7 +13,6 @@
  * Invariant: a forwarded read is not forwarded again.
  */
 
-import { latin1 } from '../../bytes.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
@@ -61,7 +60,7 @@ function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
   if (from.u8() !== READ_FORMAT) throw new DamagedError('no forwarded read');
   const flags = from.u8();
   if (flags > (flag.RESP3 | flag.ALONE | flag.ONE)) throw new DamagedError('a read with unknown flags');
-  const row = latin1(from.block());
+  const row = from.name();
   if (!isRowName(row)) throw new DamagedError('a read of what is no row');
   const command = readCommand(from, payload);
   from.finish();

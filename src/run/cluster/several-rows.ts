@@ -8,7 +8,7 @@ import type { Answer } from '../../cluster/bus.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
-import { levelText, QUORUM } from '../../repl/coordinator/level.ts';
+import { type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
 import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
@@ -322,12 +322,14 @@ export class SeveralRows {
    */
   private async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
     const { levelRun, transactions } = this.runs;
-    const wanting = [...rows].filter((row) => beyond(row) !== undefined);
+    const wanting: { row: RowName; level: Level }[] = [];
+    for (const row of rows) {
+      const level = beyond(row);
+      if (level !== undefined) wanting.push({ row, level });
+    }
     if (wanting.length === 0) return reply;
     const missing = await Promise.all(
-      wanting.map(async (row) => {
-        const level = beyond(row);
-        if (level === undefined) return undefined;
+      wanting.map(async ({ row, level }) => {
         const version = await transactions.appliedVersion(row, deadlineMs);
         if (version === undefined) return level;
         const isConfirmed = await new Promise<boolean>((resolve) => {
