@@ -81,16 +81,17 @@ export class NodeRepair implements RepairControl {
   constructor(options: NodeRepairOptions) {
     const { env, engine, keeper, calls, coordinator, hints, owner, state, ask } = options;
     this.options = options;
+    const versionAt = (at: MemberId, row: RowName, told: (version: Version | undefined) => void): void =>
+      coordinator.deliver(at, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) =>
+        told(answer.kind === 'held' ? answer.version : undefined),
+      );
     this.entropy = new AntiEntropy({
       env,
       view: keeper,
       values: engine,
       ask,
       askTrees: (owner, request) => this.askTrees(owner, request),
-      versionAt: (owner, row, told) =>
-        coordinator.deliver(owner, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) =>
-          told(answer.kind === 'held' ? answer.version : undefined),
-        ),
+      versionAt,
       bringTogether: (row, done) => coordinator.bringTogether(row, done),
       hintsBetween: (member) => Math.max(hints.count(member), this.owed.of(member)),
       writeDelayMs: () => engine.writeDelayMs,
@@ -151,15 +152,16 @@ export class NodeRepair implements RepairControl {
       trees,
       ask,
       askSelf: (request) => this.tellOfTrees(request, keeper.epoch),
+      versionAt: (at, row) => new Promise((told) => versionAt(at, row, told)),
       rowsIn: (slot) => state.counts.ofSlot(slot),
-      floorOf: (slot) => state.floors[slot] as number,
+      floorOf: (slot) => this.floorOf(slot),
       stepHere: (request) => this.takeStep(request, keeper.epoch),
     });
     this.late = new LateHints({
       coordinator,
       ask,
       view: keeper,
-      floorOf: (slot) => state.floors[slot] as number,
+      floorOf: (slot) => this.floorOf(slot),
     });
     this.damage = new DamagedTables({
       env,
@@ -247,12 +249,12 @@ export class NodeRepair implements RepairControl {
     if (!owner.refuseUpTo(slots, ceilingVersion(floor))) return false;
     if (!isOwned) return true;
     const isBehind = this.owed.total > 0 || (coordinator.copies?.lacking ?? 0) > 0;
-    if (isBehind || !(await owner.journals.stillness(slots))) return false;
-    // An open journal goes on under a ballot from before the fence; one that is opened later is above it.
-    return slots.every(({ from, end }) => {
-      for (let slot = from; slot < end; slot++) if (!owner.journals.isFree(slot)) return false;
-      return true;
-    });
+    return !isBehind && (await owner.journals.fence(slots, ceilingVersion(floor)));
+  }
+
+  /** The floor in force here: see purge.ts. */
+  floorOf(slot: number): number {
+    return this.options.state.floors[slot] as number;
   }
 
   /** Whether a hint of this version comes too late: its row may be gone already. */

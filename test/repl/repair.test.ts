@@ -7,6 +7,7 @@ import { applyChanges, foundTopology, type Topology, type TopologyChange } from 
 import { MissedWrites } from '../../src/repl/coordinator/missed-writes.ts';
 import { decodeCountRequest, encodeCounts, type ListedRow, type RowList } from '../../src/repl/owner/slot-list.ts';
 import { LackingRows } from '../../src/repl/repair/lacking-rows.ts';
+import { ZERO_VERSION } from '../../src/repl/register/version.ts';
 import { type Difference, ListComparison, type Side } from '../../src/repl/repair/list-comparison.ts';
 import { OpenSlots } from '../../src/repl/repair/open-slots.ts';
 import { encodeOwed, OwedRows } from '../../src/repl/repair/owed-rows.ts';
@@ -51,7 +52,8 @@ void test('a comparison tells each row that one owner lacks, or has in an older 
       const expected = [...new Set([...owners[0].keys(), ...owners[1].keys()])].sort().flatMap((row): Difference[] => {
         const [left, right] = [owners[0].get(row) ?? 0, owners[1].get(row) ?? 0];
         const side: Side = left > right ? 1 : 0;
-        return left === right ? [] : [{ row, version: version(Math.max(left, right)), side }];
+        const has = left === 0 || right === 0 ? ZERO_VERSION : version(Math.min(left, right));
+        return left === right ? [] : [{ row, version: version(Math.max(left, right)), side, has }];
       });
       assert.deepEqual(compare(owners, [one, other]), expected);
     }),

@@ -167,13 +167,11 @@ export class OwnerJournals implements RowListener {
     return this.openFor(slot)?.pending?.writes.has(row) === true;
   }
 
-  /** Whether some row of the slot may be pending. */
-  hasPending(slot: number): boolean {
-    return this.openFor(slot)?.pending !== undefined;
-  }
-
-  /** Settles when no row of these slots is pending; false: that takes too long. Rejects with an `EngineError`. */
-  async stillness(slots: readonly SlotRange[]): Promise<boolean> {
+  /**
+   * Settles when no row of these slots is pending, but in entries first proposed after the stamp `upTo`; false: that takes too long.
+   * Rejects with an `EngineError`.
+   */
+  async stillness(slots: readonly SlotRange[], upTo = Number.POSITIVE_INFINITY): Promise<boolean> {
     let learned = 0;
     for (const { from, end } of slots) {
       for (let slot = from; slot < end;) {
@@ -183,8 +181,24 @@ export class OwnerJournals implements RowListener {
         }
         if (++learned % LEARNED_A_TURN === 0) await turnEnd(this.parts.timers);
         if (!this.learn(slot)) await this.load(slot);
-        else if (!this.hasPending(slot)) slot++;
+        else if (!isPendingUpTo(this.openFor(slot), upTo)) slot++;
         else if (!(await this.settled(slot))) return false;
+      }
+    }
+    return true;
+  }
+
+  /**
+   * From now on no entry up to this version writes rows of these slots; false: one may still. A wide journal's ballots are those of its
+   * home, whatever was promised for the other slots. Rejects with an `EngineError`.
+   */
+  async fence(slots: readonly SlotRange[], floor: Version): Promise<boolean> {
+    if (!(await this.stillness(slots, floor.stamp))) return false;
+    for (const { from, end } of slots) {
+      for (let slot = from; slot < end; slot++) {
+        const open = this.openFor(slot);
+        if (this.states[slot] === slotState.UNKNOWN || isPendingUpTo(open, floor.stamp)) return false;
+        if (open !== undefined) this.parts.promises.raiseSlot(open.home, floor);
       }
     }
     return true;
@@ -379,6 +393,12 @@ export class OwnerJournals implements RowListener {
   close(): void {
     for (const open of this.open.values()) stopTimers(open);
   }
+}
+
+/** Whether the journal has a pending entry that was first proposed at or before this stamp. */
+function isPendingUpTo(open: Open | undefined, stamp: number): boolean {
+  const pending = open?.pending;
+  return pending !== undefined && (pending.was[0] ?? pending.version).stamp <= stamp;
 }
 
 /** Rethrows what is a bug. */

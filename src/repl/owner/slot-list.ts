@@ -19,6 +19,8 @@
 
 import { latin1 } from '../../bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Log } from '../../env.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { RowType } from '../rows/head.ts';
 import type { RowName } from '../register/owner-message.ts';
@@ -191,4 +193,15 @@ export function readSlots(reader: ByteReader): SlotRange[] {
 function flag(byte: number): boolean {
   if (byte > 1) throw new DamagedError('a flag that is neither set nor not');
   return byte === 1;
+}
+
+/** The rows in an owner's answer; undefined: there was none, or it is damaged. */
+export function listOf(answer: Uint8Array | undefined, from: MemberId, log: Log): RowList | undefined {
+  try {
+    return answer === undefined ? undefined : decodeList(answer);
+  } catch (thrown) {
+    if (!(thrown instanceof DamagedError)) throw thrown;
+    log.error('an owner listed what is no list', { from, cause: thrown.message });
+    return undefined;
+  }
 }

@@ -48,7 +48,7 @@ import type { RowName } from '../register/owner-message.ts';
 import { MovePace, stepCost } from './move-pace.ts';
 import {
   ANY_DATABASE,
-  decodeList,
+  listOf,
   encodeListRequest,
   readSlots,
   slotRanges,
@@ -240,13 +240,8 @@ export class SlotMove {
       this.highest = maxVersion(this.highest, readVersion(payload, 1));
       return { kind: 'fenced' };
     }
-    try {
-      return { kind: 'rows', ...decodeList(payload) };
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      this.world.env.log.error('an owner listed what is no list', { from, cause: thrown.message });
-      return FAILED;
-    }
+    const list = listOf(payload, from, this.world.env.log);
+    return list === undefined ? FAILED : { kind: 'rows', ...list };
   }
 
   /** Everything is settled: makes the incoming owners promise what the fenced ones had promised. */

@@ -52,12 +52,11 @@ import { slotOfRow, type RowName } from '../register/owner-message.ts';
 import type { Owner } from './owner.ts';
 import {
   ANY_DATABASE,
-  decodeList,
+  listOf,
   encodeListRequest,
   readSlots,
   slotRanges,
   writeSlots,
-  type RowList,
   type SlotRange,
 } from './slot-list.ts';
 import {
@@ -355,15 +354,8 @@ export class SlotRecovery {
     for (;;) {
       const request = encodeListRequest({ slots, database: ANY_DATABASE, deleted: true, limit: LIST_ROWS, after });
       const answer = await this.ask(from, encodeRecall({ kind: 'list', request }), epoch);
-      if (answer === undefined || this.isClosed) return false;
-      let list: RowList;
-      try {
-        list = decodeList(answer);
-      } catch (thrown) {
-        if (!(thrown instanceof DamagedError)) throw thrown;
-        env.log.error('an owner listed what is no list', { from, cause: thrown.message });
-        return false;
-      }
+      const list = this.isClosed ? undefined : listOf(answer, from, env.log);
+      if (list === undefined) return false;
       for (const { name } of list.rows) listed.add(name);
       for (let at = 0; at < list.rows.length; at += READ_WINDOW) {
         const rows = list.rows.slice(at, at + READ_WINDOW);

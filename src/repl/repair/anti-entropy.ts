@@ -21,7 +21,6 @@
 
 import { EMPTY } from '../../bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -30,11 +29,11 @@ import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { type Env, monotonicMs, sleep } from '../../env.ts';
 import type { AskMember } from '../coordinator/row-lists.ts';
-import { ANY_DATABASE, decodeList, encodeListRequest, type RowList, slotRanges } from '../owner/slot-list.ts';
+import { ANY_DATABASE, listOf, encodeListRequest, type RowList, slotRanges } from '../owner/slot-list.ts';
 import type { RowName } from '../register/owner-message.ts';
 import { compareVersions, type Version } from '../register/version.ts';
 import { type LackingRow, LackingRows } from './lacking-rows.ts';
-import { ListComparison, type Side } from './list-comparison.ts';
+import { compareLists } from './list-comparison.ts';
 import { OpenSlots, type Pair } from './open-slots.ts';
 import { type TreeRequest, unequalSlots } from './tree-answers.ts';
 
@@ -263,30 +262,23 @@ export class AntiEntropy {
   /** False: one of them did not answer. What differs is in `lacking` then, too. */
   private async compare({ member, against, slots }: Pair): Promise<boolean> {
     const owners = [member, against] as const;
-    const comparison = new ListComparison();
     const ranges = slotRanges(await this.differing(owners, slots));
     if (ranges.length === 0) return true;
-    const epoch = this.options.view.topology?.epoch ?? 0;
-    for (;;) {
-      const { wanted } = comparison;
-      if (wanted.length === 0) return true;
-      const beganMs = monotonicMs(this.options.env.clock);
-      const pages = await Promise.all(
-        wanted.map((side) => {
-          const request = { slots: ranges, database: ANY_DATABASE, deleted: true, limit: LIST_ROWS };
-          const payload = encodeListRequest({ ...request, after: comparison.after(side) });
-          return this.list(owners[side], payload, epoch);
-        }),
-      );
-      for (const [at, page] of pages.entries()) {
-        if (page === undefined || this.isClosed) return false;
-        const found = comparison.take(wanted[at] as Side, page);
-        for (const { row, version, side } of found) this.note({ row, version, to: owners[side] });
-      }
-      const restMs = Math.max(PAGE_REST_MS, monotonicMs(this.options.env.clock) - beganMs);
-      do await sleep(this.options.env.timers, Math.max(restMs, this.options.writeDelayMs()));
-      while (this.lacking.size > MAX_LACKING && !this.isClosed);
-    }
+    const { env, view, writeDelayMs } = this.options;
+    const epoch = view.topology?.epoch ?? 0;
+    const request = { slots: ranges, database: ANY_DATABASE, deleted: true, limit: LIST_ROWS };
+    return await compareLists({
+      clock: env.clock,
+      page: async (side, after) => {
+        const page = await this.list(owners[side], encodeListRequest({ ...request, after }), epoch);
+        return this.isClosed ? undefined : page;
+      },
+      found: ({ row, version, side }) => this.note({ row, version, to: owners[side] }),
+      rest: async (workedMs) => {
+        do await sleep(env.timers, Math.max(PAGE_REST_MS, workedMs, writeDelayMs()));
+        while (this.lacking.size > MAX_LACKING && !this.isClosed);
+      },
+    });
   }
 
   /** The slots whose rows are not known to be the same at both owners. */
@@ -300,15 +292,8 @@ export class AntiEntropy {
   private list(owner: MemberId, payload: Uint8Array, epoch: number): Promise<RowList | undefined> {
     const { options } = this;
     return new Promise((resolve) => {
-      options.ask(owner, { method: busMethod.LIST, payload, epoch, timeoutMs: LIST_TIMEOUT_MS }, (answered) => {
-        try {
-          resolve(answered === undefined ? undefined : decodeList(answered));
-        } catch (thrown) {
-          if (!(thrown instanceof DamagedError)) throw thrown;
-          options.env.log.error('an owner listed what is no list', { from: owner, cause: thrown.message });
-          resolve(undefined);
-        }
-      });
+      const request = { method: busMethod.LIST, payload, epoch, timeoutMs: LIST_TIMEOUT_MS };
+      options.ask(owner, request, (answered) => resolve(listOf(answered, owner, options.env.log)));
     });
   }
 

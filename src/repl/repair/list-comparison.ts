@@ -10,12 +10,13 @@
  * The lists are not of one moment, so a row that changes meanwhile may be told too: see whether the owner still lacks
  * that version before anything is done about it.
  *
- * Pure. Invariant: a row is told at most once, in the order of the names.
+ * `ListComparison` is pure; `compareLists` fetches its pages. Invariant: a row is told at most once, in the order of the names.
  */
 
+import { type Clock, monotonicMs } from '../../env.ts';
 import type { ListedRow, RowList } from '../owner/slot-list.ts';
 import type { RowName } from '../register/owner-message.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { compareVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 
 export type Side = 0 | 1;
 
@@ -24,6 +25,8 @@ export interface Difference {
   readonly row: RowName;
   readonly version: Version;
   readonly side: Side;
+  /** What it has instead; zero: nothing. */
+  readonly has: Version;
 }
 
 interface Listed {
@@ -69,14 +72,15 @@ export class ListComparison {
       const b = other.rows[other.next];
       if (a === undefined && b === undefined) break;
       if (b === undefined || (a !== undefined && a.name < b.name)) {
-        found.push({ row: (a as ListedRow).name, version: (a as ListedRow).version, side: 1 });
+        found.push({ row: (a as ListedRow).name, version: (a as ListedRow).version, side: 1, has: ZERO_VERSION });
         one.next++;
       } else if (a === undefined || b.name < a.name) {
-        found.push({ row: b.name, version: b.version, side: 0 });
+        found.push({ row: b.name, version: b.version, side: 0, has: ZERO_VERSION });
         other.next++;
       } else {
         const order = compareVersions(a.version, b.version);
-        if (order !== 0) found.push({ row: a.name, version: (order > 0 ? a : b).version, side: order > 0 ? 1 : 0 });
+        if (order > 0) found.push({ row: a.name, version: a.version, side: 1, has: b.version });
+        else if (order < 0) found.push({ row: a.name, version: b.version, side: 0, has: a.version });
         one.next++;
         other.next++;
       }
@@ -87,4 +91,28 @@ export class ListComparison {
 
 function newList(): Listed {
   return { rows: [], next: 0, isComplete: false, after: undefined };
+}
+
+export interface ComparedLists {
+  readonly clock: Clock;
+  /** The owner's page that begins after this row; undefined: there is none to be had. */
+  page(side: Side, after: RowName | undefined): Promise<RowList | undefined>;
+  found(difference: Difference): void;
+  /** Awaited after each request, which has taken so long. */
+  rest(workedMs: number): Promise<void>;
+}
+
+/** Compares two lists to their ends. False: a page was missing; what differed until then was told. */
+export async function compareLists(lists: ComparedLists): Promise<boolean> {
+  const comparison = new ListComparison();
+  for (let { wanted } = comparison; wanted.length > 0; { wanted } = comparison) {
+    const beganMs = monotonicMs(lists.clock);
+    const pages = await Promise.all(wanted.map((side) => lists.page(side, comparison.after(side))));
+    for (const [at, page] of pages.entries()) {
+      if (page === undefined) return false;
+      for (const difference of comparison.take(wanted[at] as Side, page)) lists.found(difference);
+    }
+    await lists.rest(monotonicMs(lists.clock) - beganMs);
+  }
+  return true;
 }

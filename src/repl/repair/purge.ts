@@ -7,7 +7,7 @@
  *
  * FENCE     each member keeps no hint up to F for these slots, and will keep none;
  *           each owner promises to refuse every ballot up to F                   (a promise, so restarts keep it)
- * CONVERGE  the hash trees of all owners are the same: who has a version up to F, has it everywhere
+ * CONVERGE  what one owner has up to F, all have, or something later             (convergence.ts)
  * FLOOR     each owner makes everything it has, and then each member the floor F, durable
  * PURGE     the floor is in force: deleted rows with versions up to it are gone, and are removed (gone-rows.ts)
  * ```
@@ -23,7 +23,8 @@
  *   forgotten. A hint that a crash brings back was delivered before, and is dropped (late-hints.ts).
  * - *A member that the first owner does not know of yet* and that has hints. All members answer only if they serve with
  *   the same document as the first owner. Whoever let the other one in served with a newer one before.
- * - *An entry of a journal*, whose ballot may be from before the fence. Slots with an open journal are not purged.
+ * - *An entry of a journal*, whose ballot may be from before the fence. The journal's register is fenced too, and an entry from
+ *   before is in the rows, or given up, before an owner says so.
  * - *An owner that is put back* to before the deletion. It votes on nothing before it has recovered, and learns there that
  *   what is up to the others' floor, and not with them, is gone (slot-recovery.ts).
  * - *A transaction's decision* that is applied late. It is a change of a row that has the transaction's lock, and locked rows
@@ -47,8 +48,9 @@ import { monotonicMs, sleep, type Env } from '../../env.ts';
 import type { AskMember } from '../coordinator/row-lists.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../owner/slot-list.ts';
 import { STAMPS_PER_MS } from '../register/hlc.ts';
+import { Convergence, type ConvergenceOptions } from './convergence.ts';
 import type { HashTrees } from './hash-trees.ts';
-import { encodeTreeRequest, type TreeRequest, unequalSlots } from './tree-answers.ts';
+import { encodeTreeRequest, type TreeRequest } from './tree-answers.ts';
 
 /** Ballots in use are mostly younger than this; a change under an older one begins again with PREPARE. */
 const MARGIN_MS = 60_000;
@@ -65,10 +67,6 @@ const PATIENCE_MS = 6 * 3_600_000;
 
 /** Groups of slots purged at a time: their owners make them durable together. */
 const GROUPS_AT_A_TIME = 16;
-
-/** The trees of busy slots are the same only between two writes: looked at so often. */
-const LOOKS = 5;
-const LOOK_AGAIN_MS = 100;
 
 const TIMEOUT_MS = 5_000;
 /** A floor waits until a memtable is flushed. */
@@ -111,7 +109,7 @@ export function decodePurgeRequest(payload: Uint8Array): PurgeRequest {
 }
 
 export interface PurgeOptions {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly trees: HashTrees;
   /** Rows of the slot that are not deleted. */
@@ -119,6 +117,7 @@ export interface PurgeOptions {
   readonly ask: AskMember;
   /** This node's own answer; undefined: it cannot be given now. */
   askSelf(request: TreeRequest): Promise<Uint8Array | undefined>;
+  readonly versionAt: ConvergenceOptions['versionAt'];
   /** The floor in force here. */
   floorOf(slot: number): number;
   /** Carries out a step at this node. */
@@ -213,7 +212,7 @@ export class Purge {
     if (slots === undefined || slots.length === 0) return;
     const floor = Math.floor((this.options.env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
     if (!(await this.all(round, { step: 'fence', floor, slots: slotRanges(slots) }))) return;
-    const equal = await this.converged(round.owners, slots, round.epoch);
+    const equal = await this.converged(round, slots, floor);
     if (equal.length > 0) await this.enforce(round, floor, equal);
   }
 
@@ -269,26 +268,16 @@ export class Purge {
     return !this.isClosed && answers.every((answer) => answer === stepAnswer.DONE);
   }
 
-  /** The slots in which all owners have the same rows. */
-  private async converged(owners: readonly MemberId[], slots: readonly number[], epoch: number): Promise<number[]> {
-    const { view, askSelf, env } = this.options;
-    const equal = new Set(slots);
-    for (const id of owners) {
-      if (id === view.self) continue;
-      let open = [...equal];
-      for (let looks = 0; looks < LOOKS && open.length > 0 && !this.isClosed; looks++) {
-        if (looks > 0) await sleep(env.timers, LOOK_AGAIN_MS);
-        const request = { kind: 'digests', slots: slotRanges(open) } as const;
-        const payload = encodeTreeRequest(request);
-        const [here, there] = await Promise.all([
-          askSelf(request),
-          this.tell(id, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS }),
-        ]);
-        open = unequalSlots(open, here, there) ?? open;
-      }
-      for (const slot of open) equal.delete(slot);
-    }
-    return [...equal];
+  /** The slots in which all owners agree on what is up to the floor. */
+  private converged({ owners, epoch }: Round, slots: readonly number[], floor: number): Promise<number[]> {
+    const { env, view, askSelf, versionAt } = this.options;
+    const askTrees = async (owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
+      if (this.isClosed || view.topology?.epoch !== epoch) return undefined;
+      if (owner === view.self) return await askSelf(request);
+      const payload = encodeTreeRequest(request);
+      return await this.tell(owner, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS });
+    };
+    return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(owners, slots);
   }
 
   /** A copy of the answer; undefined: there was none. */

@@ -15,15 +15,14 @@
  * work was.
  */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { monotonicMs, sleep, type Env } from '../../env.ts';
-import { decodeList, slotRanges } from '../owner/slot-list.ts';
+import { listOf, slotRanges } from '../owner/slot-list.ts';
 import { SLOT_WORDS } from './hash-trees.ts';
 import type { LackingRow } from './lacking-rows.ts';
-import { ListComparison, type Side } from './list-comparison.ts';
+import { compareLists } from './list-comparison.ts';
 import { isSameAt, isUnknownAt, type TreeRequest } from './tree-answers.ts';
 
 /** Slots compared together. */
@@ -285,41 +284,24 @@ export class TreeComparison {
 
   /** Lists the rows of these leaves at both owners; the number that differ, or undefined: one did not answer. */
   private async compareRows(member: MemberId, slot: number, leaves: number): Promise<number | undefined> {
-    const { env, view, found, writeDelayMs } = this.options;
-    const comparison = new ListComparison();
+    const { env, view, askTrees, found, writeDelayMs } = this.options;
     const owners = [view.self, member] as const;
     let count = 0;
-    for (;;) {
-      const { wanted } = comparison;
-      if (wanted.length === 0) return count;
-      const beganMs = monotonicMs(env.clock);
-      const pages = await Promise.all(
-        wanted.map((side) => {
-          const request = { kind: 'rows', slot, leaves, limit: LIST_ROWS, after: comparison.after(side) } as const;
-          return this.options.askTrees(owners[side], request);
-        }),
-      );
-      for (const [at, page] of pages.entries()) {
-        const list = page === undefined || this.isClosed ? undefined : this.listOf(member, page);
-        if (list === undefined) return undefined;
-        for (const { row, version, side } of comparison.take(wanted[at] as Side, list)) {
-          count++;
-          found({ row, version, to: owners[side] });
-        }
-      }
-      const workedMs = monotonicMs(env.clock) - beganMs;
-      const restMs = this.asked === undefined ? REST_FACTOR * workedMs : workedMs;
-      await sleep(env.timers, Math.max(MIN_REST_MS, restMs, writeDelayMs()));
-    }
-  }
-
-  private listOf(from: MemberId, page: Uint8Array): ReturnType<typeof decodeList> | undefined {
-    try {
-      return decodeList(page);
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      this.options.env.log.error('an owner listed what is no list', { from, cause: thrown.message });
-      return undefined;
-    }
+    const isCompared = await compareLists({
+      clock: env.clock,
+      page: async (side, after) => {
+        const page = await askTrees(owners[side], { kind: 'rows', slot, leaves, limit: LIST_ROWS, after });
+        return this.isClosed ? undefined : listOf(page, owners[side], env.log);
+      },
+      found: ({ row, version, side }) => {
+        count++;
+        found({ row, version, to: owners[side] });
+      },
+      rest: (workedMs) => {
+        const restMs = this.asked === undefined ? REST_FACTOR * workedMs : workedMs;
+        return sleep(env.timers, Math.max(MIN_REST_MS, restMs, writeDelayMs()));
+      },
+    });
+    return isCompared ? count : undefined;
   }
 }

@@ -46,10 +46,15 @@ export async function compared(stage: Stage): Promise<void> {
   await stage.until(isDone, 'everything is compared', 100);
 }
 
-/** One round of purges at each of these machines, of all that is older than a second. */
-export async function purge(stage: Stage, machines: readonly Machine[] = stage.machines): Promise<void> {
+/** Until none of these machines lacks a row, as far as it knows, and each has its hash trees. */
+export async function whole(stage: Stage, machines: readonly Machine[] = stage.machines): Promise<void> {
   await stage.until(() => machines.every((machine) => repairOf(machine).rowsToCopy === 0), 'nobody lacks a row', 100);
   await built(stage, machines);
+}
+
+/** One round of purges at each of these machines, of all that is older than a second. */
+export async function purge(stage: Stage, machines: readonly Machine[] = stage.machines): Promise<void> {
+  await whole(stage, machines);
   await stage.loop.advance(1_100);
   for (const machine of machines) repairOf(machine).flushes.gapMs = 0;
   for (const machine of machines) {

@@ -8,7 +8,7 @@ import { Prng } from '../prng.ts';
 import { SimDisk } from '../disk.ts';
 import { differingRows } from './equality.ts';
 import { ownerCountsOf, rowOf } from './inside.ts';
-import { clusterOf, deletedRows, purge, repairOf } from './inside-repair.ts';
+import { clusterOf, compared, deletedRows, purge, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
 import { Stage } from './stage.ts';
 
@@ -121,3 +121,42 @@ void test('an older copy of a directory brings back no row whose deletion is gon
   await expectGone(stage, KEYS);
   assert.equal(stage.violations.length, 1, 'it has ended by itself, once');
 });
+
+/** Takes the oldest job, and adds one, as a queue does. */
+const NEXT_JOB = `local n = redis.call('INCR', KEYS[1])
+redis.call('SET', KEYS[2] .. (n + 300), 'job')
+return redis.call('DEL', KEYS[2] .. n)`;
+
+for (const [where, prefix] of [
+  ['one slot', '{queue}'],
+  ['all slots', 'queue:'],
+] as const) {
+  void test(`the jobs that a queue in ${where} has deleted are removed while it never rests`, async () => {
+    const stage = await Stage.open({ nodes: 3, seed: 28 });
+    const { loop, machines } = stage;
+    const queue = { isOpen: true };
+    let jobs = 0;
+    const work = async (index: number): Promise<void> => {
+      for (; queue.isOpen; jobs++) {
+        assert.match((await stage.begin(index, 'EVAL', NEXT_JOB, '2', `${prefix}id`, prefix)) ?? '', /^:[01]$/);
+      }
+    };
+    const first = work(0);
+    await stage.until(() => jobs > 100, 'there is a journal', 10);
+    const workers = Promise.all([first, work(1), work(2)]);
+    await stage.until(() => jobs > 800, 'jobs are deleted', 100);
+    const hasJournal = (): boolean => machines.some((machine) => clusterOf(machine).owner.journals.opened.length > 0);
+    const deleted = Math.min(...machines.map(deletedRows));
+    assert.ok(deleted > 400 && hasJournal());
+    await purge(stage);
+    for (const machine of machines) assert.ok(repairOf(machine).report().rowsPurged >= deleted);
+    assert.ok(hasJournal());
+    queue.isOpen = false;
+    await loop.settle(workers);
+    await compared(stage);
+    await loop.advance(1_000);
+    assert.equal(await stage.ask(0, 'DBSIZE'), ':301');
+    await expectGone(stage, [`${prefix}301`, `${prefix}${jobs}`]);
+    assert.deepEqual(stage.violations, []);
+  });
+}

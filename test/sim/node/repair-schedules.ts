@@ -1,12 +1,14 @@
 /** Directed schedules (schedules.ts) about owners that hold different rows, and deleted rows that must not return. */
 
-import { must } from '../../../src/assert.ts';
+import { assert, must } from '../../../src/assert.ts';
 import { priority } from '../../../src/cluster/frame.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
+import { deletedRowState } from '../../../src/repl/owner/row-state.ts';
+import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { headKey } from '../../../src/repl/rows/row-key.ts';
 import { differingRows } from './equality.ts';
-import { built, clusterOf, compared, purge } from './inside-repair.ts';
-import { memberOf } from './inside.ts';
+import { built, clusterOf, compared, purge, repairOf, whole } from './inside-repair.ts';
+import { memberOf, rowOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { Stage } from './stage.ts';
 
@@ -14,6 +16,8 @@ const KEYS = Array.from({ length: 20 }, (_, i) => `key${i}`);
 
 /** Until what is under way has come to all owners. */
 const WRITTEN_MS = 1_000;
+/** Enough for a few messages, and too short for a ballot to count as old. */
+const MOMENT_MS = 40;
 /** Until a node that is back has what others kept for it. */
 const BACK_MS = 8_000;
 
@@ -154,4 +158,63 @@ export async function killedAfterStop(seed: number): Promise<string | undefined>
   await stage.until(() => machine.node !== undefined, 'it serves once more', 1);
   await loop.advance(BACK_MS);
   return verdict(stage);
+}
+
+/** Transactions on these keys go over several slots, and so open the journal of all slots. */
+const BOTH = `redis.call('SET', KEYS[1], 'v') return redis.call('SET', KEYS[2], 'v')`;
+
+/**
+ * The next ballot of a journal is older than the fence of a purge. A deletion under it would count as gone at once, at each owner that has it,
+ * whether the others have it or not.
+ */
+export async function deletedInJournal(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const { loop } = stage;
+  const [home] = stage.ownersOf('');
+  const tag = must(
+    KEYS.find((key) => stage.ownersOf(key)[0] !== home),
+    'slots have different first owners',
+  );
+  const [early, late] = [`{${tag}}early`, `{${tag}}late`];
+  const [writer] = stage.ownersOf(tag) as [number];
+  const first = stage.machines[writer] as Machine;
+  await whole(stage);
+  await stage.ask(writer, 'SET', late, 'v');
+  for (let i = 0; i < 100; i++) await stage.ask(writer, 'EVAL', BOTH, '2', early, 'other');
+  await stage.ask(writer, 'DEL', early);
+  await loop.advance(MOMENT_MS);
+  for (const machine of stage.machines) repairOf(machine).flushes.gapMs = 0;
+  repairOf(first).purge.marginMs = 0;
+  const purged = repairOf(first).purge.look(true);
+  await loop.advance(MOMENT_MS);
+  await stage.ask(writer, 'DEL', late);
+  const { coordinator, owner } = clusterOf(first);
+  const { stamp } = must(owner.held(rowOf(late)), 'an owner has it').version;
+  assert(coordinator.journals?.writerOf(0) !== undefined, 'the journal is open');
+  await loop.settle(purged);
+  const floor = repairOf(first).floorOf(slotOfRow(rowOf(late)));
+  assert(floor > 0, 'a purge was made');
+  await loop.advance(WRITTEN_MS);
+  await built(stage);
+  return verdict(stage, stamp > floor ? undefined : 'a row was deleted after the fence, under a version below it');
+}
+
+/** An owner has missed a deletion, and nobody knows: digests differ at each look, like those of a slot that is written all the time. */
+export async function missedInBusySlot(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const { loop, machines } = stage;
+  const [key] = KEYS as [string];
+  const [first, second] = stage.ownersOf(key).map((index) => machines[index]) as [Machine, Machine];
+  await stage.ask(0, 'SET', key, 'v');
+  await whole(stage);
+  for (const machine of machines) repairOf(machine).pause(true);
+  const version = clusterOf(first).coordinator.newVersion();
+  for (const machine of [first, second]) {
+    await loop.settle(clusterOf(machine).owner.recall.restore(rowOf(key), version, deletedRowState(version)));
+  }
+  await purge(stage);
+  first.end('killed');
+  await loop.advance(WRITTEN_MS);
+  const reply = await stage.ask(machines.indexOf(second), 'GET', key);
+  return stage.violations[0] ?? (reply === 'nil' ? undefined : `${key} was deleted, and is ${reply}`);
 }

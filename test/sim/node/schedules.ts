@@ -7,7 +7,15 @@ import { must } from '../../../src/assert.ts';
 import { noFaults } from '../disk.ts';
 import { journalOfOldRows, lonelyJournal } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
-import { changedRows, deletedWhileAway, killedAfterStop, lateWrite, writtenOutside } from './repair-schedules.ts';
+import {
+  changedRows,
+  deletedInJournal,
+  deletedWhileAway,
+  missedInBusySlot,
+  killedAfterStop,
+  lateWrite,
+  writtenOutside,
+} from './repair-schedules.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
@@ -492,6 +500,8 @@ export const schedules = {
   refusedTopology,
   deletedWhileAway,
   writtenOutside,
+  deletedInJournal,
+  missedInBusySlot,
   lateWrite,
   changedRows,
   killedAfterStop,
