@@ -62,9 +62,9 @@ void test('fence at a majority, then lists page by page, each row settled once, 
   assert.deepEqual(script.start(), ['fence>1', 'fence>2', 'fence>3']);
   assert.deepEqual(script.answer(1, { kind: 'fenced' }), [], 'one of three is no majority: nothing is listed yet');
   assert.deepEqual(script.answer(2, { kind: 'fenced' }), ['list>1 after undefined', 'list>2 after undefined']);
-  assert.deepEqual(script.rows(1, 'a b', false), ['list>1 after b']);
-  assert.deepEqual(script.rows(2, 'b c', true), [], 'the other list may still show which versions are chosen');
-  assert.deepEqual(script.rows(1, '', true), ['settle a', 'copy b>4,5,6'], 'two are settled at a time');
+  assert.deepEqual(script.rows(1, 'a b', false), [], 'the other list may still show which versions are chosen');
+  assert.deepEqual(script.rows(2, 'b c', true), ['settle a', 'copy b>4,5,6', 'list>1 after b']);
+  assert.deepEqual(script.rows(1, '', true), [], 'two are settled at a time');
   assert.deepEqual(script.settled('a'), ['settle c']);
   assert.deepEqual(script.settled('b'), []);
   assert.deepEqual(script.core.progress, { settled: 2, found: 3 });
@@ -114,10 +114,10 @@ void test('an owner is given up: only rows that the others have in different ver
   script.start();
   script.answer(1, { kind: 'fenced' });
   script.answer(2, { kind: 'fenced' });
-  assert.deepEqual(script.rows(1, 'a:1 b:1', false), ['list>1 after b'], 'the other one may have the same');
+  assert.deepEqual(script.rows(1, 'a:1 b:1', false), [], 'the other one may have the same');
+  assert.deepEqual(script.rows(2, 'a:1 b:2', false), ['settle b', 'list>1 after b', 'list>2 after b']);
   assert.deepEqual(script.rows(1, 'c:1 d:1', true), []);
-  assert.deepEqual(script.rows(2, 'a:1 b:2', false), ['list>2 after b']);
-  assert.deepEqual(script.rows(2, 'c:1 e:1', true), ['settle b', 'settle d']);
+  assert.deepEqual(script.rows(2, 'c:1 e:1', true), ['settle d']);
   assert.deepEqual(script.settled('b'), ['settle e']);
   assert.deepEqual(script.settled('d'), []);
   assert.deepEqual(script.settled('e'), ['done']);
@@ -152,7 +152,7 @@ void test('rows are not settled before all owners that stay have listed, unless 
   assert.deepEqual(script.rows(2, 'a', true), []);
   const told: string[] = [];
   while (script.nowMs < 4 * LIMITS.timeoutMs && !told.includes('settle a')) told.push(...script.wake());
-  assert.deepEqual(told, ['fence>3', 'fence>3', 'fence>3', 'settle a']);
+  assert.deepEqual(told, ['fence>3', 'fence>3', 'settle a']);
   assert.equal(script.nowMs, 3 * LIMITS.timeoutMs);
 });
 
@@ -165,4 +165,28 @@ void test('a newcomer gets copies of what a majority has in one version; the res
   assert.deepEqual(script.rows(2, 'a:1 b:2', true), ['copy a>4', 'settle b']);
   assert.deepEqual(script.settled('a'), []);
   assert.deepEqual(script.settled('b'), ['done']);
+});
+
+void test('nothing more is listed while a page of rows waits to be settled', () => {
+  const script = new Script({ current: [1], incoming: [1, 4] });
+  script.start();
+  script.answer(1, { kind: 'fenced' });
+  assert.deepEqual(script.rows(1, 'a b', false), ['copy a>4', 'copy b>4', 'list>1 after b']);
+  assert.deepEqual(script.rows(1, 'c d', false), []);
+  assert.deepEqual(script.settled('a'), ['copy c>4', 'list>1 after d']);
+});
+
+void test('an owner that comes late lists from where the others are, and may then be part of the majority', () => {
+  const script = new Script();
+  script.start();
+  script.answer(1, { kind: 'fenced' });
+  script.answer(2, { kind: 'fenced' });
+  script.rows(1, 'a b', false);
+  assert.deepEqual(script.rows(2, 'a b', false), ['copy a>4,5,6', 'copy b>4,5,6', 'list>1 after b', 'list>2 after b']);
+  script.settled('a');
+  script.settled('b');
+  assert.deepEqual(script.answer(3, { kind: 'fenced' }), ['list>3 after b']);
+  assert.deepEqual(script.rows(3, 'c', true), []);
+  assert.deepEqual(script.rows(1, 'c', true), ['copy c>4,5,6']);
+  assert.deepEqual(script.settled('c'), ['done']);
 });

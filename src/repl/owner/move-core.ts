@@ -22,6 +22,11 @@
  * before the fence would stand at a majority of O, so at one of the fenced owners that listed this one (mutants comparesNames,
  * copiesMinority). What they list is durable there (owner-door.ts).
  *
+ * Lists and copies go side by side, in the order of the names. The *horizon* is the row up to which a majority of O has listed, and
+ * so have all of O that stay, unless they are silent; rows up to it are judged and forgotten. The arguments above are about one row
+ * each, so it does not matter that the majority may be another one for the next row. Nobody lists far ahead: a move needs memory
+ * for a few pages, however large the slot, and a row is copied while the block that it was listed from is still in the cache.
+ *
  * A pure state machine. It keeps nothing that cannot be found out again: if the node that drives the move crashes,
  * another one starts over from the document.
  */
@@ -110,8 +115,8 @@ interface Source {
   after: RowName | undefined;
   /** Number of its open question; 0: none. */
   asked: number;
-  /** When it last gave an answer of use, or was first asked. */
-  answeredMs: number;
+  /** Since when it is asked without an answer of use; undefined: it is not. */
+  wantedMs: number | undefined;
 }
 
 /** The version in which a row was first listed, and the current owners that list it so: the bits of their sources. */
@@ -120,16 +125,21 @@ interface Listed {
   at: number;
 }
 
+/** A place in the order of the rows: behind this row, before all, or behind all. */
+type Place = RowName | undefined | typeof END;
+const END = Symbol('end');
+
 export class MoveCore {
   private readonly slot: number;
   private readonly limits: MoveLimits;
   private readonly sources: readonly Source[];
   private readonly incoming: readonly MemberId[];
-  /** Rows that were listed, whether settled or not. */
-  private readonly known = new Map<RowName, Listed>();
-  /** Rows to be settled, from `firstWaiting` on. */
-  private waiting: RowName[] = [];
-  private firstWaiting = 0;
+  private horizon: Place = undefined;
+  /** Rows that were listed beyond the horizon. */
+  private readonly ahead = new Map<RowName, Listed>();
+  /** Rows up to the horizon that are not settled yet; those of them that nothing is under way for. */
+  private readonly open = new Map<RowName, ChosenCopy | undefined>();
+  private readonly waiting: RowName[] = [];
   private settling = 0;
   private settledRows = 0;
   private readonly alarms = new DueHeap<number | RowName>();
@@ -147,7 +157,7 @@ export class MoveCore {
       state: 'unknown',
       after: undefined,
       asked: 0,
-      answeredMs: 0,
+      wantedMs: undefined,
     }));
   }
 
@@ -157,7 +167,7 @@ export class MoveCore {
 
   /** Rows settled, and rows found so far. */
   get progress(): { readonly settled: number; readonly found: number } {
-    return { settled: this.settledRows, found: this.known.size };
+    return { settled: this.settledRows, found: this.settledRows + this.open.size + this.ahead.size };
   }
 
   /** `nowMs`: monotonic milliseconds. */
@@ -165,14 +175,13 @@ export class MoveCore {
     if (this.over) return [];
     switch (event.kind) {
       case 'start':
-        for (const source of this.sources) source.answeredMs = nowMs;
         break;
       case 'answer':
         this.take(event.id, event.answer, nowMs);
         break;
       case 'settled':
         this.settling--;
-        if (event.done) this.settledRows++;
+        if (event.done) this.settledRows += Number(this.open.delete(event.row));
         else this.alarms.add(nowMs + this.limits.retryMs, event.row);
         break;
       case 'wake':
@@ -194,7 +203,7 @@ export class MoveCore {
       this.alarms.add(nowMs + this.limits.retryMs, source.asked);
       return;
     }
-    source.answeredMs = nowMs;
+    source.wantedMs = undefined;
     if (answer.kind === 'fenced') source.state = 'fenced';
     else {
       for (const row of answer.rows) this.note(row, source);
@@ -204,11 +213,10 @@ export class MoveCore {
 
   private note({ name, version }: MovingRow, source: Source): void {
     source.after = name;
-    let listed = this.known.get(name);
-    if (listed === undefined) {
-      this.known.set(name, (listed = { version, at: 0 }));
-      this.waiting.push(name);
-    } else if (!equalVersions(listed.version, version)) return;
+    if (!isBefore(this.horizon, name)) return;
+    let listed = this.ahead.get(name);
+    if (listed === undefined) this.ahead.set(name, (listed = { version, at: 0 }));
+    else if (!equalVersions(listed.version, version)) return;
     listed.at |= source.bit;
   }
 
@@ -224,44 +232,58 @@ export class MoveCore {
 
   /** Asks and settles as much as the limits allow; ends when nothing is left. */
   private goOn(nowMs: number): void {
-    const fenced = this.isMajority((source) => source.state !== 'unknown');
+    this.advance(nowMs);
+    this.settleWaiting();
+    const isListed = this.isMajority(({ state }) => state === 'listed');
+    if (isListed && this.open.size === 0 && this.ahead.size === 0) {
+      this.over = true;
+      this.effects.push({ kind: 'done' });
+      return;
+    }
+    const { slot, horizon, limits } = this;
+    if (horizon === END) return;
+    const mayList = this.isMajority(({ state }) => state !== 'unknown') && this.waiting.length < limits.listLimit;
     for (const source of this.sources) {
-      if (source.asked !== 0 || source.state === 'listed') continue;
-      if (source.state === 'unknown') this.ask(source, { kind: 'fence', slot: this.slot }, nowMs);
-      else if (fenced) {
-        const { after } = source;
-        this.ask(source, { kind: 'list', slot: this.slot, after, limit: this.limits.listLimit }, nowMs);
+      if (source.asked !== 0) continue;
+      if (source.state === 'unknown') this.ask(source, { kind: 'fence', slot }, nowMs);
+      else if (mayList && !isBefore(horizon, placeOf(source))) {
+        this.ask(source, { kind: 'list', slot, after: horizon, limit: limits.listLimit }, nowMs);
       }
     }
-    if (!this.awaitsLists(nowMs)) this.settleWaiting();
-    const listed = this.isMajority((source) => source.state === 'listed');
-    if (!listed || this.settledRows < this.known.size) return;
-    this.over = true;
-    this.effects.push({ kind: 'done' });
   }
 
-  /** Whether lists that are still to come may show what is settled, or chosen. */
-  private awaitsLists(nowMs: number): boolean {
-    if (!this.isMajority(({ state }) => state === 'listed')) return true;
+  /** Moves the horizon as far as the lists allow, and judges the rows that it passes. */
+  private advance(nowMs: number): void {
     const patienceMs = PATIENCE_TIMEOUTS * this.limits.timeoutMs;
-    const missing = this.sources.filter(({ member, state }) => state !== 'listed' && this.incoming.includes(member));
-    return missing.length > 0 && !missing.some(({ answeredMs }) => nowMs - answeredMs >= patienceMs);
+    const isAwaited = ({ member, wantedMs = nowMs }: Source): boolean =>
+      this.incoming.includes(member) && nowMs - wantedMs < patienceMs;
+    let { horizon } = this;
+    for (const source of this.sources) {
+      const place = placeOf(source);
+      if (!isBefore(horizon, place)) continue;
+      const isThere = (each: Source): boolean => !isBefore(placeOf(each), place);
+      if (this.isMajority(isThere) && this.sources.every((each) => isThere(each) || !isAwaited(each))) horizon = place;
+    }
+    if (horizon === this.horizon) return;
+    this.horizon = horizon;
+    for (const [row, listed] of this.ahead) {
+      if (isBefore(horizon, row)) continue;
+      this.ahead.delete(row);
+      const copy = this.chosenCopy(row, listed);
+      if (copy?.to.length === 0) this.settledRows++;
+      else {
+        this.open.set(row, copy);
+        this.waiting.push(row);
+      }
+    }
   }
 
   private settleWaiting(): void {
-    while (this.settling < this.limits.settleWindow && this.firstWaiting < this.waiting.length) {
-      const row = this.waiting[this.firstWaiting++] as RowName;
-      const copy = this.chosenCopy(row);
-      if (copy?.to.length === 0) {
-        this.settledRows++;
-        continue;
-      }
+    const room = this.limits.settleWindow - this.settling;
+    for (const row of this.waiting.splice(0, room)) {
       this.settling++;
-      this.effects.push({ kind: 'settle', row, copy });
+      this.effects.push({ kind: 'settle', row, copy: this.open.get(row) });
     }
-    if (this.firstWaiting < this.waiting.length) return;
-    this.waiting = [];
-    this.firstWaiting = 0;
   }
 
   /** Whether a version is chosen that so many current owners list. Broken by a mutant of test/sim/cluster/mutants.ts. */
@@ -270,17 +292,17 @@ export class MoveCore {
   }
 
   /** undefined: it is not known which version is chosen, or some owner that stays has told nothing. */
-  private chosenCopy(row: RowName): ChosenCopy | undefined {
-    const { version, at } = this.known.get(row) as Listed;
+  private chosenCopy(row: RowName, { version, at }: Listed): ChosenCopy | undefined {
     const having = this.sources.filter(({ bit }) => (at & bit) !== 0);
     if (!this.isChosen(having.length)) return undefined;
     const to = this.incoming.filter((member) => !having.some((source) => source.member === member));
-    const isSilent = this.sources.some(({ member, state }) => state !== 'listed' && to.includes(member));
+    const isSilent = this.sources.some((source) => isBefore(placeOf(source), row) && to.includes(source.member));
     return isSilent ? undefined : { version, to };
   }
 
   private ask(source: Source, request: MoveRequest, nowMs: number): void {
     source.asked = ++this.lastId;
+    source.wantedMs ??= nowMs;
     this.alarms.add(nowMs + this.limits.timeoutMs, source.asked);
     this.effects.push({ kind: 'ask', id: source.asked, to: source.member, request });
   }
@@ -288,4 +310,14 @@ export class MoveCore {
   private isMajority(is: (source: Source) => boolean): boolean {
     return 2 * this.sources.filter(is).length > this.sources.length;
   }
+}
+
+/** How far the owner has listed. */
+function placeOf({ state, after }: Source): Place {
+  return state === 'listed' ? END : after;
+}
+
+function isBefore(one: Place, other: Place): boolean {
+  if (one === END || other === undefined) return false;
+  return one === undefined || other === END || one < other;
 }

@@ -6,7 +6,7 @@
 import { monotonicMs, type Env } from '../../env.ts';
 
 /** What the steps of a move cost, as shares of what is begun between two pauses: about half a millisecond of work. */
-export const stepCost = { COPY: 1 / 16, PAGE: 1 } as const;
+export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
 
 /** A pause, as a share of the work before it. */
 const REST_SHARE = 0.5;
