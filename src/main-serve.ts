@@ -122,6 +122,8 @@ class Service {
     const { config, log } = this;
     // A node is a process for one core: parallel garbage collection takes time from its neighbours (8 % at P16).
     setFlagsFromString('--no-parallel-scavenge');
+    // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
+    setFlagsFromString('--heap-growing-percent=200');
     const env = createNodeEnv({ log });
     keepPrintsSecret(env.random);
     env.disk.makeDirectory(config.get('dir'));

@@ -46,12 +46,15 @@ export const defaultTableCacheOptions = {
   maxOpenFiles: 512,
 };
 
+/** Buffers kept for blocks that are read ahead: with new memory for each read a scan would set off one full garbage collection after another. */
+const SPARE_BUFFERS = 8;
+
 /** Something to be read: bytes [offset, offset + length) of a table's file, and who receives them. */
 interface Piece {
   readonly offset: number;
   readonly length: number;
-  /** Whether it is a single block. */
-  readonly isBlock: boolean;
+  /** Of several `blocks` copies are kept; of the others the memory itself. */
+  readonly kind: 'block' | 'blocks' | 'index';
   /**
    * `count`: how many bytes were read. `frame`: the memory of `bytes`, if it is a frame; returns true if it keeps
    * that. Throws `corruption`.
@@ -71,6 +74,7 @@ export class TableCache {
   /** In the order of their last use, once half of the allowed files are open. */
   readonly #files = new Map<number, DiskFile>();
   readonly #loading = new Map<string, Promise<void>>();
+  readonly #spare: ArrayBufferLike[] = [];
   /** Tables with a tail, and the position of the clock's hand. */
   #withTail: Table[] = [];
   #hand = 0;
@@ -159,8 +163,8 @@ export class TableCache {
     for (let attempt = 1; ; attempt++) {
       const piece = this.#pieceFor(table, missing, readAheadBytes);
       if (piece === undefined) return;
-      const frame = piece.isBlock ? this.blocks.frameFor(piece.length) : undefined;
-      const bytes = frame === undefined ? new Uint8Array(piece.length) : frame.bytes;
+      const frame = piece.kind === 'block' ? this.blocks.frameFor(piece.length) : undefined;
+      const bytes = frame?.bytes ?? this.#memoryFor(piece);
       let taken = false;
       try {
         taken = piece.take(bytes, await this.#file(table.meta.number).read(bytes, piece.offset), frame);
@@ -168,7 +172,7 @@ export class TableCache {
       } catch (error) {
         this.#judge(table, error, attempt);
       } finally {
-        if (frame !== undefined && !taken) this.blocks.giveBack(frame);
+        if (!taken) this.#release(piece, bytes, frame);
       }
     }
   }
@@ -189,8 +193,8 @@ export class TableCache {
       const piece = this.#pieceFor(table, missing, readAheadBytes);
       if (piece === undefined) return true;
       if (piece.length > MAX_BYTES_NOW) return false;
-      const frame = piece.isBlock ? this.blocks.frameFor(piece.length) : undefined;
-      const bytes = frame === undefined ? new Uint8Array(piece.length) : frame.bytes;
+      const frame = piece.kind === 'block' ? this.blocks.frameFor(piece.length) : undefined;
+      const bytes = frame?.bytes ?? this.#memoryFor(piece);
       let taken = false;
       try {
         taken = piece.take(bytes, this.#file(table.meta.number).readSync(bytes, piece.offset), frame);
@@ -199,9 +203,22 @@ export class TableCache {
       } catch (error) {
         this.#judge(table, error, attempt);
       } finally {
-        if (frame !== undefined && !taken) this.blocks.giveBack(frame);
+        if (!taken) this.#release(piece, bytes, frame);
       }
     }
+  }
+
+  #memoryFor({ kind, length }: Piece): Uint8Array {
+    const spare = kind === 'blocks' ? this.#spare.pop() : undefined;
+    return spare !== undefined && spare.byteLength >= length
+      ? new Uint8Array(spare, 0, length)
+      : new Uint8Array(length);
+  }
+
+  /** A read is over. `frame`: one that no block has taken. */
+  #release({ kind }: Piece, bytes: Uint8Array, frame: Frame | undefined): void {
+    if (frame !== undefined) this.blocks.giveBack(frame);
+    else if (kind === 'blocks' && this.#spare.length < SPARE_BUFFERS) this.#spare.push(bytes.buffer);
   }
 
   /**
@@ -276,7 +293,7 @@ export class TableCache {
     return {
       offset,
       length: tailBytes,
-      isBlock: false,
+      kind: 'index',
       take: (bytes, count) => {
         const tail = parseTail(whole(bytes, count, number, offset), number, fileBytes);
         if (this.#tables.get(number) !== table || table.tail !== undefined) return false;
@@ -304,7 +321,7 @@ export class TableCache {
     return {
       offset,
       length,
-      isBlock: false,
+      kind: 'index',
       take: (bytes, count) => {
         const payload = openPiece(whole(bytes, count, number, offset), 0, length, number, offset);
         if (table.partitions[partition]?.bytes !== undefined || this.#tables.get(number) !== table) return false;
@@ -349,7 +366,7 @@ export class TableCache {
       }
       return taken;
     };
-    return { offset, length: index.offset(end) - offset, isBlock: end - first === 1, take };
+    return { offset, length: index.offset(end) - offset, kind: end - first === 1 ? 'block' : 'blocks', take };
   }
 
   /** Adds a block that was read together with others, as a copy: a view would keep all of them in memory. */
