@@ -114,9 +114,10 @@ export interface Thread<Job, Result> {
 export interface Threads {
   /**
    * Starts the module `moduleUrl` in a thread. Its default export is `(job, disk, stopped) => Result`, a synchronous
-   * function; the simulator calls it directly. `stopped()` is true as soon as the thread is being closed.
+   * function; the simulator calls it directly. `stopped()` is true as soon as the thread is being closed. `yields`: nobody waits for its
+   * jobs, so where processors are short others come first.
    */
-  start<Job, Result>(moduleUrl: string, name: string): Thread<Job, Result>;
+  start<Job, Result>(moduleUrl: string, name: string, options?: { readonly yields: boolean }): Thread<Job, Result>;
 }
 
 export type LogFields = Readonly<Record<string, unknown>>;

@@ -3,6 +3,7 @@
  * that still wait when the thread is closed fail with the code THREAD_CLOSED.
  */
 
+import { constants, getPriority, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { must } from '../assert.ts';
 import type { Disk } from '../env.ts';
@@ -13,12 +14,26 @@ interface JobModule {
   default(this: void, job: unknown, disk: Disk, stopped: () => boolean): unknown;
 }
 
+/** Leaves such a thread a quarter of a processor that the event loop wants too: with less, writers would soon wait for compaction. */
+const NICER = 5;
+
 const port = must(parentPort, 'this module runs in a thread');
 const start = workerData as ThreadStart;
 const flag = new Int32Array(start.stopped);
 const disk = new NodeDisk();
 const stopped = (): boolean => Atomics.load(flag, 0) !== 0;
+if (start.yields) stepBack();
 const { default: runJob } = (await import(start.moduleUrl)) as JobModule;
+
+/** Only on Linux is the priority that of a thread: elsewhere the event loop would lose its own. */
+function stepBack(): void {
+  if (process.platform !== 'linux') return;
+  try {
+    setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICER));
+  } catch {
+    // It is as good with the usual priority, only less polite.
+  }
+}
 
 function outcomeOf(job: unknown): Outcome {
   if (stopped()) {

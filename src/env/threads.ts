@@ -23,6 +23,8 @@ export type ThreadMessage = { readonly job: unknown } | { readonly close: true }
 
 export interface ThreadStart {
   readonly moduleUrl: string;
+  /** As in `Threads.start`. */
+  readonly yields: boolean;
   /** One Int32: 1 as soon as the thread is being closed. */
   readonly stopped: SharedArrayBuffer;
 }
@@ -77,11 +79,11 @@ class NodeThread<Job, Result> implements Thread<Job, Result> {
   #closing = false;
   #failure: Error | undefined;
 
-  constructor(moduleUrl: string, name: string) {
+  constructor(moduleUrl: string, name: string, yields: boolean) {
     this.#name = name;
     const stopped = new SharedArrayBuffer(4);
     this.#stopped = new Int32Array(stopped);
-    const start: ThreadStart = { moduleUrl, stopped };
+    const start: ThreadStart = { moduleUrl, yields, stopped };
     const entry = new URL(import.meta.url.replace(/threads(\.\w+)$/, 'thread-main$1'));
     this.#worker = new Worker(entry, { name, workerData: start, resourceLimits: THREAD_LIMITS });
     this.#worker.on('message', (outcome: Outcome) => this.#settle(outcome));
@@ -128,7 +130,7 @@ class NodeThread<Job, Result> implements Thread<Job, Result> {
 }
 
 export class NodeThreads implements Threads {
-  start<Job, Result>(moduleUrl: string, name: string): Thread<Job, Result> {
-    return new NodeThread<Job, Result>(moduleUrl, name);
+  start<Job, Result>(moduleUrl: string, name: string, { yields } = { yields: false }): Thread<Job, Result> {
+    return new NodeThread<Job, Result>(moduleUrl, name, yields);
   }
 }

@@ -73,7 +73,7 @@ export class Scrub {
   /** Never rejects: what cannot be read now is read later. */
   private async read(table: TableMeta, bytesPerSecond: number): Promise<void> {
     const { clock, threads, threadModule, onDamage } = this.options;
-    const thread = (this.thread = threads.start<EngineJob, EngineResult>(threadModule, 'scrub'));
+    const thread = (this.thread = threads.start<EngineJob, EngineResult>(threadModule, 'scrub', { yields: true }));
     const job = { kind: 'verify', directory: this.options.directory, table: toWire(table), bytesPerSecond } as const;
     try {
       let { damage } = (await thread.run(job)) as VerifyResult;

@@ -462,7 +462,7 @@ export class Tree {
   }
 
   #startCompactThread(): JobThread {
-    this.#compactThread ??= this.#options.threads.start(this.#options.threadModule, 'compaction');
+    this.#compactThread ??= this.#options.threads.start(this.#options.threadModule, 'compaction', { yields: true });
     return this.#compactThread;
   }
 
