@@ -113,9 +113,35 @@ export function pooledCopy(bytes: Bytes, start = 0, end = bytes.length): Uint8Ar
   return copy;
 }
 
+/** A longer array is not remembered by a `Viewer`, which would keep it from the garbage collector. More than a memtable of the usual size. */
+const VIEWED_BYTES = 128 * 1024 * 1024;
+
+/**
+ * Makes views of an array that is mostly the one of the last call. `subarray` has to ask for the array's buffer and its constructor, and
+ * takes more than twice as long.
+ */
+export class Viewer {
+  private bytes: Bytes = EMPTY;
+  private buffer: ArrayBufferLike = EMPTY.buffer;
+  private offset = 0;
+
+  /** bytes[start, end). Requires: that is within them. */
+  view(bytes: Bytes, start: number, end: number): Bytes {
+    if (bytes !== this.bytes) {
+      if (bytes.length > VIEWED_BYTES) return bytes.subarray(start, end);
+      this.bytes = bytes;
+      this.buffer = bytes.buffer;
+      this.offset = bytes.byteOffset;
+    }
+    return new Uint8Array(this.buffer, this.offset + start, end - start);
+  }
+}
+
 /** Up to these lengths a loop copies faster than `set`; for a part of an array, which needs a view, it takes longer. */
 const LOOPED_WHOLE = 12;
-const LOOPED_PART = 64;
+const LOOPED_PART = 48;
+
+const copied = new Viewer();
 
 /** Copies source[start, end) to target[at…], and returns where the copy ends. */
 export function copyInto(target: Uint8Array, at: number, source: Bytes, start = 0, end = source.length): number {
@@ -124,7 +150,7 @@ export function copyInto(target: Uint8Array, at: number, source: Bytes, start = 
   if (length <= (isWhole ? LOOPED_WHOLE : LOOPED_PART)) {
     for (let i = 0; i < length; i++) target[at + i] = source[start + i] as number;
   } else if (isWhole) target.set(source, at);
-  else target.set(source.subarray(start, end), at);
+  else target.set(copied.view(source, start, end), at);
   return at + length;
 }
 

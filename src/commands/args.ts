@@ -1,4 +1,6 @@
-import { type Bytes, latin1, pooledCopy, textOf } from '../bytes.ts';
+import { type Bytes, copyInto, latin1, pooledBytes, textOf, Viewer } from '../bytes.ts';
+
+const viewer = new Viewer();
 
 /**
  * The words of one command: ranges of one buffer, so that reading a request allocates nothing.
@@ -43,7 +45,7 @@ export class Args {
 
   /** Word i as a view of the buffer. Requires: i < count. */
   at(i: number): Bytes {
-    return this.bytes.subarray(this.starts[i], this.ends[i]);
+    return viewer.view(this.bytes, this.starts[i] as number, this.ends[i] as number);
   }
 
   /** Word i as latin1 text: for option names, numbers and quotes in errors. */
@@ -79,11 +81,13 @@ export class Args {
 
   /** A copy of the words in a buffer of their own. */
   copy(): Args {
-    const first = this.count === 0 ? 0 : (this.starts[0] as number);
-    const last = this.count === 0 ? 0 : (this.ends[this.count - 1] as number);
-    const args = new Args(pooledCopy(this.bytes, first, last), Math.max(this.count, 1));
-    for (let i = 0; i < this.count; i++)
-      args.push((this.starts[i] as number) - first, (this.ends[i] as number) - first);
+    let length = 0;
+    for (let i = 0; i < this.count; i++) length += this.length(i);
+    const bytes = pooledBytes(length);
+    const args = new Args(bytes, Math.max(this.count, 1));
+    for (let i = 0, at = 0; i < this.count; i++) {
+      args.push(at, (at = copyInto(bytes, at, this.bytes, this.starts[i], this.ends[i])));
+    }
     return args;
   }
 

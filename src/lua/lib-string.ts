@@ -1,5 +1,6 @@
 /** The library `string`. Texts have one character per byte. */
 
+import { JOINED_TEXT, latin1 } from '../bytes.ts';
 import {
   argumentError,
   calling,
@@ -47,12 +48,27 @@ export function isAscii(s: string): boolean {
   return true;
 }
 
-/** Changes the case of ASCII letters only, as in the C locale. */
-function changeCase(letters: RegExp, change: (letters: string) => string): LuaFunction {
+/** The bit by which the cases of an ASCII letter differ. */
+const CASE_BIT = 0x20;
+
+const word = new Uint8Array(JOINED_TEXT);
+
+/** Changes the case of ASCII letters only, as in the C locale: of the 26 from `from` on. */
+function changeCase(from: 'a' | 'A', change: (letters: string) => string): LuaFunction {
+  const letters = from === 'a' ? /[a-z]+/g : /[A-Z]+/g;
+  const least = from.charCodeAt(0);
   return single(function cased(given) {
     const s = text(given, 1, arguments.length);
-    spend(s.length);
-    return isAscii(s) ? change(s) : s.replaceAll(letters, change);
+    if (s.length > JOINED_TEXT) {
+      spend(s.length);
+      return isAscii(s) ? change(s) : s.replaceAll(letters, change);
+    }
+    // V8 asks ICU, which takes longer than a word does here.
+    for (let i = 0; i < s.length; i++) {
+      const code = s.charCodeAt(i);
+      word[i] = code >= least && code < least + 26 ? code ^ CASE_BIT : code;
+    }
+    return latin1(word, 0, s.length);
   });
 }
 
@@ -319,11 +335,11 @@ export function stringLibrary(look: LuaFunction): LuaTable {
     len: single(function len(given) {
       return text(given, 1, arguments.length).length;
     }),
-    lower: changeCase(/[A-Z]+/g, (letters) => letters.toLowerCase()),
+    lower: changeCase('A', (letters) => letters.toLowerCase()),
     match: new LuaFunction((...args) => search(args, false)),
     rep,
     reverse,
     sub,
-    upper: changeCase(/[a-z]+/g, (letters) => letters.toUpperCase()),
+    upper: changeCase('a', (letters) => letters.toUpperCase()),
   });
 }

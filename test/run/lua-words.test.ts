@@ -4,10 +4,11 @@ import fc from 'fast-check';
 import { WordWriter } from '../../src/run/scripts/lua-words.ts';
 import type { LuaValue } from '../../src/lua/values.ts';
 
-function textsOf(writer: WordWriter, values: readonly LuaValue[]): string[] | undefined {
+function textsOf(writer: WordWriter, values: readonly LuaValue[], site = 1): string[] | undefined {
   return writer
-    .write(values)
-    ?.words()
+    .write(values, site)
+    ?.copy()
+    .words()
     .map((word) => Buffer.from(word).toString('latin1'));
 }
 
@@ -43,8 +44,23 @@ test('words are whole wherever a chunk ends, and whatever the command before had
     fc.string({ unit: fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code)) }),
   );
   fc.assert(
-    fc.property(fc.array(text, { minLength: 1 }), (values) => assert.deepEqual(textsOf(writer, values), values)),
+    fc.property(fc.array(text, { minLength: 1 }), fc.constantFrom(1, 2, 257), (values, site) =>
+      assert.deepEqual(textsOf(writer, values, site), values),
+    ),
   );
   assert.equal(textsOf(writer, ['hset', 'key', true]), undefined);
   assert.deepEqual(textsOf(writer, ['hset', 'key', 'field']), ['hset', 'key', 'field']);
+});
+
+test('words that come again from a place in a script are not written again, and those of earlier commands stay', () => {
+  const writer = new WordWriter();
+  const first = writer.write(['hset', 'key', 1, 0], 7)?.words() ?? [];
+  writer.write(['get', 'other'], 8);
+  const second = writer.write(['hset', 'next', 1, -0], 7)?.words() ?? [];
+  const texts = (words: Uint8Array[]): string => words.map((word) => Buffer.from(word).toString()).join(' ');
+  assert.deepEqual([texts(first), texts(second)], ['hset key 1 0', 'hset next 1 -0']);
+  assert.deepEqual(
+    second.map(({ byteOffset }, i) => byteOffset === first[i]?.byteOffset),
+    [true, false, true, false],
+  );
 });

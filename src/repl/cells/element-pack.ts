@@ -14,7 +14,7 @@
  */
 
 import { assert } from '../../assert.ts';
-import { type Bytes, compareRanges, copyInto, EMPTY, pooledBytes } from '../../bytes.ts';
+import { type Bytes, compareRanges, copyInto, EMPTY, pooledBytes, Viewer } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { varintBytes, writeVarint } from '../../engine/varint.ts';
 import { readStamp } from '../rows/row-key.ts';
@@ -33,8 +33,17 @@ const LINEAR_BYTES = 1024;
 
 const GROUP = 0x80;
 
+const viewer = new Viewer();
+
 /** Reads a varint at bytes[at…]; `varintEnd` is then where it ends. Throws `DamagedError`. */
 function readVarint(bytes: Uint8Array, at: number): number {
+  const first = bytes[at] as number;
+  if (first >= GROUP || at >= bytes.length) return readLongVarint(bytes, at);
+  varintEnd = at + 1;
+  return first;
+}
+
+function readLongVarint(bytes: Uint8Array, at: number): number {
   let value = 0;
   let scale = 1;
   for (let i = at; i < bytes.length && i < at + 8; i++) {
@@ -57,7 +66,8 @@ export function readCollectionHead(value: Uint8Array, at = 0, limit = value.leng
   const metaLength = readVarint(value, varintEnd);
   const start = varintEnd;
   if (start + metaLength > limit) throw new DamagedError('a collection whose meta bytes are cut');
-  return { count, meta: metaLength === 0 ? EMPTY : value.subarray(start, start + metaLength), end: start + metaLength };
+  const end = start + metaLength;
+  return { count, meta: metaLength === 0 ? EMPTY : viewer.view(value, start, end), end };
 }
 
 /** The u64 at the start of the meta bytes of the collection value[at…]; 0: they are shorter. Creates no object. */
@@ -147,10 +157,9 @@ export class PackedElements implements ElementBase {
     const whole = collectionHeadLength(count, meta) + (at - start) + length + (bytes.length - after);
     if (whole > into.length) return whole;
     let end = writeCollectionHead(into, count, meta);
-    if (at > start) into.set(bytes.subarray(start, at), end);
-    end += at - start;
+    end = copyInto(into, end, bytes, start, at);
     if (value !== undefined) end = writeElement(into, end, tag, key, value);
-    if (after < bytes.length) into.set(bytes.subarray(after), end);
+    copyInto(into, end, bytes, after);
     return whole;
   }
 
@@ -247,11 +256,11 @@ export class PackedElements implements ElementBase {
   }
 
   key(): Uint8Array {
-    return this.bytes.subarray(this.keyStart, this.keyEnd);
+    return viewer.view(this.bytes, this.keyStart, this.keyEnd);
   }
 
   value(): Uint8Array {
-    return this.bytes.subarray(this.valueStart, this.valueEnd);
+    return viewer.view(this.bytes, this.valueStart, this.valueEnd);
   }
 
   private index(): number[] {

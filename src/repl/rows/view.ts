@@ -9,7 +9,7 @@
  * `sequenceSeen` is at least the sequence of every record that was read.
  */
 
-import { type Bytes, copyOf, EMPTY, latin1 } from '../../bytes.ts';
+import { type Bytes, copyOf, EMPTY, latin1, Viewer } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import { recurringText } from '../../recurring-text.ts';
@@ -85,6 +85,7 @@ export class View {
   private readonly store: Store;
   private readonly source: RowSource | undefined;
   private readonly found = new Found();
+  private readonly viewer = new Viewer();
   /** The client's logical database. */
   database = 0;
   /** The command's wall clock in ms: the same moment for all its keys. */
@@ -293,7 +294,7 @@ export class View {
   stored(row: Row): Bytes {
     const before = row.before;
     if ((before.flags & headFlag.APART) === 0) {
-      return (before.bytes as Uint8Array).subarray(before.valueStart, before.valueEnd);
+      return this.viewer.view(before.bytes as Bytes, before.valueStart, before.valueEnd);
     }
     const element = elementKey(row.head, row.headLength);
     const found = this.found;

@@ -109,13 +109,14 @@ export class LuaRunState implements ScriptRun {
     const { world, resp } = this;
     if (this.isRepeating && words.length > 0 && areWords(words)) return this.repeat(words);
     if (words.length === 0) return marked('err', 'ERR Please specify at least one argument for this redis lib call');
-    const args = this.writer.write(words);
+    const args = this.writer.write(words, run.site);
     if (args === undefined) return marked('err', 'ERR Lua redis lib command arguments must be strings or integers');
     if (world === undefined) return marked('err', 'ERR redis.call can only be called inside a script invocation');
     if ((run.fuel -= 20) < 0 && !this.isPausable) run.look();
+    const name = words[0];
     let reply: Reply;
     try {
-      reply = world.call(args, resp, String(words[0]));
+      reply = world.call(args, resp, typeof name === 'string' ? name : args.text(0));
     } catch (thrown) {
       return this.interrupted(thrown, world);
     }
@@ -142,7 +143,7 @@ export class LuaRunState implements ScriptRun {
   }
 
   mayCall(words: readonly LuaValue[]): boolean | undefined {
-    const args = this.writer.write(words);
+    const args = this.writer.write(words, run.site);
     return args === undefined ? undefined : this.world?.mayCall(args);
   }
 

@@ -1,5 +1,6 @@
 /** The words of a command that a script runs. */
 
+import { EMPTY } from '../../bytes.ts';
 import { formatG } from '../../lua/number-text.ts';
 import type { LuaValue } from '../../lua/values.ts';
 import { Args } from '../../commands/args.ts';
@@ -8,7 +9,10 @@ import { writeWhole } from '../../integer-text.ts';
 const CHUNK_BYTES = 64 * 1024;
 
 /** Up to this length a loop is faster than a call of the runtime. */
-const SHORT = 48;
+const SHORT = 24;
+
+/** More than the word of any number. */
+const NUMBER_BYTES = 32;
 
 const MAX_SAFE = 2 ** 53;
 
@@ -18,70 +22,86 @@ function wordOf(value: number): string {
   return formatG(value, 17);
 }
 
-/** The first words are taken over from the last command if they lie at most this many bytes back: whoever copies the words copies what lies between them, too. */
-const NEAR_BYTES = 512;
+/** Places in scripts whose last commands are remembered; a power of two. */
+const SITES = 256;
+
+/** Larger commands are not remembered: their words would be kept from the garbage collector. */
+const REMEMBERED_BYTES = 1024;
+
+const NO_WORDS: readonly LuaValue[] = [];
+
+/** The last command of a place in a script. */
+class SiteWords {
+  readonly args = new Args(EMPTY, 4);
+  /** What `args` was made of. */
+  values = NO_WORDS;
+}
 
 /**
  * Writes the words of one command after another into chunks. What a command stages may refer to its words until the
- * script's changes are committed, so chunks are never reused. The first words are often those of the command before, its
- * name and key, and are not written again.
+ * script's changes are committed, so chunks are never reused. Most words are those of the last command from the same place in the
+ * script, and are not written again: so the words of a command lie anywhere in the chunk, in any order.
  */
 export class WordWriter {
   private chunk = Buffer.alloc(0);
   /** The same memory. Views of it take half the time of those of a `Buffer`. */
-  private bytes = new Uint8Array(0);
+  private bytes = EMPTY;
   private at = 0;
-  private readonly args = new Args(this.bytes);
-  private last: readonly LuaValue[] = [];
+  private readonly sites: (SiteWords | undefined)[] = Array.from({ length: SITES }, () => undefined);
 
-  /** The words as an `Args` that is valid until the next call; undefined: they are no strings or numbers. */
-  write(values: readonly LuaValue[]): Args | undefined {
-    const { args } = this;
-    let same = this.alike(values);
-    let length = 0;
-    for (let i = same; i < values.length; i++) {
+  /** The words as an `Args` that is valid until the next call; undefined: they are no strings or numbers. `site`: as `run.site`. */
+  write(values: readonly LuaValue[], site: number): Args | undefined {
+    const known = (this.sites[site & (SITES - 1)] ??= new SiteWords());
+    const { args, values: last } = known;
+    const from = this.at;
+    known.values = NO_WORDS;
+    args.bytes = this.bytes;
+    args.count = 0;
+    for (let i = 0; i < values.length; i++) {
       const value = values[i];
-      if (typeof value === 'string') length += value.length;
-      else if (typeof value === 'number') length += SHORT;
-      else return undefined;
-    }
-    if (this.at + length > this.chunk.length) {
-      for (let i = 0; i < same; i++) length += (values[i] as string).length;
-      same = 0;
-      this.chunk = Buffer.allocUnsafeSlow(Math.max(length, CHUNK_BYTES));
-      this.bytes = new Uint8Array(this.chunk.buffer);
-      this.at = 0;
-    }
-    const { bytes } = this;
-    args.bytes = bytes;
-    args.count = same;
-    for (let i = same; i < values.length; i++) {
-      const value = values[i];
-      const start = this.at;
-      if (typeof value === 'number' && value >= 1 && value <= MAX_SAFE && Math.floor(value) === value) {
-        this.at = writeWhole(value, bytes, start);
-        args.push(start, this.at);
+      // 0 and -0 are equal, but not the same word.
+      if (i < last.length && value === last[i] && value !== 0) {
+        args.count++;
         continue;
       }
-      const word = typeof value === 'number' ? wordOf(value) : (value as string);
-      const { length: size } = word;
-      if (size <= SHORT) for (let k = 0; k < size; k++) bytes[start + k] = word.charCodeAt(k);
-      else this.chunk.write(word, start, 'latin1');
-      this.at = start + size;
-      args.push(start, start + size);
+      if (typeof value !== 'string' && typeof value !== 'number') return undefined;
+      const start = this.at;
+      if (start + roomFor(value) > this.bytes.length) return this.writeAnew(values, site);
+      this.at = typeof value === 'string' ? this.text(value) : this.number(value);
+      args.push(start, this.at);
     }
-    this.last = values;
+    if (this.at - from <= REMEMBERED_BYTES) known.values = values;
     return args;
   }
 
-  /** How many words are those of the last command. */
-  private alike(values: readonly LuaValue[]): number {
-    const { last, args } = this;
-    if (last.length === 0 || this.at - (args.starts[0] as number) > NEAR_BYTES) return 0;
-    const most = Math.min(last.length, values.length);
-    let same = 0;
-    // Numbers are left out: 0 and -0 are equal, but not the same word.
-    while (same < most && typeof values[same] === 'string' && values[same] === last[same]) same++;
-    return same;
+  /** The chunk is full: all words go into the next one. */
+  private writeAnew(values: readonly LuaValue[], site: number): Args | undefined {
+    const length = values.reduce((sum: number, value) => sum + roomFor(value), 0);
+    this.chunk = Buffer.allocUnsafeSlow(Math.max(length, CHUNK_BYTES));
+    this.bytes = new Uint8Array(this.chunk.buffer);
+    this.at = 0;
+    for (const known of this.sites) {
+      if (known === undefined) continue;
+      known.values = NO_WORDS;
+      known.args.bytes = EMPTY;
+    }
+    return this.write(values, site);
   }
+
+  private number(value: number): number {
+    const isWhole = value >= 1 && value <= MAX_SAFE && Math.floor(value) === value;
+    return isWhole ? writeWhole(value, this.bytes, this.at) : this.text(wordOf(value));
+  }
+
+  private text(word: string): number {
+    const { bytes, at } = this;
+    const { length } = word;
+    if (length <= SHORT) for (let i = 0; i < length; i++) bytes[at + i] = word.charCodeAt(i);
+    else this.chunk.write(word, at, 'latin1');
+    return at + length;
+  }
+}
+
+function roomFor(value: LuaValue): number {
+  return typeof value === 'string' ? value.length : NUMBER_BYTES;
 }
