@@ -15,7 +15,7 @@
  */
 
 import { assert } from '../../assert.ts';
-import { compareBytes, copyInto, copyOf } from '../../bytes.ts';
+import { compareBytes, copyInto, copyOf, pooledBytes } from '../../bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { varintBytes, writeVarint } from '../../engine/varint.ts';
 import { CellElements } from '../../repl/cells/element-cells.ts';
@@ -122,6 +122,23 @@ export class Stream {
   dropFirst(ids: readonly StreamId[]): void {
     for (const id of ids) this.elements.drop(ELEMENT, id);
     if (ids.length > 0) this.startAfter(ids.at(-1) as StreamId);
+  }
+
+  /** Deletes the first `count` entries if their ids are in memory, as they will be once a stream has been trimmed for a while; false: they are not. */
+  dropQueued(count: number): boolean {
+    const { elements, start } = this;
+    const { base, staged, dropped } = elements;
+    const past = idAfter(this.lastId);
+    if (!(base instanceof CellElements) || dropped.length > 0 || past === undefined) return false;
+    // Such an entry is still stored, and may be above the last id.
+    if (staged.some(({ tag, key, value }) => tag === ELEMENT && value === undefined && compareBytes(key, start) >= 0)) {
+      return false;
+    }
+    const ids = base.queue(this.length, past)?.first(count, start);
+    if (ids === undefined) return false;
+    elements.dropStored(ELEMENT, ids);
+    this.startAfter(ids.at(-1) as StreamId);
+    return true;
   }
 
   /** Whether it is better to delete this many entries as a range than one by one. */
@@ -265,7 +282,7 @@ export function quoted(args: Args, i: number): string {
 export function entryOfWords(args: Args, first: number, end: number): Uint8Array {
   let length = varintBytes(end - first);
   for (let i = first; i < end; i++) length += varintBytes(args.length(i)) + args.length(i);
-  const entry = new Uint8Array(length);
+  const entry = pooledBytes(length);
   let at = writeVarint(entry, 0, end - first);
   for (let i = first; i < end; i++) {
     at = writeVarint(entry, at, args.length(i));

@@ -188,7 +188,7 @@ function* surplusOf(elements: Elements, options: TrimOptions): Sliced<Surplus> {
 function dropFirst(stream: Stream, count: number): number {
   if (count === 0) return 0;
   if (stream.dropsAsRange(count)) stream.dropBefore(firstLeft(stream, count), count);
-  else stream.dropFirst(firstIds(stream, count));
+  else if (!stream.dropQueued(count)) stream.dropFirst(firstIds(stream, count));
   return count;
 }
 

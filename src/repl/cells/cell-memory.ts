@@ -13,6 +13,7 @@ import type { ElementBag } from './element-bag.ts';
 import { ElementRanks } from './element-ranks.ts';
 import { type DroppedRange, ELEMENT, keyAfter, type StagedElement } from './elements.ts';
 import type { TagRange } from './element-steps.ts';
+import type { KeyQueue } from './key-queue.ts';
 import { ListBlocks } from './list-blocks.ts';
 import { RangeSizes } from './range-sizes.ts';
 import { readStamp } from '../rows/row-key.ts';
@@ -47,6 +48,8 @@ export class CellNote {
   blocks: ListBlocks | undefined = undefined;
   /** The keys of all elements with tag ELEMENT. */
   bag: ElementBag | undefined = undefined;
+  /** The newer keys with tag ELEMENT of a stream that is trimmed. */
+  queue: KeyQueue | undefined = undefined;
   /** Elements drawn at random so far. */
   draws = 0;
   /** Sizes of ranges that somebody wants to drop. */
@@ -60,7 +63,7 @@ export class CellNote {
   }
 
   get bytes(): number {
-    let bytes = (this.blocks?.bytes ?? 0) + (this.bag?.bytes ?? 0);
+    let bytes = (this.blocks?.bytes ?? 0) + (this.bag?.bytes ?? 0) + (this.queue?.bytes ?? 0);
     for (const ranks of this.ranksByTag.values()) bytes += ranks.bytes;
     for (const runs of this.runsByTag.values()) for (const run of runs) bytes += run?.bytes ?? 0;
     return bytes;
@@ -110,6 +113,7 @@ export class CellNote {
     if (tag !== ELEMENT) return;
     this.blocks = undefined;
     this.bag = undefined;
+    this.queue = undefined;
   }
 
   changed({ tag, key, value, stored }: StagedElement): void {
@@ -123,7 +127,9 @@ export class CellNote {
     this.ranksByTag.get(tag)?.changed(key, Number(value !== undefined) - Number(stored));
     const runs = this.runsByTag.get(tag);
     if (runs !== undefined) for (let i = 0; i < 2; i++) runs[i]?.changed(key, value !== undefined);
-    if (tag !== ELEMENT || (value === undefined && !stored)) return;
+    if (tag !== ELEMENT) return;
+    this.queue?.changed(key, value !== undefined);
+    if (value === undefined && !stored) return;
     this.blocks?.changed(readStamp(key, 0), value, stored);
     if (value === undefined || !stored) this.bag?.changed(key, value !== undefined);
   }

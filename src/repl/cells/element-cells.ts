@@ -12,7 +12,7 @@
  * A cell's value is its version (see `putElement`), then the element's value.
  */
 
-import { type Bytes, compareBytes, copyInto, copyOf, EMPTY } from '../../bytes.ts';
+import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { type Batch, type Cursor, Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory, CellNote } from './cell-memory.ts';
@@ -23,6 +23,7 @@ import { ELEMENT_HEADER } from '../rows/head.ts';
 import { CELL_ELEMENT, writeStamp } from '../rows/row-key.ts';
 import { type DroppedRange, ELEMENT } from './elements.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
+import { KeyQueue, MAX_QUEUED } from './key-queue.ts';
 import type { ListBlocks } from './list-blocks.ts';
 import { Miss } from '../rows/miss.ts';
 import { RangeSizes, rangeWithout } from './range-sizes.ts';
@@ -150,6 +151,7 @@ function elementOfCell(cell: Uint8Array, headLength: number): { readonly tag: nu
 /** Look-ups write their keys and find their answers here: one for all, since none outlasts its turn. */
 let scratch = new Uint8Array(512);
 const found = new Found();
+const viewer = new Viewer();
 
 export class CellElements implements ElementBase {
   private readonly store: Store;
@@ -188,7 +190,7 @@ export class CellElements implements ElementBase {
       throw new Miss(() => this.store.fetch(missed));
     }
     if (found.sequence !== 0) this.saw(found.sequence);
-    return outcome === lookup.ABSENT ? undefined : found.bytes.subarray(found.start + ELEMENT_HEADER, found.end);
+    return outcome === lookup.ABSENT ? undefined : viewer.view(found.bytes, found.start + ELEMENT_HEADER, found.end);
   }
 
   steps(tag: number, range: TagRange): ElementSteps {
@@ -274,6 +276,17 @@ export class CellElements implements ElementBase {
     run.fill(this.steps(tag, { reverse }));
     this.memory?.grew(run.bytes);
     return run.knows(count) ? run : undefined;
+  }
+
+  /**
+   * The keys with tag ELEMENT that are stored from now on, in a collection of `total`; undefined: they are not kept. Requires: no stored key is at
+   * or above `past`.
+   */
+  queue(total: number, past: Uint8Array): KeyQueue | undefined {
+    const note = total > MAX_QUEUED / 2 ? undefined : this.note();
+    if (note === undefined || note.queue?.isSpoilt === false) return note?.queue;
+    this.memory?.grew(2 * total * past.length);
+    return (note.queue = new KeyQueue(past));
   }
 
   /** Packed size in bytes of the elements in a range, without those in these other ranges. Throws `Miss`. */

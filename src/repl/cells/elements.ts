@@ -56,8 +56,9 @@ const SPLICED_CHANGES = 4;
 /** Up to this many changes since the last walk are inserted into the sorted ones; with more, all are sorted again. */
 const INSERTED_CHANGES = 16;
 
-/** Beyond this many changes a map finds them. */
+/** Beyond this many changes a map finds them, once they were searched so often: making it takes as long as many searches. */
 const LINEAR_CHANGES = 12;
+const LINEAR_SEARCHES = 16;
 
 /** What a change of the elements says of their row. */
 interface TouchedRow {
@@ -78,6 +79,7 @@ export class Elements {
   /** Ranges in which it deletes everything stored, before the changes in `staged`. */
   dropped: readonly DroppedRange[] = NO_RANGES;
   private places: Map<string, StagedElement> | undefined = undefined;
+  private searches = 0;
   /** The changes sorted by key, as a walk needed them: a prefix of `staged`. */
   private sorted: StagedElement[] = NO_CHANGES;
   /** The key that was looked up in `places` last: most are asked for twice. */
@@ -103,6 +105,7 @@ export class Elements {
     this.staged = NO_CHANGES;
     this.dropped = NO_RANGES;
     this.places = undefined;
+    this.searches = 0;
     this.sorted = NO_CHANGES;
     this.namedKey = undefined;
   }
@@ -182,6 +185,12 @@ export class Elements {
     else staged.value = undefined;
     this.touch();
     this.counted(tag, -1);
+  }
+
+  /** As `drop`, for many elements that are stored and of which no change is staged. */
+  dropStored(tag: number, keys: readonly Uint8Array[]): void {
+    for (const key of keys) this.stage(tag, key, undefined, true);
+    if (tag === ELEMENT) this.count -= keys.length;
   }
 
   /** Deletes an element and returns its value, valid until the turn ends. Throws `Miss`. */
@@ -305,11 +314,15 @@ export class Elements {
   private change(tag: number, key: Uint8Array): StagedElement | undefined {
     const { staged } = this;
     if (staged.length === 0) return undefined;
-    if (staged.length > LINEAR_CHANGES) {
+    if (staged.length > LINEAR_CHANGES && (this.places !== undefined || ++this.searches > LINEAR_SEARCHES)) {
       this.places ??= new Map(staged.map((each) => [placeName(each.tag, each.key), each]));
       return this.places.get(this.nameOf(tag, key));
     }
-    return staged.find((each) => each.tag === tag && isSame(each.key, key));
+    for (let i = 0; i < staged.length; i++) {
+      const each = staged[i] as StagedElement;
+      if (each.tag === tag && isSame(each.key, key)) return each;
+    }
+    return undefined;
   }
 
   private nameOf(tag: number, key: Uint8Array): string {
@@ -509,6 +522,7 @@ function placeName(tag: number, key: Uint8Array): string {
 
 function isSame(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  // Positions and ids differ at their ends.
+  for (let i = a.length - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
   return true;
 }
