@@ -69,6 +69,7 @@ export class NodeCluster {
   private readonly door: OwnerDoor;
   readonly rows: ClusterRows;
   readonly reach: ShardReach;
+  readonly transactions: ClusterRun['transactions'];
   private readonly topology: ClusterTopology;
   private journals: Journals | undefined = undefined;
   private readonly options: NodeClusterOptions;
@@ -167,6 +168,7 @@ export class NodeCluster {
       reached: (name) => {
         // If only some nodes believe it dead, its rows have two coordinators, and changes become uncertain.
         membership.reached(name);
+        this.transactions.holders.reached(name, env.clock.wallMs());
         server.blocked.shared?.askAgain();
       },
       outdated: () => this.outdated(),
@@ -190,6 +192,7 @@ export class NodeCluster {
     const run = dispatcher.share((host) => this.newRun(host));
     this.seeds = seedsOf(config);
     this.forwardServer = run.forwardServer;
+    this.transactions = run.transactions;
     this.log = new ClusterLog({ env, membership, keeper, rowsToCopy: () => this.rows.repair.rowsToCopy });
     this.connect(run);
     this.listenTo(run);

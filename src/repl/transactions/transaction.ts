@@ -18,8 +18,8 @@
  * transaction's node is out of reach, writes ABORTED if there is still no decision. So a node that dies holds its rows for
  * half a second at most. Clocks and health decide when to give up, never what happens.
  *
- * A decision is not deleted but overwritten by the lane's next one, since nothing purges tombstones of rows in a
- * cluster yet. A lane is free only when its transaction is over (row-lock.ts).
+ * A decision is not deleted but overwritten by the lane's next one, so it leaves no tombstone. A
+ * lane is free only when its transaction is over (row-lock.ts).
  *
  * So the number of rounds does not depend on the number of rows: two if the names of keys depend on rows that have copies
  * here, else as many as such names depend on one another.
@@ -100,7 +100,7 @@ export interface TransactionWorld extends LockingWorld {
   inJournal?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** A quorum read. */
   read(row: RowName, deadlineMs: number): Promise<ReadOutcome>;
-  /** Whether the node that runs the lock's transaction is out of reach: nobody waits for its decision. */
+  /** Whether the node that runs the lock's transaction is out of reach, or has been: nobody waits for its decision. */
   isGone?(lock: RowLock): boolean;
   /** A version above all that this node has given. Throws an `EngineError` `refused` if there is none. */
   newId(): Version;

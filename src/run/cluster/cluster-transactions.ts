@@ -35,8 +35,9 @@ import { baseOf, isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '..
 import { MeetingPlaces } from '../../repl/transactions/meeting-places.ts';
 import { Transactions, type TransactionWorld } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
-import { actorOf, equalVersions, type Version } from '../../repl/register/version.ts';
+import { equalVersions, type Version } from '../../repl/register/version.ts';
 import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './forward-codec.ts';
+import { LockHolders } from './lock-holders.ts';
 
 /** How long, in ms, a busy row's coordinator waits for its lock before the lock's transaction is looked up. */
 const LOCK_WAIT_MS = 30;
@@ -56,6 +57,7 @@ export interface ClusterTransactionsOptions {
 
 export class ClusterTransactions implements TransactionWorld {
   readonly protocol: Transactions;
+  readonly holders: LockHolders;
   private readonly waiters: LockWaiters;
   private readonly places = new MeetingPlaces();
   /** Operations that begin at the end of this turn. */
@@ -71,6 +73,7 @@ export class ClusterTransactions implements TransactionWorld {
     this.forwarder = options.forwarder;
     this.view = options.view;
     this.waiters = new LockWaiters(options.env.timers);
+    this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
     options.coordinator.lookElsewhere = this.look;
     options.coordinator.endLock = (row, lock) => void this.protocol.settle(row, lock, this.nowMs() + END_LOCK_MS);
@@ -146,22 +149,12 @@ export class ClusterTransactions implements TransactionWorld {
   }
 
   met(row: RowName, lock: RowLock): void {
-    const holder = this.nodeOf(lock) ?? this.forwarder.coordinatorOf(lock.slot);
+    const holder = this.holders.nodeOf(lock) ?? this.forwarder.coordinatorOf(lock.slot);
     this.places.met(row, this.view.self, holder, this.nowMs());
   }
 
   isGone(lock: RowLock): boolean {
-    const { actor, earlierStamp } = this.coordinator;
-    // This node has forgotten what it ran before its start.
-    if (lock.id.actor === actor) return lock.id.stamp <= earlierStamp;
-    const node = this.nodeOf(lock);
-    return node !== undefined && !this.view.isHealthy(node);
-  }
-
-  /** The node that runs the lock's transaction: it coordinated the lane's slot, so it is one of the owners, unless it moved. */
-  private nodeOf({ id, slot }: RowLock): MemberId | undefined {
-    const { view } = this;
-    return view.owners(slot).current.find((member) => actorOf(view.nameOf(member)) === id.actor);
+    return this.holders.isGone(lock);
   }
 
   /** The node where transactions on some of these rows meet, if it can run one on all of them; undefined: any may. */

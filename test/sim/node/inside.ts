@@ -88,6 +88,10 @@ export function forwardsOf(node: Node): number {
   return must(clusterOf(node), 'a node of a cluster').rows.forwarder.counts.forwarded;
 }
 
+export function transactionsOf(node: Node): NodeCluster['transactions'] {
+  return must(clusterOf(node), 'a node of a cluster').transactions;
+}
+
 /** The name of a key's row in database 0. */
 export function rowOf(key: string): RowName {
   return Buffer.from(headKey(0, Buffer.from(key, 'latin1'))).toString('latin1');

@@ -3,6 +3,7 @@
  * virtual time. Prints, for each violation, the seed, all that was drawn from it and what happened last.
  */
 
+import { setImmediate } from 'node:timers/promises';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
@@ -35,6 +36,8 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
     const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
     const result = await runScene({ seed, nodes, ...(purges ? { swarm: drawPurges(seed, nodes) } : {}), ...onNote });
     results.push({ ...result, notes: [] });
+    // What a WeakRef has seen is kept until the real event loop turns, which it never does within a run.
+    await setImmediate();
     if (result.violations.length > 0) {
       failures++;
       printFailure(result, `--nodes ${nodes} --slots ${SLOT_COUNT}${purges ? ' --purges' : ''}`);

@@ -21,6 +21,21 @@ export const transactionMutants = {
     replace: 'if (holder === undefined)',
     seed: 1,
   },
+  passesLockEarly: {
+    why: 'a lock is passed to the next transaction of its node, which begins before the one that has it is decided',
+    file: 'repl/transactions/row-op.js',
+    find: 'if (!isSameLock(holder, wanted))',
+    replace:
+      'if (holder.id.actor === wanted.id.actor)\n' +
+      "            return { state: lockedState(unlockedState(state), wanted), result: { kind: 'locked', state: unlockedState(state) } };\n" +
+      '        if (!isSameLock(holder, wanted))',
+    also: {
+      file: 'repl/transactions/transaction.js',
+      find: 'async decide({ names, lock, lane, leave }, writes, deadlineMs) {',
+      replace: 'async decide({ names, lock, lane, leave }, writes, deadlineMs) {\n        leave();',
+    },
+    seed: 1,
+  },
   changesUnderLock: {
     why: 'a single change does not look for a lock',
     file: 'run/cluster/client-command.js',
