@@ -13,8 +13,8 @@
  *     cluster            three nodes beside one redis-server and beside three
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
- *     repair             how copies heal at three nodes
-  bus                what a request between two nodes costs
+ *     trees              what keeping the hash trees costs a SET
+ *     bus                what a request between two nodes costs
  *
  * Each mode has its own options: `-- single --help`.
  */
@@ -34,6 +34,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   amplification: () => import('./amplification.ts'),
   growth: () => import('./growth.ts'),
   repair: () => import('./repair.ts'),
+  trees: () => import('./trees.ts'),
   bus: () => import('./bus.ts'),
 };
 
@@ -49,6 +50,8 @@ const HELP = `npm run bench -- [MODE] [options]
   stalls             how long the engine holds the event loop
   amplification      bytes written for each byte put
   growth             cost, memory and open time as the data grows
+  repair             how copies heal at three nodes
+  trees              what keeping the hash trees costs a SET
   bus                what a request between two nodes costs
 Each mode has options of its own: -- single --help
 `;
