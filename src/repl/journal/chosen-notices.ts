@@ -1,7 +1,7 @@
 /**
  * When the other owners are told that an entry is chosen. The next entry says so too, and a notice wakes each of them and costs it a write
  * to its log: as much as a small entry itself. So while small entries follow each other closely, a notice waits a moment for the next.
- * A read of the entry's rows waits as long; after that notices leave at once again.
+ * A read of the entry's rows waits as long; where that happens often, notices leave at once again.
  */
 
 import type { Version } from '../register/version.ts';
@@ -9,6 +9,9 @@ import type { Version } from '../register/version.ts';
 /** So many entries in a row, each within this time of the one before, are taken for a sign that the next is about to come. */
 const STREAK = 32;
 const CLOSE_MS = 1;
+
+/** A pause takes STREAK off the count, which ends here: a busy machine pauses now and then, and the entries go on as before. */
+const LONGEST_STREAK = 8 * STREAK;
 
 /** How long a notice waits. Timers may be a millisecond early. */
 const WAIT_MS = 2;
@@ -47,7 +50,8 @@ export class ChosenNotices {
   /** The next entry is proposed. */
   followed(): void {
     this.untold = undefined;
-    this.streak = this.world.nowMs() - this.chosenMs < CLOSE_MS ? this.streak + 1 : 0;
+    const isClose = this.world.nowMs() - this.chosenMs < CLOSE_MS;
+    this.streak = isClose ? Math.min(this.streak + 1, LONGEST_STREAK) : Math.max(this.streak - STREAK, 0);
   }
 
   private wait(): void {
