@@ -73,3 +73,25 @@ void test('an entry keeps its first version, however often it is proposed again'
   const { was } = decodeEntry(must(journal.last, 'an entry'));
   assert.deepEqual([was.length, was[0]], [MOST_PAST, ENTRY.version]);
 });
+
+const OTHER_NODE = ballot(1).actor + 1;
+const REPEATED = nearerToClosed(OPEN, undefined, { ...ballot(5), actor: OTHER_NODE });
+const CLOSED: Journal = { ...OPEN, isOpen: false, last: undefined };
+
+for (const [what, closed, held] of [
+  ['its writer went on', { ...CLOSED, chosen: ballot(3) }, ENTRY.version],
+  ['another journal followed', { ...CLOSED, id: ballot(8), past: [{ id: OPEN.id, chosen: ballot(2) }] }, ENTRY.version],
+  ['an earlier repetition was chosen', nearerToClosed(REPEATED, REPEATED.id, ballot(9)), REPEATED.id],
+  ['its writer gave it up', { ...CLOSED, chosen: ballot(3), discarded: [ENTRY.version] }, ZERO_VERSION],
+  ['nothing was chosen', CLOSED, ZERO_VERSION],
+] as const) {
+  void test(`an owner that has an entry only as a repetition in vain writes it if it was chosen: ${what}`, async () => {
+    const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
+    assert.equal(acceptJournal(owner, OPEN, ENTRY.version), 'accepted');
+    assert.equal(acceptJournal(owner, REPEATED, REPEATED.id), 'accepted');
+    assert.equal(acceptJournal(owner, nearerToClosed(REPEATED, undefined, ballot(7)), ballot(7)), 'accepted');
+    assert.equal(acceptJournal(owner, closed, ballot(9)), 'accepted');
+    assert.deepEqual(owner.held(ROW)?.version, held);
+    await owner.close();
+  });
+}

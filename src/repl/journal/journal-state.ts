@@ -171,3 +171,20 @@ export function fateOf(
     newest === undefined || compareVersions(entry, newest) > 0 || discarded.some((each) => equalVersions(each, entry));
   return isOut ? 'discarded' : 'chosen';
 }
+
+/**
+ * An entry that was proposed again in vain may still be chosen under an earlier version, with the vote of an owner that has it only under
+ * the new one now. Returns the entry as it was chosen; undefined: it was not.
+ */
+export function chosenEarlier(entry: Entry, journal: Journal): Entry | undefined {
+  const version = entry.was.findLast((each, i) => {
+    // Each repetition is a journal of its own; the first version is from the one that its node had opened last.
+    const id = i > 0 ? each : [...journal.past, journal].findLast(({ id }) => isOpenedFor(id, each))?.id;
+    return id !== undefined && fateOf(each, id, journal) === 'chosen';
+  });
+  return version === undefined ? undefined : { ...entry, version };
+}
+
+function isOpenedFor(id: Version, entry: Version): boolean {
+  return id.actor === entry.actor && id.stamp < entry.stamp;
+}

@@ -16,7 +16,7 @@
  *
  * Invariants:
  * - Whoever accepts an entry has it, pending or in its rows, for good: it takes no state that does not say what became of the
- *   entry. So a chosen one is at a majority, and every quorum for one of its rows meets it. An owner that has missed an
+ *   entry, under each version that it had. So a chosen one is at a majority, and every quorum for one of its rows meets it. An owner that has missed an
  *   entry never needs it: it gets the rows like any others that it lacks.
  * - Rows are written under versions at or above all that was promised for them. So an owner does not accept an entry that is
  *   older than a promise, but whoever proposes it again gives it a new version.
@@ -37,7 +37,15 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../r
 import type { RowListener } from '../rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { EntryRows, type EntryRowsParts, type Hindrance } from './entry-rows.ts';
-import { decodeEntry, decodeJournal, type Entry, fateOf, type Journal, versionOfEntry } from './journal-state.ts';
+import {
+  chosenEarlier,
+  decodeEntry,
+  decodeJournal,
+  type Entry,
+  fateOf,
+  type Journal,
+  versionOfEntry,
+} from './journal-state.ts';
 import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 
@@ -244,9 +252,10 @@ export class OwnerJournals implements RowListener {
       if (journal === undefined) return 'lacking';
       const fate = fateOf(pending.version, open.id, journal);
       isHeld = fate === 'pending';
-      const hindrance = fate === 'chosen' ? this.entries.write(pending) : undefined;
+      const chosen = fate === 'discarded' ? chosenEarlier(pending, journal) : isHeld ? undefined : pending;
+      const hindrance = chosen === undefined ? undefined : this.entries.write(chosen);
       if (hindrance !== undefined) return hindrance;
-      if (fate === 'chosen') open.pending = undefined;
+      if (chosen !== undefined) open.pending = undefined;
     }
     // Who waits for the last entry's rows sees them first: the next entry may have the same ones, and so may the one after it.
     const served = open?.pending === undefined ? open?.readers.served() : undefined;

@@ -381,7 +381,7 @@ export const mutants = {
   forgetsAcceptedEntries: {
     why: 'an owner that has missed what became of an entry gives it up, though its vote has counted',
     file: 'repl/journal/owner-journals.js',
-    find: "const hindrance = fate === 'chosen' ? this.entries.write(pending) : undefined;",
+    find: 'const hindrance = chosen === undefined ? undefined : this.entries.write(chosen);',
     replace: 'const hindrance = undefined;',
     nodes: 3,
     swarm: journaled,
