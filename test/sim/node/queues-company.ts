@@ -89,6 +89,8 @@ export class QueuesCompany extends Company {
     let mayHaveTaken = !(await hasEndedEarly);
     // Its first look at the queues may be refused like any command, and a push of before that nobody knew of may come late.
     for (let tries = 0; tries < WAKE_TRIES; tries++) {
+      // Bytes that were held up before the healing may still give a row two coordinators.
+      if (told.kind === 'unknown') mayHaveTaken &&= (await checker.askSurely([['LLEN', queue]])) === 0;
       if ((told.kind === 'unknown' && mayHaveTaken) || (told.kind === 'done' && elementIn(told.reply).length === 0))
         break;
       if (told.kind === 'done' && elementIn(told.reply)[0] === 'at last') return;
