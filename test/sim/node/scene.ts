@@ -19,7 +19,7 @@ import { History, type Outcome } from './history.ts';
 import { askOnce } from './ask-once.ts';
 import { engineOf } from './inside-repair.ts';
 import { differingRows, rowsBrought, rowsToCopy } from './equality.ts';
-import { heldBy, idOf, isSettled, memberOf, ownersOf, topologyOf } from './inside.ts';
+import { heldBy, idOf, isSettled, memberOf, ownersOf, suspectSlotsOf, topologyOf } from './inside.ts';
 import { Machine } from './machine.ts';
 import { calmNetwork } from './network-faults.ts';
 import { SimNetwork, type Host } from './network.ts';
@@ -386,7 +386,8 @@ class Scene {
     const isWhole = (): boolean => this.machines.every((machine) => engineOf(machine).damagedTables.length === 0);
     await this.until(isWhole, SETTLING_MS, 'damaged tables do not heal');
     const nodes = this.machines.map(({ node }) => must(node, 'all nodes serve'));
-    await this.until(() => rowsToCopy(nodes) === undefined, EQUAL_MS, 'a healed node lacks rows');
+    const isBack = (): boolean => nodes.every((node) => suspectSlotsOf(node) === 0) && rowsToCopy(nodes) === undefined;
+    await this.until(isBack, EQUAL_MS, 'a healed node lacks rows');
   }
 
   private judge(): void {
