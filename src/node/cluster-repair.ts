@@ -331,9 +331,9 @@ export class NodeRepair implements RepairControl {
     if (!this.trees.isKnown(slot) && this.options.owner.isThere(slot)) await this.builder.build(slot);
   }
 
-  /** A write for the target was given up: it may lack rows of the slot. */
-  suspect(target: MemberId, slot: number): void {
-    this.entropy.suspect(target, slot);
+  /** As in `AntiEntropy`. */
+  suspect(target: MemberId, slots: readonly number[]): void {
+    this.entropy.suspect(target, slots);
   }
 
   async close(): Promise<void> {

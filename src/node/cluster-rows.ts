@@ -197,7 +197,7 @@ export class ClusterRows {
       hlc: identity.hlc,
       actor: identity.actor,
       keepHint: this.keepHint,
-      giveUp: (target, slot) => this.repair.suspect(target, slot),
+      giveUp: (target, slot) => this.repair.suspect(target, [slot]),
       copies: this.copies,
     });
   }
@@ -248,11 +248,11 @@ export class ClusterRows {
   private readonly keepHint: KeepHint = (target, row, version, rowState, loose) => {
     if (isJournalRow(row)) {
       // What matters are the rows that it names.
-      this.repair.suspect(target, slotOfRow(row));
+      this.repair.suspect(target, [slotOfRow(row)]);
       return true;
     }
     const isKept = !this.repair.isFenced(row, version) && this.hints.keep(target, row, version, rowState, loose);
-    if (!isKept) this.repair.suspect(target, slotOfRow(row));
+    if (!isKept) this.repair.suspect(target, [slotOfRow(row)]);
     return isKept;
   };
 

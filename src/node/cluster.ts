@@ -404,7 +404,7 @@ export class NodeCluster {
       ask: (to, payload, answered, timeoutMs) =>
         calls.ask(keeper.nameOf(to), { method: busMethod.JOURNAL, payload }, answered, timeoutMs),
       tell: (to, payload) => calls.tell(keeper.nameOf(to), busMethod.JOURNAL, payload),
-      suspect: (member, slot) => rows.repair.suspect(member, slot),
+      suspect: (member, slots) => rows.repair.suspect(member, slots),
       watched: news.interest.watched,
       changed: (row, state) => news.interest.noteChange(row, state),
     });

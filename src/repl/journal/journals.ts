@@ -98,8 +98,8 @@ export interface JournalsOptions {
   ask(to: MemberId, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void, timeoutMs: number): void;
   /** Sends a notice to another member. */
   tell(to: MemberId, payload: Uint8Array): void;
-  /** The member may lack rows of the slot. */
-  suspect(member: MemberId, slot: number): void;
+  /** The member may lack rows of the slots. */
+  suspect(member: MemberId, slots: readonly number[]): void;
   /** As `RowInterest`. */
   watched(row: RowName, task: RowTask): RowTask;
   changed(row: RowName, state: Uint8Array | undefined): void;
@@ -153,6 +153,10 @@ export class Journals implements RowJournals {
       change: (home, change) => this.change(home, change),
     });
     owner.journals.wanted = (home, id) => this.want(home, id);
+    // Who has missed an entry gets a hint with the journal's last state at best, and none of the rows.
+    owner.journals.ended = (home, slots) => {
+      for (const member of view.owners(home).current) if (member !== view.self) options.suspect(member, slots);
+    };
     coordinator.journals = this;
     this.stop = view.onTopology(() =>
       this.closeWhere(({ owners, span }) => view.owners(span.home) !== owners || !this.spans.isInForce(span)),

@@ -89,6 +89,8 @@ export class OwnerJournals implements RowListener {
   private isWriting = false;
   /** Somebody waits for rows of the slot, whose journal was opened by this change. Set by who can have it closed. */
   wanted: (slot: number, id: Version) => void = () => undefined;
+  /** A wide journal of these slots is over. Set by the same. */
+  ended: (home: number, slots: readonly number[]) => void = () => undefined;
 
   constructor(parts: OwnerJournalsParts) {
     this.parts = parts;
@@ -322,7 +324,9 @@ export class OwnerJournals implements RowListener {
         this.states[slot] = slotState.OPEN;
       }
     }
-    if (before !== undefined) takeUp(before);
+    if (before === undefined) return;
+    if (before.slots !== NO_SLOTS && this.open.get(slot) !== before) this.ended(slot, before.slots);
+    takeUp(before);
   }
 
   /** The slots that a wide journal covers, with those of its entry: they may have other owners by now. */

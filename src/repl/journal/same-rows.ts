@@ -27,8 +27,8 @@ export interface SameRowsOptions {
   readonly spans: WideSpans;
   /** Settles when the hashes of the slot's rows are known, or cannot be. */
   know(slot: number): Promise<void>;
-  /** The member may lack rows of the slot. */
-  suspect(member: MemberId, slot: number): void;
+  /** The member may lack rows of the slots. */
+  suspect(member: MemberId, slots: readonly number[]): void;
   ask(to: MemberId, message: JournalMessage): Promise<Uint8Array | undefined>;
   /** Asks again and again; false: it is not so after this time. */
   until(ms: number, isSo: () => Promise<boolean>): Promise<boolean>;
@@ -79,8 +79,8 @@ export class SameRows {
       );
       return tally.isQuorum(same);
     });
-    // In a wide span the next comparison of all owners finds the slot.
-    if (!span.isWide) for (const member of differing) suspect(member, span.home);
+    // The owners of a wide span are compared when its journal is over.
+    if (!span.isWide) for (const member of differing) suspect(member, span.slots);
     return isFound;
   }
 

@@ -128,10 +128,10 @@ export class AntiEntropy {
     this.run();
   }
 
-  /** This member may lack rows of the slot that others have: a write or a hint for it was given up. */
-  suspect(member: MemberId, slot: number): void {
+  /** This member may lack rows of the slots that others have, as when a write or a hint for it was given up. */
+  suspect(member: MemberId, slots: readonly number[]): void {
     if (this.isClosed) return;
-    this.reopen({ member, slots: [slot] });
+    this.reopen({ member, slots });
     this.run();
   }
 

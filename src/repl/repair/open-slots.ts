@@ -5,6 +5,7 @@
  * this node gains a slot            every other owner of it      it ends a move when a majority has each row
  * this node was not stopped cleanly every other owner of its slots   writes were under way, hints perhaps not kept
  * an owner left and is gone         the owners that remain       hints that it had kept are gone too
+ * a wide journal is over            every other owner of its slots   hints do not bring the rows of entries
  * a write or hint was given up      its target, that slot; also if it loses the slot, until that move is over
  * ```
  *

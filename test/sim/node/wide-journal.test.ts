@@ -123,3 +123,21 @@ void test('a writer that is lost with an entry under way can be forgotten before
   await expectMoved(stage, [0, 2], moved + 1);
   assert.deepEqual(stage.violations, []);
 });
+
+void test('an owner that was cut off from the journal has its rows soon, though nobody reads them', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 58 });
+  const { writer } = await withJournal(stage);
+  const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
+  // The comparison that follows a start is over.
+  for (let i = 0; i < 8; i++) {
+    await stage.loop.advance(1_000);
+    await move(stage, writer);
+  }
+  stage.isolate(2, 'both');
+  await stage.loop.advance(1_000);
+  for (let i = 0; i < 20; i++) assert.equal(await stage.ask(writer, 'MSET', `a${i}`, 'x', `b${i}`, 'x'), '+OK');
+  stage.network.mendAll();
+  await stage.loop.advance(12_000);
+  assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
+  assert.deepEqual(stage.violations, []);
+});
