@@ -22,7 +22,7 @@ const firstSeed: Readonly<Record<string, number>> = {
   acceptsWhatItNeeds: 16,
   losesPromisesInCrash: 2_364,
   redeliversPastPromises: 158,
-  retriesUncertain: 8,
+  retriesUncertain: 10,
   retriesAlways: 1,
   reusesBallot: 139,
   believesLaterVersions: 1,
@@ -33,11 +33,11 @@ const firstSeed: Readonly<Record<string, number>> = {
   readsFirstAnswer: 1,
   answersBeforeDurable: 1_645,
   ignoresIncoming: 1,
-  noFence: 1,
+  noFence: 119,
   copiesFromOne: 30,
   copiesNothing: 25,
-  comparesNames: 1_227,
-  copiesMinority: 110,
+  comparesNames: 531,
+  copiesMinority: 1,
 };
 
 void test(`seeds 1 to ${SEEDS}: registers are linearizable, nothing is lost or invented, owners converge`, () => {

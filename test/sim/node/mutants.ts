@@ -265,8 +265,8 @@ export const mutants = {
   endsMovesAtAMajority: {
     why: 'a move is over when a majority of the new owners has each row, and nobody looks whether the others get it',
     file: 'repl/repair/anti-entropy.js',
-    find: 'if (wanted.length === 0)',
-    replace: 'if (wanted.length >= 0)',
+    find: 'if (ranges.length === 0)',
+    replace: 'if (ranges.length >= 0)',
     nodes: 3,
     swarm: {},
     schedule: 'lostHints',
