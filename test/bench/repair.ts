@@ -299,7 +299,11 @@ export async function run(words: readonly string[]): Promise<void> {
       console.log(`before a table is damaged: ${await before.stop()}`);
       // Into tables.
       await ask(cluster.node(2), 'SAVE');
-      await restart(cluster, 2, async (directory) => damageLargestTable(directory));
+      await restart(cluster, 2, async (directory) => {
+        // What SAVE has left would pass for space that a deletion does not free.
+        for (const name of ['checkpoints', 'dump.rdb']) rmSync(join(directory, name), { recursive: true });
+        damageLargestTable(directory);
+      });
       const load = new Load(nodes, keys, filler);
       await forAll([cluster.node(2)], keys, (i) => ['KV.WITH', 'one', 'EXISTS', keyOf(i)]);
       const seconds = await until('a healed table', async () => (await info(cluster.node(2), 'tables_healed')) > 0);
