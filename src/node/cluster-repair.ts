@@ -11,6 +11,7 @@ import { type Env, monotonicMs } from '../env.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { Hints } from '../repl/coordinator/hints.ts';
+import type { Ledger } from '../repl/coordinator/ledger.ts';
 import type { AskMember } from '../repl/coordinator/row-lists.ts';
 import { AntiEntropy } from '../repl/repair/anti-entropy.ts';
 import { encodeOwed, OwedRows } from '../repl/repair/owed-rows.ts';
@@ -39,6 +40,7 @@ import { decodeTreeRequest, encodeTreeRequest, TreeAnswers, type TreeRequest } f
 import { TreeBuilder } from '../repl/repair/tree-builder.ts';
 import type { RepairControl, RepairReport } from '../repl/repair/repair-control.ts';
 import { RANGE_SLOTS, TreeComparison } from '../repl/repair/tree-comparison.ts';
+import { WeakWrites } from '../repl/repair/weak-writes.ts';
 import type { Owner } from '../repl/owner/owner.ts';
 import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
@@ -55,6 +57,7 @@ export interface NodeRepairOptions {
   readonly owner: Owner;
   readonly state: KeyspaceState;
   readonly ask: AskMember;
+  readonly ledger: Ledger;
   /** These slots have lost records: this node votes on none of them until it has got them back. */
   lost(slots: readonly number[]): void;
   /** Nothing is missing any more. */
@@ -73,6 +76,7 @@ export class NodeRepair implements RepairControl {
   private readonly floors: SlotFloors;
   private readonly gone: GoneRows;
   private readonly space: FreedSpace;
+  readonly weakWrites: WeakWrites;
   readonly purge: Purge;
   readonly flushes: SharedFlush;
   readonly damage: DamagedTables;
@@ -146,8 +150,10 @@ export class NodeRepair implements RepairControl {
       }),
     });
     this.floors = new SlotFloors({ inForce: state.floors, values: engine });
+    const weakWrites = (this.weakWrites = new WeakWrites({ timers: env.timers, coordinator }));
     this.purge = new Purge({
       env,
+      weakWrites,
       view: keeper,
       trees,
       ask,
@@ -158,6 +164,9 @@ export class NodeRepair implements RepairControl {
       stepHere: (request) => this.takeStep(request, keeper.epoch),
     });
     this.late = new LateHints({
+      env,
+      weakWrites,
+      ledger: options.ledger,
       coordinator,
       ask,
       view: keeper,
@@ -342,6 +351,7 @@ export class NodeRepair implements RepairControl {
     this.builder.close();
     this.comparison.close();
     this.purge.close();
+    this.weakWrites.close();
     this.space.close();
     this.damage.close();
     this.gone.close();

@@ -76,6 +76,7 @@ export class ClusterRows {
   readonly levelRun: LevelRun;
   readonly forwarder: Forwarder;
   private readonly options: ClusterRowsOptions;
+  private readonly ledger = new Ledger();
 
   constructor(options: ClusterRowsOptions) {
     this.options = options;
@@ -212,7 +213,8 @@ export class ClusterRows {
       coordinator,
       hlc: identity.hlc,
       actor: identity.actor,
-      ledger: new Ledger(),
+      ledger: this.ledger,
+      onWrite: () => this.repair.weakWrites.announce(),
       hasNewOwner: (slot) => newOwners.has(slot),
       keepHint: this.keepHint,
       whenKept: (run) => this.owner.whenDurable(engine.lastSequence, run),
@@ -270,6 +272,7 @@ export class ClusterRows {
       owner,
       state,
       ask,
+      ledger: this.ledger,
       lost: (slots) => {
         owner.recall.distrust(slots);
         this.recovery.lost(slots, ceilingVersion(identity.hlc.newest));

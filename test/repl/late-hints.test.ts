@@ -4,17 +4,23 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { busMethod } from '../../src/cluster/bus-method.ts';
 import type { LateHint } from '../../src/repl/coordinator/hints.ts';
+import { Ledger } from '../../src/repl/coordinator/ledger.ts';
 import { deletedRowState } from '../../src/repl/owner/row-state.ts';
 import { slotOfRow } from '../../src/repl/register/owner-message.ts';
 import { LateHints, type LateHintsOptions } from '../../src/repl/repair/late-hints.ts';
 import { encodeFloors } from '../../src/repl/repair/purge.ts';
+import { silent } from '../support/silent-log.ts';
 import { ballot, rowOf, stringState } from './owner-bench.ts';
 
 const row = rowOf('a');
 const hint: LateHint = { row, version: ballot(5), state: stringState('late', ballot(5)) };
 
 /** Brings the hint where the target has this floor (undefined: it does not answer) and the row has this state. */
-function bring(floor: number | undefined, found: Uint8Array | undefined): { isDone: boolean; state: unknown } {
+function bring(
+  floor: number | undefined,
+  found: Uint8Array | undefined,
+  { passed, ledger }: { passed: number | undefined; ledger: Ledger } = { passed: 0, ledger: new Ledger() },
+): { isDone: boolean; state: unknown } {
   const seen: { isDone?: boolean; state: unknown } = { state: found };
   const coordinator = {
     nowMs: () => 0,
@@ -30,7 +36,15 @@ function bring(floor: number | undefined, found: Uint8Array | undefined): { isDo
     const floors = new Float64Array(slot + 1).fill(floor ?? 0);
     answered(floor === undefined ? undefined : encodeFloors(floors, [{ from: slot, end: slot + 1 }]));
   };
-  const late = new LateHints({ coordinator, ask, view: { topology: undefined, self: 1 }, floorOf: () => 0 });
+  const late = new LateHints({
+    env: { clock: { wallMs: () => 0, monotonicUs: () => 0 }, log: silent },
+    weakWrites: { announce() {}, passed },
+    ledger,
+    coordinator,
+    ask,
+    view: { topology: undefined, self: 1 },
+    floorOf: () => 0,
+  });
   late.bring(2, hint, (isDone) => (seen.isDone = isDone));
   return { isDone: seen.isDone === true, state: seen.state };
 }
@@ -45,4 +59,18 @@ void test('it is made, unless something was written later', () => {
 void test('it is not made if its row may be gone already, nor while that cannot be told', () => {
   assert.deepEqual(bring(ballot(5).stamp, undefined), { isDone: true, state: undefined });
   assert.deepEqual(bring(undefined, undefined), { isDone: false, state: undefined });
+});
+
+void test('where a purge has passed its node it makes no row, and is in the ledger once; an older row it overwrites', () => {
+  const ledger = new Ledger();
+  const passed = ballot(5).stamp;
+  for (let i = 0; i < 2; i++)
+    assert.deepEqual(bring(0, undefined, { passed, ledger }), { isDone: true, state: undefined });
+  const older = stringState('older', ballot(4));
+  assert.deepEqual(bring(passed, older, { passed, ledger }), { isDone: true, state: hint.state });
+  assert.deepEqual(
+    ledger.entries().map(({ version }) => version),
+    [hint.version],
+  );
+  assert.deepEqual(bring(0, undefined, { passed: undefined, ledger }), { isDone: false, state: undefined });
 });

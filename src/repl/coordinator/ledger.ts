@@ -4,7 +4,7 @@
  */
 
 import type { RowName } from '../register/owner-message.ts';
-import type { Version } from '../register/version.ts';
+import { compareVersions, type Version } from '../register/version.ts';
 
 /** Writes kept. */
 export const MAX_LEDGER_ENTRIES = 1_024;
@@ -35,6 +35,10 @@ export class Ledger {
     const kept = { ...entry, state: entry.state?.slice(0, MAX_LEDGER_BYTES) };
     this.ring[this.next] = kept;
     this.next = (this.next + 1) % MAX_LEDGER_ENTRIES;
+  }
+
+  has(row: RowName, version: Version): boolean {
+    return this.ring.some((entry) => entry.row === row && compareVersions(entry.version, version) === 0);
   }
 
   /** The newest first. */

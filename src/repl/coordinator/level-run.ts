@@ -76,6 +76,8 @@ export interface LevelOptions {
   centreOf(id: MemberId): string;
   /** Whether an owner of the slot may not have all its rows yet (new-owners.ts). */
   hasNewOwner?(slot: number): boolean;
+  /** Hears of each write (weak-writes.ts). */
+  readonly onWrite?: () => void;
   readonly keepHint?: KeepHint;
   /** Calls `run` once all hints that were kept are durable. Required with `keepHint`. */
   whenKept?(run: () => void): void;
@@ -92,6 +94,7 @@ export class LevelRun {
   readonly hasNewOwner: (slot: number) => boolean;
   private readonly env: LevelOptions['env'];
   private readonly centreOf: (id: MemberId) => string;
+  private readonly onWrite: LevelOptions['onWrite'];
   private readonly runs = new Set<Run>();
   private timer: Timer | undefined = undefined;
   /** Since the start. */
@@ -105,6 +108,7 @@ export class LevelRun {
     this.actor = options.actor;
     this.ledger = options.ledger;
     this.keepHint = options.keepHint;
+    this.onWrite = options.onWrite;
     this.whenKept = (run) => options.whenKept?.(run);
     this.hasNewOwner = (slot) => options.hasNewOwner?.(slot) === true;
     this.centreOf = (id) => options.centreOf(id);
@@ -135,6 +139,7 @@ export class LevelRun {
       return;
     }
     this.counts.levelWrites++;
+    this.onWrite?.();
     new WriteRun(this, row, level, task, deadlineMs).start();
   }
 

@@ -3,7 +3,8 @@
  * version, as every owner does when it starts, and when deleted rows are removed (purge.ts).
  *
  * ```
- * up to the slot's floor at the target        it was delivered before: the hint is from an older copy of this node's data
+ * up to the slot's floor, not passed          it was delivered before: the hint is from an older copy of this node's data
+ * no row, and a purge has passed this node   it may have been deleted later (weak-writes.ts): the write goes to the ledger
  * the row was written later                   the write has lost, as it would have if it had come in time
  * else                                        a change of the row makes the write, under a new version
  * ```
@@ -15,18 +16,24 @@
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import type { Env } from '../../env.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { LateHint } from '../coordinator/hints.ts';
+import type { Ledger } from '../coordinator/ledger.ts';
 import type { AskMember } from '../coordinator/row-lists.ts';
 import { decodeRowState } from '../owner/row-state.ts';
 import { slotOfRow } from '../register/owner-message.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { ceilingVersion, compareVersions, type Version } from '../register/version.ts';
 import { decodeFloors, encodePurgeRequest } from './purge.ts';
+import type { WeakWrites } from './weak-writes.ts';
 
 const TIMEOUT_MS = 2_000;
 
 export interface LateHintsOptions {
   readonly coordinator: Pick<Coordinator, 'changeHead' | 'nowMs'>;
+  readonly env: Pick<Env, 'clock' | 'log'>;
+  readonly weakWrites: Pick<WeakWrites, 'announce' | 'passed'>;
+  readonly ledger: Ledger;
   readonly ask: AskMember;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
   /** The floor in force at this node. */
@@ -42,12 +49,22 @@ export class LateHints {
 
   /** `done` is called once; false: it has to be tried again. */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void {
-    const { ask, view, floorOf } = this.options;
+    const { ask, view, floorOf, weakWrites } = this.options;
+    weakWrites.announce();
+    const { passed } = weakWrites;
+    if (passed === undefined) {
+      done(false);
+      return;
+    }
+    if (hint.version.stamp <= passed) {
+      this.write(hint, passed, done);
+      return;
+    }
     const slot = slotOfRow(hint.row);
     const judge = (floor: number | undefined): void => {
       if (floor === undefined) done(false);
       else if (hint.version.stamp <= Math.max(floor, floorOf(slot))) done(true);
-      else this.write(hint, done);
+      else this.write(hint, passed, done);
     };
     if (target === view.self) {
       judge(0);
@@ -58,23 +75,32 @@ export class LateHints {
     ask(target, request, (answer) => judge(answer?.length === 8 ? decodeFloors(answer)[0] : undefined));
   }
 
-  private write({ row, version, state }: LateHint, done: (isDone: boolean) => void): void {
+  private write(hint: LateHint, passed: number, done: (isDone: boolean) => void): void {
+    const { row, version, state } = hint;
     const { coordinator } = this.options;
     const change = (found: Uint8Array | undefined): { state: Uint8Array | undefined; reply: Fate } => {
-      const fate = fateOf(version, found);
+      const fate = fateOf(version, found, passed);
       return { state: fate === 'written' ? state : found, reply: fate };
     };
     coordinator.changeHead(row, change, coordinator.nowMs() + TIMEOUT_MS, (outcome) => {
+      if (outcome.kind === 'done' && outcome.reply === 'passed') this.discard(hint, passed);
       done(outcome.kind === 'done' && outcome.reply !== 'locked');
     });
   }
+
+  private discard({ row, version, state }: LateHint, passed: number): void {
+    const { env, ledger } = this.options;
+    if (ledger.has(row, version)) return;
+    ledger.add({ row, version, newer: ceilingVersion(passed), level: 'hint', atMs: env.clock.wallMs(), state });
+    env.log.warn('a write below quorum comes after deleted keys were removed, and its key may be one: see KV.LEDGER');
+  }
 }
 
-type Fate = 'written' | 'lost' | 'locked';
+type Fate = 'written' | 'lost' | 'locked' | 'passed';
 
 /** What becomes of a write with this version where this state of the row is found. */
-export function fateOf(version: Version, found: Uint8Array | undefined): Fate {
-  if (found === undefined) return 'written';
+function fateOf(version: Version, found: Uint8Array | undefined, passed: number): Fate {
+  if (found === undefined) return version.stamp <= passed ? 'passed' : 'written';
   const { modified, lock } = decodeRowState(found);
   if (compareVersions(modified, version) >= 0) return 'lost';
   return lock === undefined ? 'written' : 'locked';

@@ -3,7 +3,7 @@
  * alone proves nothing: an owner may have been away for longer than any grace period.
  *
  * ```
- * for slots with the same owners, all members in reach, by the first owner:      F = now − MARGIN_MS
+ * for slots with the same owners, all of them in reach, by the first owner:      F = now − MARGIN_MS
  *
  * FENCE     each member keeps no hint up to F for these slots, and will keep none;
  *           each owner promises to refuse every ballot up to F                   (a promise, so restarts keep it)
@@ -18,9 +18,9 @@
  * Why nothing returns. An old version can come back in these ways only:
  * - *A late message.* It is an ACCEPT under its old ballot, which is refused. If the slot has moved meanwhile, its epoch is
  *   refused.
- * - *A hint.* At level `available` it may be the only copy of a write, and any member may keep it. There is none up to F: so a
- *   member that is away, whether it owns anything or not, keeps all deleted rows from being removed until it is back or
- *   forgotten. A hint that a crash brings back was delivered before, and is dropped (late-hints.ts).
+ * - *A hint.* That of a chosen version is such an ACCEPT too. That of a write below quorum may be its only copy, and any member
+ *   may keep it. So a member that is away and owns none of the slots is passed only in a cluster without such writes
+ *   (weak-writes.ts). A hint up to F that turns up all the same, as one that a crash brings back, makes no row (late-hints.ts).
  * - *A member that the first owner does not know of yet* and that has hints. All members answer only if they serve with
  *   the same document as the first owner. Whoever let the other one in served with a newer one before.
  * - *An entry of a journal*, whose ballot may be from before the fence. The journal's register is fenced too, and an entry from
@@ -51,6 +51,7 @@ import { STAMPS_PER_MS } from '../register/hlc.ts';
 import { Convergence, type ConvergenceOptions } from './convergence.ts';
 import type { HashTrees } from './hash-trees.ts';
 import { encodeTreeRequest, type TreeRequest } from './tree-answers.ts';
+import type { WeakWrites } from './weak-writes.ts';
 
 /** Ballots in use are mostly younger than this; a change under an older one begins again with PREPARE. */
 const MARGIN_MS = 60_000;
@@ -118,6 +119,7 @@ export interface PurgeOptions {
   /** This node's own answer; undefined: it cannot be given now. */
   askSelf(request: TreeRequest): Promise<Uint8Array | undefined>;
   readonly versionAt: ConvergenceOptions['versionAt'];
+  readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
   /** The floor in force here. */
   floorOf(slot: number): number;
   /** Carries out a step at this node. */
@@ -130,12 +132,14 @@ interface Group {
 }
 
 interface Round extends Group {
-  /** Of the cluster. */
+  /** Of the cluster, and in reach. */
   readonly members: readonly MemberId[];
+  readonly floor: number;
   readonly epoch: number;
 }
 
 /** Why a member keeps rows from being removed. */
+const AWAY = 'is away';
 const SILENT = 'does not answer, or knows nothing of this';
 const HAS_HINTS = 'still has writes to deliver';
 const BUSY = 'cannot yet';
@@ -171,18 +175,25 @@ export class Purge {
 
   /** Purges what is worth it; `atOnce`: everything that can be. */
   async look(atOnce = false): Promise<void> {
-    const { env, view } = this.options;
+    const { env, view, weakWrites } = this.options;
     const { topology } = view;
     if (topology === undefined) return;
-    const groups = [...this.groups(topology, atOnce)];
-    const members = topology.members.map(({ id }) => id);
-    const absent = groups.length === 0 ? [] : members.filter((id) => !view.isHealthy(id));
-    this.hindrances = new Map(absent.map((id) => [id, 'is away']));
-    if (absent.length > 0) return;
+    const due = [...this.groups(topology, atOnce)];
+    const all = topology.members.map(({ id }) => id);
+    const absent = all.filter((id) => !view.isHealthy(id));
+    const members = all.filter((id) => !absent.includes(id));
+    const holding = absent.filter((id) => due.some(({ owners }) => owners.includes(id)));
+    this.hindrances = new Map(holding.map((id) => [id, AWAY]));
+    const groups = due.filter(({ owners }) => owners.every((id) => members.includes(id)));
     for (let at = 0; at < groups.length && !this.isClosed; at += GROUPS_AT_A_TIME) {
       const some = groups.slice(at, at + GROUPS_AT_A_TIME);
+      const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
+      if (absent.length > 0 && !(await weakWrites.mayPass(floor))) {
+        for (const id of absent) this.hindrances.set(id, AWAY);
+        return;
+      }
       for (const { owners } of some) this.purgedMs.set(owners.join(), monotonicMs(env.clock));
-      await Promise.all(some.map((group) => this.purge({ ...group, members, epoch: topology.epoch })));
+      await Promise.all(some.map((group) => this.purge({ ...group, members, floor, epoch: topology.epoch })));
     }
   }
 
@@ -210,7 +221,7 @@ export class Purge {
   private async purge(round: Round): Promise<void> {
     const slots = await this.level(round);
     if (slots === undefined || slots.length === 0) return;
-    const floor = Math.floor((this.options.env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
+    const { floor } = round;
     if (!(await this.all(round, { step: 'fence', floor, slots: slotRanges(slots) }))) return;
     const equal = await this.converged(round, slots, floor);
     if (equal.length > 0) await this.enforce(round, floor, equal);

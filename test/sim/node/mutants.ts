@@ -303,8 +303,8 @@ export const mutants = {
   purgesPastHints: {
     why: 'deleted rows are removed while a member is away that owns none of them, but has a write for their slot in a hint',
     file: 'repl/repair/purge.js',
-    find: 'const members = topology.members.map(({ id }) => id);',
-    replace: 'const members = [...new Set(groups.flatMap(({ owners }) => owners))];',
+    find: 'absent.length > 0 && !(await weakWrites.mayPass(floor))',
+    replace: 'false',
     nodes: 5,
     swarm: {},
     schedule: 'writtenOutside',

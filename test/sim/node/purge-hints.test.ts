@@ -1,4 +1,4 @@
-/** Writes at level `available` that only a hint has: they are neither lost nor brought back by a purge. */
+/** Purges while a member is away, and writes at level `available` that only its hints have. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -35,15 +35,19 @@ void test('a write that no owner has comes to them from its hint, though they we
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a member that owns nothing of it but may keep a hint holds up a purge, is named, and brings nothing back', async () => {
+void test('with writes below quorum any member that is away holds up a purge, is named, and brings nothing back', async () => {
   const stage = await Stage.open({ nodes: 5, seed: 32 });
   const { loop, machines, network } = stage;
   const { key, owners } = foreignKey(stage);
   const others = machines.slice(1);
   const first = machines[owners[0] as number] as Machine;
+  assert.equal(await stage.ask(2, 'KV.WITH', 'one', 'SET', 'other', 'v'), '+OK');
+  await loop.advance(NOTICED_MS);
   stage.isolate(0, 'both');
   await loop.advance(NOTICED_MS);
   assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'old'), '+OK');
+  // Longer than the stamps of two nodes may be apart.
+  await loop.advance(NOTICED_MS);
   assert.equal(await stage.ask(1, 'SET', key, 'new'), '+OK');
   assert.equal(await stage.ask(1, 'DEL', key), ':1');
   await loop.advance(NOTICED_MS);
@@ -58,5 +62,50 @@ void test('a member that owns nothing of it but may keep a hint holds up a purge
   assert.deepEqual(machines.map(deletedRows), [0, 0, 0, 0, 0]);
   await loop.advance(DELIVERED_MS);
   for (const index of machines.keys()) assert.equal(await stage.ask(index, 'GET', key), 'nil');
+  assert.deepEqual(stage.violations, []);
+});
+
+void test('without them it holds up its own slots only, and nothing comes back with it', async () => {
+  const stage = await Stage.open({ nodes: 5, seed: 33 });
+  const { loop, machines } = stage;
+  const [away, ...others] = machines as [Machine, ...Machine[]];
+  const keys = Array.from({ length: 60 }, (_, i) => `key${i}`);
+  const own = keys.filter((key) => stage.ownersOf(key).includes(0));
+  assert.ok(own.length > 0 && own.length < keys.length);
+  for (const key of keys) await stage.ask(0, 'SET', key, 'v');
+  await loop.advance(NOTICED_MS);
+  away.end('killed');
+  await loop.advance(NOTICED_MS);
+  for (const key of keys) assert.equal(await stage.ask(1, 'DEL', key), ':1');
+  await purge(stage, others);
+  const left = others.reduce((sum, machine) => sum + deletedRows(machine), 0);
+  assert.equal(left, 2 * own.length);
+  assert.ok(others.some((machine) => repairOf(machine).purge.waitsFor[0]?.why === 'is away'));
+  away.start();
+  await stage.settled([0, 1, 2, 3, 4], 5);
+  await loop.advance(DELIVERED_MS);
+  await purge(stage);
+  assert.deepEqual(machines.map(deletedRows), [0, 0, 0, 0, 0]);
+  for (const key of keys) assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'GET', key), 'nil');
+  assert.deepEqual(stage.violations, []);
+});
+
+void test('the first such write of a cluster, made where nobody hears of it, brings no deleted key back and is in the ledger', async () => {
+  const stage = await Stage.open({ nodes: 5, seed: 34 });
+  const { loop, machines, network } = stage;
+  const { key } = foreignKey(stage);
+  stage.isolate(0, 'both');
+  await loop.advance(NOTICED_MS);
+  assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'old'), '+OK');
+  await loop.advance(NOTICED_MS);
+  assert.equal(await stage.ask(1, 'SET', key, 'new'), '+OK');
+  assert.equal(await stage.ask(1, 'DEL', key), ':1');
+  await purge(stage, machines.slice(1));
+  assert.deepEqual(machines.map(deletedRows), [0, 0, 0, 0, 0]);
+  network.mendAll();
+  await stage.settled([0, 1, 2, 3, 4], 5);
+  await loop.advance(DELIVERED_MS);
+  for (const index of machines.keys()) assert.equal(await stage.ask(index, 'GET', key), 'nil');
+  assert.match((await stage.ask(0, 'KV.LEDGER')) ?? '', /\$old/);
   assert.deepEqual(stage.violations, []);
 });

@@ -79,7 +79,7 @@ export async function deletedWhileAway(seed: number): Promise<string | undefined
 }
 
 /**
- * A member that owns nothing of a slot is cut off, and keeps a write for the slot in a hint, which no owner has. Meanwhile another
+ * In a cluster with writes below quorum, a member that owns nothing of a slot is cut off, and keeps a write for the slot in a hint, which no owner has. Meanwhile another
  * row of the slot is deleted, and the deletion perhaps removed.
  */
 export async function writtenOutside(seed: number): Promise<string | undefined> {
@@ -90,7 +90,8 @@ export async function writtenOutside(seed: number): Promise<string | undefined> 
     KEYS.find((key) => isForeign(`{${key}}`)),
     'no machine owns everything',
   );
-  await stage.ask(1, 'SET', `{${tag}}deleted`, 'v');
+  await stage.ask(1, 'KV.WITH', 'one', 'SET', `{${tag}}deleted`, 'v');
+  await loop.advance(WRITTEN_MS);
   stage.isolate(0, 'both');
   await loop.advance(2 * WRITTEN_MS);
   await stage.ask(0, 'KV.WITH', 'available', 'SET', `{${tag}}kept`, 'v');
