@@ -43,6 +43,7 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { monotonicMs, sleep, type Env } from '../../env.ts';
 import type { AskMember } from '../coordinator/row-lists.ts';
@@ -149,6 +150,8 @@ export class Purge {
   private isClosed = false;
   /** When slots with these owners were purged last. */
   private readonly purgedMs = new Map<string, number>();
+  /** Since when each slot has been worth a purge; NaN: it is not. Before the margin has passed, its deleted rows would stay. */
+  private readonly worthSinceMs = new Float64Array(SLOT_COUNT).fill(Number.NaN);
   /** Members that keep slots from being purged, as of the last look. */
   private hindrances = new Map<MemberId, string>();
   marginMs = MARGIN_MS;
@@ -204,6 +207,8 @@ export class Purge {
     const groups = new Map<string, Group>();
     for (const [slot, { owners }] of topology.slots.entries()) {
       const { current, incoming } = owners;
+      const sinceMs = this.worthSinceMs[slot] as number;
+      this.worthSinceMs[slot] = Number.NaN;
       if (current[0] !== view.self || incoming.length > 0) continue;
       const deleted = trees.deletedIn(slot);
       if (deleted === 0) continue;
@@ -211,6 +216,8 @@ export class Purge {
       if (!this.purgedMs.has(name)) this.purgedMs.set(name, nowMs);
       const isPatient = nowMs - (this.purgedMs.get(name) as number) < PATIENCE_MS;
       if (!all && isPatient && deleted < DELETED_PART * rowsIn(slot)) continue;
+      this.worthSinceMs[slot] = Number.isNaN(sinceMs) ? nowMs : sinceMs;
+      if (!all && !(nowMs - sinceMs >= this.marginMs)) continue;
       const group = groups.get(name);
       if (group === undefined) groups.set(name, { owners: current, slots: [slot] });
       else group.slots.push(slot);

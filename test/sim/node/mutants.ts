@@ -285,16 +285,16 @@ export const mutants = {
   purgesByTime: {
     why: 'deleted rows are removed once they are old enough, whoever is away',
     file: 'repl/repair/purge.js',
-    find: 'if (absent.length > 0)\n            return;',
+    find: 'const groups = due.filter(',
     replace:
-      'const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);\n' +
-      '        for (const group of groups) {\n' +
+      'for (const group of due) {\n' +
+      '            const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);\n' +
       '            const round = { ...group, members, epoch: topology.epoch };\n' +
       '            for (const step of ["floor", "purge"]) {\n' +
       '                await this.all(round, { step, floor, slots: slotRanges(group.slots) });\n' +
       '            }\n' +
       '        }\n' +
-      '        if (floor > 0) return;',
+      '        const groups = [].filter(',
     nodes: 3,
     swarm: {},
     schedule: 'deletedWhileAway',
