@@ -124,6 +124,8 @@ class Service {
     setFlagsFromString('--no-parallel-scavenge');
     // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
     setFlagsFromString('--heap-growing-percent=200');
+    // What runs once a turn would be optimized only after tens of thousands of requests. Later versions of V8 have a tier for that.
+    if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
     const env = createNodeEnv({ log });
     keepPrintsSecret(env.random);
     env.disk.makeDirectory(config.get('dir'));

@@ -25,15 +25,15 @@ const FIRST_DIRECTORY_BLOCKS = 16;
 class KeyList {
   offsets: Uint32Array;
   /** Bytes [skip, skip + 4) and [skip + 4, skip + 8) of each key, big-endian, missing ones as zeros. */
-  high: Uint32Array;
-  low: Uint32Array;
+  high: Int32Array;
+  low: Int32Array;
   count = 0;
   skip = 0;
 
   constructor(capacity: number) {
     this.offsets = new Uint32Array(capacity);
-    this.high = new Uint32Array(capacity);
-    this.low = new Uint32Array(capacity);
+    this.high = new Int32Array(capacity);
+    this.low = new Int32Array(capacity);
   }
 
   /** Makes room at index `at`; the caller fills it. */
@@ -47,8 +47,8 @@ class KeyList {
   grow(): void {
     const { offsets, high, low } = this;
     this.offsets = new Uint32Array(offsets.length * 2);
-    this.high = new Uint32Array(offsets.length * 2);
-    this.low = new Uint32Array(offsets.length * 2);
+    this.high = new Int32Array(offsets.length * 2);
+    this.low = new Int32Array(offsets.length * 2);
     this.offsets.set(offsets);
     this.high.set(high);
     this.low.set(low);
@@ -240,7 +240,7 @@ export class SortedKeys {
       const order = this.#orderOfPrefix(offset, list.skip, bytes, start, end);
       if (order !== 0) return -order;
     }
-    const high = (list.high[index] as number) - fourBytes(bytes, start + list.skip, end);
+    const high = orderOf(list.high[index] as number, fourBytes(bytes, start + list.skip, end));
     return high === 0 ? this.#compare(offset, bytes, start, end) : high;
   }
 
@@ -261,9 +261,8 @@ export class SortedKeys {
     let last = count;
     while (first < last) {
       const middle = (first + last) >> 1;
-      const middleHigh = high[middle] as number;
-      let order = middleHigh - keyHigh;
-      if (order === 0) order = (low[middle] as number) - keyLow;
+      let order = orderOf(high[middle] as number, keyHigh);
+      if (order === 0) order = orderOf(low[middle] as number, keyLow);
       if (order === 0) order = this.#compare(offsets[middle] as number, bytes, start, end);
       if (order < 0) first = middle + 1;
       else last = middle;
@@ -290,7 +289,9 @@ export class SortedKeys {
   }
 }
 
-/** bytes[start, start + 4) as a big-endian word, zeros from `end` on. */
+const SIGN = 1 << 31;
+
+/** bytes[start, start + 4) as a big-endian word, zeros from `end` on; less 2^31, which keeps the order and makes it a small integer. */
 function fourBytes(bytes: Uint8Array, start: number, end: number): number {
   if (start + 4 <= end) {
     const word =
@@ -298,9 +299,14 @@ function fourBytes(bytes: Uint8Array, start: number, end: number): number {
       ((bytes[start + 1] as number) << 16) |
       ((bytes[start + 2] as number) << 8) |
       (bytes[start + 3] as number);
-    return word >>> 0;
+    return word ^ SIGN;
   }
   let word = 0;
   for (let i = 0; i < 4; i++) word = (word << 8) | (start + i < end ? (bytes[start + i] as number) : 0);
-  return word >>> 0;
+  return word ^ SIGN;
+}
+
+/** Their difference might be no small integer. */
+function orderOf(a: number, b: number): number {
+  return a < b ? -1 : Number(a > b);
 }

@@ -27,7 +27,7 @@
 import { copyInto, EMPTY, pooledBytes, pooledCopy } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { type Head, headFlag, rowType, type RowType } from '../rows/head.ts';
+import { type Head, headFlag, LARGE, rowType, type RowType } from '../rows/head.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../transactions/row-lock.ts';
 import { type Version, ZERO_VERSION } from '../register/version.ts';
@@ -69,7 +69,17 @@ export interface CellsBase {
 }
 
 /** A row that has a version, but no state. */
-export const NEVER_WRITTEN: Omit<RowState, 'value'> = { type: rowType.DELETED, expiresAtMs: 0, modified: ZERO_VERSION };
+export const NEVER_WRITTEN: RowState = {
+  type: rowType.DELETED,
+  expiresAtMs: LARGE,
+  modified: ZERO_VERSION,
+  siblings: false,
+  lock: undefined,
+  cells: undefined,
+  value: EMPTY,
+};
+// All decoded states have its shape.
+Object.assign(NEVER_WRITTEN, { expiresAtMs: 0 });
 
 export interface RowState {
   readonly type: RowType;
@@ -170,16 +180,13 @@ export function decodeRowState(bytes: Uint8Array): RowState {
   }
   const value = bytes.length === start ? EMPTY : bytes.subarray(start);
   const modified = { stamp, actor: readU32(bytes, 11) };
-  if ((flags & (LOCKED | CELLS)) !== 0) {
-    const lockEnd = lockEndOf(flags);
-    const lock = (flags & LOCKED) === 0 ? undefined : bytes.subarray(lockEnd - LOCK_BYTES, lockEnd);
-    const cells = (flags & CELLS) === 0 ? undefined : readCells(bytes, lockEnd);
-    if (cells !== undefined && (type <= rowType.STRING || !isInRange(cells))) {
-      throw new DamagedError('a row’s state that is told against no base');
-    }
-    return { type, expiresAtMs, modified, siblings, lock, cells, value };
+  const lockEnd = lockEndOf(flags);
+  const lock = (flags & LOCKED) === 0 ? undefined : bytes.subarray(lockEnd - LOCK_BYTES, lockEnd);
+  const cells = (flags & CELLS) === 0 ? undefined : readCells(bytes, lockEnd);
+  if (cells !== undefined && (type <= rowType.STRING || !isInRange(cells))) {
+    throw new DamagedError('a row’s state that is told against no base');
   }
-  return siblings ? { type, expiresAtMs, modified, siblings, value } : { type, expiresAtMs, modified, value };
+  return { type, expiresAtMs, modified, siblings, lock, cells, value };
 }
 
 function isInRange({ base, generation, sizeBefore, size }: CellsBase): boolean {

@@ -53,18 +53,24 @@ const FIXED_LENGTH = 15;
 /** Bytes of the version that stands before an element's value: u64 stamp, u32 actor. */
 export const ELEMENT_HEADER = 12;
 
+/**
+ * The first value of a field that holds large numbers at times. V8 would make it one for small integers, and at the first deadline or
+ * large collection throw away all compiled code that uses the class.
+ */
+export const LARGE = Number.MAX_SAFE_INTEGER;
+
 /** A decoded head. Absent rows have type DELETED and stamp 0. `bytes` is the engine's memory: see Found. */
 export class Head {
   type: RowType = rowType.DELETED;
   flags = 0;
-  stamp = 0;
-  actor = 0;
+  stamp = LARGE;
+  actor = LARGE;
   /** 0 = never. */
-  expiresAtMs = 0;
-  modifiedStamp = 0;
-  modifiedActor = 0;
+  expiresAtMs = LARGE;
+  modifiedStamp = LARGE;
+  modifiedActor = LARGE;
   /** Of the cells that hold the elements; only with flag CELLS. */
-  generation = 0;
+  generation = LARGE;
   /** Only with flag LOCKED; valid as long as `bytes`. */
   lock: Bytes | undefined = undefined;
   /** Inline value: bytes[valueStart, valueEnd). */
@@ -73,6 +79,10 @@ export class Head {
   valueEnd = 0;
   /** Length of a value that stands apart; only with flag APART. */
   apartLength = 0;
+
+  constructor() {
+    this.reset();
+  }
 
   /** The head of an absent row again. */
   reset(): void {

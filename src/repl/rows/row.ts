@@ -1,7 +1,7 @@
 /** A row as a view sees it. */
 
 import type { Elements } from '../cells/elements.ts';
-import { Head, rowType, type RowType } from './head.ts';
+import { Head, LARGE, rowType, type RowType } from './head.ts';
 import type { SiblingRow } from '../register/siblings.ts';
 
 /** What WATCH remembers of a row: whether it was live, and its modification version. */
@@ -35,7 +35,7 @@ export class Row {
   /** The store's record is under a flush mark: readers never see it. */
   flushed = false;
   type: RowType = rowType.DELETED;
-  expiresAtMs = 0;
+  expiresAtMs = LARGE;
   /** The string that this view has set; undefined: none. */
   value: Uint8Array | undefined = undefined;
   /** The elements of a collection, once this view has looked at them. */
@@ -54,6 +54,7 @@ export class Row {
 
   constructor(capacity: number) {
     this.head = new Uint8Array(capacity);
+    this.expiresAtMs = 0;
   }
 
   /** Clears everything but the key. */
