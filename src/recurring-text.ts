@@ -6,13 +6,14 @@
 import { JOINED_TEXT, latin1 } from './bytes.ts';
 
 const LONGEST = 64;
-const PLACES = 512;
+export const PLACES = 512;
 
 /** Texts seen lately, each in the place that its length and its last bytes tell; and their bytes. */
 const seen: string[] = Array.from({ length: PLACES }, () => '');
 const seenBytes = new Uint8Array(PLACES * LONGEST);
 
-function placeOf(bytes: Uint8Array, end: number, length: number): number {
+/** Below `PLACES`, by the length and the last bytes of what ends at `end`; of less than five bytes, by what is before them too. */
+export function placeOf(bytes: Uint8Array, end: number, length: number): number {
   const last = bytes[end - 1] as number;
   const second = bytes[end - 2] as number;
   const third = bytes[end - 3] as number;

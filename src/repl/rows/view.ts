@@ -12,7 +12,7 @@
 import { type Bytes, copyOf, EMPTY, latin1, Viewer } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
-import { recurringText } from '../../recurring-text.ts';
+import { placeOf, PLACES, recurringText } from '../../recurring-text.ts';
 import type { CellsAhead } from '../cells/cells-ahead.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
 import { CellElements } from '../cells/element-cells.ts';
@@ -101,6 +101,8 @@ export class View {
   /** The pool's rows in use: pool[0, taken). */
   private taken = 0;
   private byHead: Map<string, Row> | undefined = undefined;
+  /** Of more than FAMILIAR_ROWS rows, the one that was asked for last in each place. */
+  private recent: (Row | undefined)[] | undefined = undefined;
   /** The row of the last commit. */
   private readonly kept = new KeptRow();
   /** Physical databases that this view flushes. */
@@ -136,7 +138,7 @@ export class View {
     if (this.rows.length > POOLED_ROWS) this.rows.length = 0;
     for (let i = 0; i < this.taken; i++) (this.pool[i] as Row).reset();
     this.taken = 0;
-    this.byHead = undefined;
+    this.byHead = this.recent = undefined;
     if (this.flushes.size > 0) this.flushes.clear();
     this.databases = undefined;
   }
@@ -169,11 +171,22 @@ export class View {
         const familiar = rows[i] as Row;
         if (isHeadOf(familiar, physical, bytes, start, end)) return familiar;
       }
+    } else {
+      const recent = (this.recent ??= Array<Row | undefined>(PLACES));
+      const place = placeOf(bytes, end, end - start);
+      const row = recent[place];
+      if (row !== undefined && isHeadOf(row, physical, bytes, start, end)) return row;
+      return (recent[place] = this.rowByHead(bytes, start, end, physical));
     }
+    return this.rowByHead(bytes, start, end, physical);
+  }
+
+  /** Requires: if there are at most FAMILIAR_ROWS rows, none has this key, unless it has a zero byte. */
+  private rowByHead(bytes: Uint8Array, start: number, end: number, physical: number): Row {
     const row = this.blank(end - start);
     row.headLength = writeHeadKeyOf(row.head, 0, physical, bytes, start, end);
     // Whoever compared the key itself has seen them all, unless zero bytes in it are escaped.
-    const isNew = rowCount <= FAMILIAR_ROWS && row.headLength === end - start + HEAD_BYTES_BESIDE_KEY;
+    const isNew = this.rowCount <= FAMILIAR_ROWS && row.headLength === end - start + HEAD_BYTES_BESIDE_KEY;
     const known = isNew ? undefined : this.known(row);
     if (known !== undefined) return known;
     this.lookUp(row);
@@ -479,7 +492,7 @@ export class View {
       const row = rows[i] as Row;
       if (stays(row)) rows[this.rowCount++] = row;
     }
-    this.byHead = undefined;
+    this.byHead = this.recent = undefined;
   }
 
   /** A row with room for a key of `keyLength` bytes: the pool's next, or a new one. */
