@@ -45,8 +45,6 @@ const FINISH_POLL_MS = 2;
 
 export interface NodeClusterOptions extends NodeStorage {
   readonly dispatcher: Dispatcher;
-  /** As in `RespServer`. */
-  sendLoneReply(): void;
   /** Where clients reach this node: see node/cluster-config.ts. */
   ports(clusterId: string | undefined, mayGuess: (port: number) => boolean): MemberPorts;
   /** Why, for the operator. */
@@ -110,10 +108,7 @@ export class NodeCluster {
         if (made.cluster === undefined) made.duplicate = duplicate;
         else made.cluster.foundDuplicate(duplicate);
       },
-      beforeFlush: () => {
-        engine.flushGroup();
-        options.sendLoneReply();
-      },
+      beforeFlush: () => engine.flushGroup(),
     });
     const former = formerAddress(engine, identity.nodeId, address);
     if (former !== undefined) await callFormer(bus, env, former);

@@ -192,7 +192,6 @@ export class Node {
     const parts = { env, config, engine, state, identity, server, dispatcher };
     this.cluster = await NodeCluster.open({
       ...parts,
-      sendLoneReply: () => this.front.sendLoneReply(),
       ports: (clusterId, mayGuess) => this.listeners.portsIn(clusterId, mayGuess),
       mayHaveForgotten,
       hasLostRecords,

@@ -119,14 +119,6 @@ export class RespServer<Client> implements SessionHost {
     if (this.listed.push(session) === 1) this.env.timers.atTurnEnd(this.onTurnEnd);
   }
 
-  /**
-   * For who is about to write to other sockets: a reply that is alone in its turn leaves first. Each write wakes a process, which
-   * may take this one's core.
-   */
-  sendLoneReply(): void {
-    if (this.listed.length === 1) this.endTurn();
-  }
-
   closedByLimit(session: AnySession, reason: string): void {
     this.stats.closedByLimit++;
     this.env.log.warn('client closed by a limit', { client: session.peer, reason, ...session.counters() });

@@ -33,6 +33,7 @@ interface Line {
 }
 
 const NAMES = ['a', 'b', 'c', 'd'];
+const TAGS_TRIED = 32;
 const FREE_KEYS = 100_000;
 const ELEMENTS = Array.from({ length: 100 }, () => 'xxx');
 const LISTS = [
@@ -66,6 +67,12 @@ const LINES: readonly Line[] = [
     commands: (_number, tags) => increments((name) => `{${tags[0]}}${name}`),
   },
   { name: 'one client: SET', keys: 0, isAlone: true, commands: (_number, tags) => [['SET', `{${tags[1]}}x`, 'xxx']] },
+  {
+    name: 'one client: SET at its coordinator',
+    keys: 0,
+    isAlone: true,
+    commands: (_number, tags) => [['SET', `{${tags[2]}}x`, 'xxx']],
+  },
 ];
 
 interface Contender {
@@ -85,12 +92,14 @@ export async function run(words: readonly string[]): Promise<void> {
       only: { type: 'string', default: '' },
     },
   });
+  const tagsOf = new Map<readonly ServerProcess[], readonly string[]>();
   const measure = async (line: Line, servers: readonly ServerProcess[]): Promise<Measured> => {
     const clients = line.isAlone === true ? 1 : Number(values.clients);
     const requests = Math.ceil(Number(values.requests) / (line.isAlone === true ? 10 : 1));
     const shape = { clients, requests, keys: line.keys, pipeline: 1, valueBytes: 3 };
     await prepare(servers, line.before ?? []);
-    const tags = line.isAlone === true ? await forwardedTags(servers) : [];
+    if (line.isAlone === true && !tagsOf.has(servers)) tagsOf.set(servers, await loneTags(servers));
+    const tags = tagsOf.get(servers) ?? [];
     return await measureTransactions(
       servers,
       servers,
@@ -150,16 +159,21 @@ async function prepare([first]: readonly ServerProcess[], commands: readonly Wor
   await client.close();
 }
 
-/** Two hash tags whose changes the first server forwards, as it does most; in one slot a SET would go through the other's journal. */
-async function forwardedTags([first]: readonly ServerProcess[]): Promise<string[]> {
+/**
+ * Two hash tags whose changes the first server forwards, as it does most, and one that it coordinates. In one slot a SET would go
+ * through the other's journal.
+ */
+async function loneTags([first]: readonly ServerProcess[]): Promise<string[]> {
   const client = await RawClient.connect({ port: (first as ServerProcess).port });
-  const tags: string[] = [];
-  for (let i = 0; tags.length < 2; i++) {
+  const forwarded: string[] = [];
+  const own: string[] = [];
+  for (let i = 0; i < TAGS_TRIED; i++) {
     const explained = String(await client.call('KV.EXPLAIN', 'DEL', `{u${i}}`));
-    if (!explained.includes('coordinator,1,')) tags.push(`u${i}`);
+    (explained.includes('coordinator,1,') ? own : forwarded).push(`u${i}`);
   }
   await client.close();
-  return tags;
+  // redis-server coordinates nothing.
+  return [...forwarded.slice(0, 2), own[0] ?? 'own'];
 }
 
 function cellOf(samples: readonly Measured[]): string {

@@ -60,7 +60,7 @@ export interface RowJournals {
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
   /** Runs a transaction in the journal of its slots; undefined: they have none here. `elsewhere`: it cannot run there. */
   run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
-  /** The node that writes the wide journal which covers the slot, and so coordinates its rows; undefined: none does. */
+  /** The node that writes the journal which covers the slot, and so coordinates its rows; undefined: none does. */
   writerOf(slot: number): MemberId | undefined;
   /** As `writerOf`, if it is one for all these rows. */
   writerFor(rows: Iterable<RowName>): MemberId | undefined;

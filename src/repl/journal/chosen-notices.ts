@@ -1,20 +1,17 @@
 /**
  * When the other owners are told that an entry is chosen. The next entry says so too, and a notice wakes each of them and costs it a write
- * to its log: as much as a small entry itself. So while small entries follow each other closely, a notice waits a moment for the next.
- * A read of the entry's rows waits as long; where that happens often, notices leave at once again.
+ * to its log: as much as a small entry itself. So after a small entry a notice waits a moment for the next. A read of the entry's rows
+ * at another owner would wait as long; that owner says so, and for a while notices leave at once.
  */
 
 import type { Version } from '../register/version.ts';
 
-/** So many entries in a row, each within this time of the one before, are taken for a sign that the next is about to come. */
-const STREAK = 32;
-const CLOSE_MS = 1;
-
-/** A pause takes STREAK off the count, which ends here: a busy machine pauses now and then, and the entries go on as before. */
-const LONGEST_STREAK = 8 * STREAK;
-
-/** How long a notice waits. Timers may be a millisecond early. */
+/** How long a notice waits at least, and how often that is looked at. */
 const WAIT_MS = 2;
+
+/** How long notices leave at once after a read has waited; where reads go on, owners say so again well before. */
+const AWAITED_MS = 1_000;
+export const AWAITED_AGAIN_MS = 250;
 
 /** Larger entries are better written to the rows while nobody waits for the next one. */
 const MOST_ROWS = 8;
@@ -28,8 +25,8 @@ export interface NoticeWorld {
 
 export class ChosenNotices {
   private readonly world: NoticeWorld;
-  private streak = 0;
   private chosenMs = Number.NEGATIVE_INFINITY;
+  private awaitedMs = Number.NEGATIVE_INFINITY;
   private untold: Version | undefined = undefined;
   private isWaiting = false;
 
@@ -40,18 +37,26 @@ export class ChosenNotices {
   /** An entry of so many rows is chosen, and no other one follows yet. */
   chosen(version: Version, rows: number): void {
     this.chosenMs = this.world.nowMs();
-    if (this.streak < STREAK || rows > MOST_ROWS) this.world.tell(version);
-    else {
-      this.untold = version;
-      this.wait();
-    }
+    this.untold = version;
+    if (rows > MOST_ROWS || this.chosenMs - this.awaitedMs < AWAITED_MS) this.tell();
+    else this.wait();
   }
 
   /** The next entry is proposed. */
   followed(): void {
     this.untold = undefined;
-    const isClose = this.world.nowMs() - this.chosenMs < CLOSE_MS;
-    this.streak = isClose ? Math.min(this.streak + 1, LONGEST_STREAK) : Math.max(this.streak - STREAK, 0);
+  }
+
+  /** A read waits at another owner. */
+  awaited(): void {
+    this.awaitedMs = this.world.nowMs();
+    this.tell();
+  }
+
+  private tell(): void {
+    const { untold } = this;
+    this.untold = undefined;
+    if (untold !== undefined) this.world.tell(untold);
   }
 
   private wait(): void {
@@ -59,13 +64,8 @@ export class ChosenNotices {
     this.isWaiting = true;
     this.world.after(WAIT_MS, () => {
       this.isWaiting = false;
-      const { untold } = this;
-      if (untold === undefined) return;
-      if (this.world.nowMs() - this.chosenMs < CLOSE_MS) this.wait();
-      else {
-        this.untold = undefined;
-        this.world.tell(untold);
-      }
+      if (this.world.nowMs() - this.chosenMs >= WAIT_MS) this.tell();
+      else if (this.untold !== undefined) this.wait();
     });
   }
 }

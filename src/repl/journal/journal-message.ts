@@ -9,6 +9,9 @@
  * 4 hold     request; no change of rows with the owners of this slot is under way here, nor begins before `release`: u8 1 | u64 newest
  *            stamp; else u8 0
  * 5 release  notice: the journal is open, or will not be
+ * 6 hold     as 4, for this slot alone
+ * 7 offer    notice: the writer of the slot's journal, opened by this change, would leave it to the receiver
+ * 8 awaited  notice: a read waits to hear that an entry is chosen
  * ```
  */
 
@@ -17,7 +20,7 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Version } from '../register/version.ts';
 import { putVersion, takeVersion } from '../register/version-codec.ts';
 
-export const kind = { SAME: 1, CHOSEN: 2, WANTED: 3, HOLD: 4, RELEASE: 5 } as const;
+export const kind = { SAME: 1, CHOSEN: 2, WANTED: 3, HOLD: 4, RELEASE: 5, HOLD_SLOT: 6, OFFER: 7, AWAITED: 8 } as const;
 
 export interface JournalMessage {
   readonly kind: number;

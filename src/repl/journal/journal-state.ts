@@ -173,10 +173,11 @@ export function fateOf(
 }
 
 /**
- * An entry that was proposed again in vain may still be chosen under an earlier version, with the vote of an owner that has it only under
- * the new one now. Returns the entry as it was chosen; undefined: it was not.
+ * An entry that was accepted as a part of the journal `id`, as it was chosen; undefined: it was not. One that was proposed again in vain
+ * may still be chosen under an earlier version, with the vote of an owner that has it only under the new one now.
  */
-export function chosenEarlier(entry: Entry, journal: Journal): Entry | undefined {
+export function asChosen(entry: Entry, journalId: Version, journal: Journal): Entry | undefined {
+  if (fateOf(entry.version, journalId, journal) === 'chosen') return entry;
   const version = entry.was.findLast((each, i) => {
     // Each repetition is a journal of its own; the first version is from the one that its node had opened last.
     const id = i > 0 ? each : [...journal.past, journal].findLast(({ id }) => isOpenedFor(id, each))?.id;

@@ -93,7 +93,7 @@ const NO_CHANGES: readonly JournaledChange[] = [];
 
 export class JournalWriter {
   readonly world: WriterWorld;
-  private readonly notices: ChosenNotices;
+  readonly notices: ChosenNotices;
   /** The ballot of the change that opened the journal; undefined: it is not open yet, and everything waits. */
   private id: Version | undefined = undefined;
   /** The last entry of the journal that this node knows to be chosen, and has in its rows; zero: there is none. */

@@ -9,6 +9,7 @@
  *           ─▶ the journal's register says that it is open: no other coordinator can change the rows from now on
  *           ─▶ a majority of the owners, this node among them, have the same rows, by their hash trees: so these are the
  *              newest that were chosen                                                            else it is closed again
+ * lend    one slot: its writer offers it to another owner, which opens it as a wide one is opened, once the writer has closed its own
  * close   somebody waits for a row (owner-journals.ts), a slot moves, nobody needs it any more, or this node stops
  *         wide: or most of its work are changes of single rows, which all owners could share
  * ```
@@ -28,10 +29,11 @@ import type { RowTask } from '../coordinator/row-tasks.ts';
 import type { Owner } from '../owner/owner.ts';
 import { isSystemRow, journalRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
-import { actorOf, type Version, ZERO_VERSION } from '../register/version.ts';
+import { memberWithActor, type Version, ZERO_VERSION } from '../register/version.ts';
 import type { HashTrees } from '../repair/hash-trees.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import { type JournalChange, JournalCloser } from './journal-closer.ts';
+import { JournalDemand, LONGEST_REST_MS, RECENT_MS } from './journal-demand.ts';
 import { JournalMembers } from './journal-members.ts';
 import { decodeMessage, encodeMessage, type JournalMessage, kind } from './journal-message.ts';
 import { decodeJournal, encodeJournal, type Journal, MOST_PAST, pastWith } from './journal-state.ts';
@@ -40,23 +42,13 @@ import { JournalWriter } from './journal-writer.ts';
 import { SameRows } from './same-rows.ts';
 import { type Span, spanOfSlot, type WideSpans } from './span.ts';
 
-/** So many transactions, each less than a second after the one before it, are worth a journal. */
-export const worth = { oneSlot: 4, wide: 32 };
-const RECENT_MS = 1_000;
-
-/** Journals, and slots whose transactions are counted. */
 const MOST_JOURNALS = 256;
-const MOST_COUNTED = 4_096;
 
 /** A journal that nobody has used for so long is closed. */
 const IDLE_MS = 5_000;
 
 /** A wide journal is closed if a transaction comes only with so many changes of single rows. */
 const MOST_SINGLE = 50;
-
-/** How long a span rests after its journal had to be closed: doubled each time, up to the longest, unless it was open longer. */
-const REST_MS = 100;
-const LONGEST_REST_MS = 10_000;
 
 /** How long changes may hold up the opening. */
 const DRAIN_MS = 50;
@@ -75,14 +67,6 @@ const FINISH_MS = 200;
 
 const PHASE_MS = 2_000;
 const TIMEOUT_MS = 500;
-
-/** Transactions on the rows of a span. */
-interface Count {
-  times: number;
-  lastMs: number;
-  restUntilMs: number;
-  restMs: number;
-}
 
 export interface JournalsOptions {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -112,6 +96,8 @@ interface Kept {
   readonly sinceMs: number;
   /** It only holds changes back, for another node that opens a journal. */
   readonly isHold: boolean;
+  /** It is of one slot, which another node has coordinated. */
+  readonly isBorrowed: boolean;
   /** undefined: it is being opened. */
   id: Version | undefined;
   isClosing: boolean;
@@ -126,15 +112,14 @@ export class Journals implements RowJournals {
   /** By the home of their spans. */
   private readonly kept = new Map<number, Kept>();
   private wide: readonly Kept[] = [];
-  /** By home; wide ones by −1 − home. */
-  private readonly counts = new Map<number, Count>();
+  private readonly demand = new JournalDemand();
   private readonly sweeper: Timer;
   private readonly stop: () => void;
   private isClosed = false;
   /** None is opened any more. */
   private isFinishing = false;
   /** Since the start. */
-  private readonly counted = { journalsOpened: 0, journalTransactions: 0 };
+  private readonly counted = { journalsOpened: 0, journalsBorrowed: 0, journalTransactions: 0 };
 
   constructor(options: JournalsOptions) {
     this.options = options;
@@ -153,6 +138,7 @@ export class Journals implements RowJournals {
       change: (home, change) => this.change(home, change),
     });
     owner.journals.wanted = (home, id) => this.want(home, id);
+    owner.journals.awaited = (home) => this.remind(home);
     // Who has missed an entry gets a hint with the journal's last state at best, and none of the rows.
     owner.journals.ended = (home, slots) => {
       for (const member of view.owners(home).current) if (member !== view.self) options.suspect(member, slots);
@@ -228,6 +214,7 @@ export class Journals implements RowJournals {
     }
     if (kept === undefined || kept.isClosing || kept.isHold) return undefined;
     this.counted.journalTransactions++;
+    if (!kept.span.isWide) this.lend(kept, transaction.learner || this.options.view.self);
     return kept.writer.transact(transaction);
   }
 
@@ -245,17 +232,19 @@ export class Journals implements RowJournals {
     return true;
   }
 
-  /** The node that writes the wide journal which covers the slot; undefined: none does, or it is out of reach. */
+  /** The node that writes the journal which covers the slot; undefined: none does, or it is out of reach. */
   writerOf(slot: number): MemberId | undefined {
     const { owner, view } = this.options;
+    // What comes while it is opened waits for it here.
+    if (this.kept.size > 0 && this.kept.get(slot)?.isBorrowed === true) return view.self;
     const actor = owner.journals.writerOf(slot);
     if (actor === undefined) return undefined;
-    const member = view.owners(slot).current.find((each) => actorOf(view.nameOf(each)) === actor);
+    const member = memberWithActor(view.topology, actor);
     if (member === undefined || !view.isHealthy(member)) return undefined;
     return member !== view.self || this.keptAt(slot) !== undefined ? member : undefined;
   }
 
-  /** The node that writes the wide journal which covers all these rows. */
+  /** The node that writes the journals which cover all these rows. */
   writerFor(rows: Iterable<RowName>): MemberId | undefined {
     let writer: MemberId | undefined;
     for (const row of rows) {
@@ -275,42 +264,42 @@ export class Journals implements RowJournals {
   /** Opens a journal if transactions on these slots, or others with the same owners, come often. */
   private note(slots: ReadonlySet<number>): void {
     const [slot] = slots;
-    if (slot === undefined || this.writerOf(slot) !== undefined) return;
+    if (slot === undefined || (this.options.owner.journals.isWide(slot) && this.writerOf(slot) !== undefined)) return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
     if (span === undefined) return;
-    const nowMs = this.nowMs();
-    const count = this.countOf(span, nowMs);
-    count.times = nowMs - count.lastMs > RECENT_MS ? 1 : count.times + 1;
-    count.lastMs = nowMs;
-    const isWorth = count.times >= (span.isWide ? worth.wide : worth.oneSlot);
-    if (!isWorth || nowMs < count.restUntilMs || this.kept.size >= MOST_JOURNALS) return;
-    // In case it cannot be opened.
-    count.restUntilMs = nowMs + count.restMs;
-    void this.open(span);
+    const isWorth = this.demand.note(span, this.nowMs());
+    if (isWorth && (span.isWide || this.options.coordinates(slot))) void this.open(span);
   }
 
-  private countOf({ home, isWide }: Span, nowMs: number): Count {
-    const { counts } = this;
-    const key = isWide ? -1 - home : home;
-    let count = counts.get(key);
-    if (count === undefined) {
-      if (counts.size >= MOST_COUNTED) counts.clear();
-      counts.set(key, (count = { times: 0, lastMs: nowMs, restUntilMs: 0, restMs: REST_MS }));
+  /**
+   * Offers the journal of one slot to the owner from whose clients most transactions come: that saves forwarding them. Only if all
+   * members are owners: others would not know where to send their changes.
+   */
+  private lend({ span, owners, id }: Kept, from: MemberId): void {
+    const { view, tell } = this.options;
+    const nowMs = this.nowMs();
+    if (!this.demand.leads(span, from, nowMs) || from === view.self || id === undefined) return;
+    this.demand.lent(span, nowMs);
+    if (
+      view.topology?.members.every((member) => owners.current.includes(member.id) && view.isHealthy(member.id)) === true
+    ) {
+      tell(from, encodeMessage({ kind: kind.OFFER, slot: span.home, version: id }));
     }
-    return count;
   }
 
   // --- opening -----------------------------------------------------------------------------------------------------
 
-  private async open(span: Span): Promise<void> {
+  private async open(span: Span, isBorrowed = false): Promise<void> {
     const { view } = this.options;
     const owners = view.owners(span.home);
-    if (!this.mayOpen(span, owners) || !(await this.members.allKnow(owners)) || !(await this.same.know(span))) return;
-    await this.clear(span);
-    const kept = this.mayOpen(span, owners) ? this.keep(span, owners, false) : undefined;
+    if (this.kept.size >= MOST_JOURNALS || !this.mayOpen(span, owners)) return;
+    if (!(await this.members.allKnow(owners)) || !(await this.same.know(span))) return;
+    if (span.isWide) await this.clear(span);
+    const kept = this.mayOpen(span, owners) ? this.keep(span, owners, { isHold: false, isBorrowed }) : undefined;
     if (kept === undefined) return;
     const opened = (await this.isStill(kept)) && this.mayOpen(span, owners) ? await this.propose(span) : undefined;
-    if (span.isWide) this.tellOthers(kept, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
+    if (span.isWide || isBorrowed)
+      this.tellOthers(kept, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
     if (opened === undefined) {
       kept.writer.end();
       return;
@@ -321,6 +310,7 @@ export class Journals implements RowJournals {
     const isNewest = this.same.isKnown(span) && (await this.same.areSame(kept, id, followers));
     if (isNewest && !kept.isClosing && view.owners(span.home) === owners && this.spans.isInForce(span)) {
       this.counted.journalsOpened++;
+      if (isBorrowed) this.counted.journalsBorrowed++;
       kept.writer.begin(id, followers.size === distinctOwners(owners).length - 1 ? undefined : discarded);
       return;
     }
@@ -328,34 +318,33 @@ export class Journals implements RowJournals {
     await this.closeOwn(span.home);
   }
 
-  private mayOpen({ home, isWide }: Span, { incoming }: Owners): boolean {
+  private mayOpen({ home }: Span, { incoming }: Owners): boolean {
     const { owner, view, coordinator } = this.options;
     if (this.isFinishing || incoming.length > 0 || !owner.owns(home) || !view.isShared) return false;
-    return coordinator.mayCoordinate(home) && (isWide || this.options.coordinates(home));
+    return coordinator.mayCoordinate(home);
   }
 
   /** From now on changes of the span's rows wait here; undefined: some have a journal here. */
-  private keep(span: Span, owners: Owners, isHold: boolean): Kept | undefined {
+  private keep(span: Span, owners: Owners, purpose: Pick<Kept, 'isHold' | 'isBorrowed'>): Kept | undefined {
     for (const { span: other } of this.kept.values()) {
       if (span.has(other.home) || other.has(span.home)) return undefined;
     }
     const writer = new JournalWriter(this.worldOf(span));
-    const kept: Kept = { span, writer, owners, sinceMs: this.nowMs(), isHold, id: undefined, isClosing: false };
+    const kept: Kept = { span, writer, owners, sinceMs: this.nowMs(), id: undefined, isClosing: false, ...purpose };
     this.kept.set(span.home, kept);
     if (span.isWide) this.wide = [...this.wide, kept];
     return kept;
   }
 
-  /** Closes this node's journals of single slots, for a wide one that is to cover them. */
+  /** Closes this node's journals of single slots, for another one that is to cover them. */
   private async clear(span: Span): Promise<void> {
-    if (!span.isWide) return;
     const narrow = [...this.kept.values()].filter((kept) => !kept.span.isWide && span.has(kept.span.home));
     await Promise.all(narrow.map((kept) => this.closeOwn(kept.span.home)));
   }
 
   /** Whether no change of the span's rows is under way, here and at the other owners, and none begins. */
   private async isStill(kept: Kept): Promise<boolean> {
-    const held = kept.span.isWide ? this.holdOthers(kept) : true;
+    const held = kept.span.isWide || kept.isBorrowed ? this.holdOthers(kept) : true;
     const isDrained = await this.drained(kept.span);
     return (await held) && isDrained;
   }
@@ -368,23 +357,21 @@ export class Journals implements RowJournals {
   private async holdOthers({ span, owners }: Kept): Promise<boolean> {
     const { coordinator, view } = this.options;
     const others = distinctOwners(owners).filter((member) => member !== view.self);
-    const answers = await Promise.all(
-      others.map((member) => this.ask(member, { kind: kind.HOLD, slot: span.home, version: ZERO_VERSION })),
-    );
+    const message = { kind: span.isWide ? kind.HOLD : kind.HOLD_SLOT, slot: span.home, version: ZERO_VERSION };
+    const answers = await Promise.all(others.map((member) => this.ask(member, message)));
     // The journal has to be newer than all that was changed before.
     return answers.every(
       (answer) => answer?.[0] === 1 && coordinator.observe(new ByteReader(answer.subarray(1)).u64()),
     );
   }
 
-  /** Holds back this node's changes of rows in the wide span with this home, for another node; false: it cannot be now. */
-  private async hold(home: number): Promise<boolean> {
-    const { view } = this.options;
-    const span = this.spans.at(home);
-    const owners = view.owners(home);
-    if (span === undefined || !this.mayOpen(span, owners) || !this.same.isKnown(span)) return false;
+  /** Holds back this node's changes of the span's rows, for another node; false: it cannot be now. */
+  private async hold(span: Span): Promise<boolean> {
+    const { home } = span;
+    const owners = this.options.view.owners(home);
+    if (!this.mayOpen(span, owners) || !this.same.isKnown(span)) return false;
     await this.clear(span);
-    const kept = this.mayOpen(span, owners) ? this.keep(span, owners, true) : undefined;
+    const kept = this.mayOpen(span, owners) ? this.keep(span, owners, { isHold: true, isBorrowed: false }) : undefined;
     if (kept === undefined) return false;
     this.options.env.timers.after(HOLD_MS, () => kept.writer.end());
     const isDrained = await this.drained(span);
@@ -419,17 +406,11 @@ export class Journals implements RowJournals {
       if (id === undefined || nowMs - sinceMs < 2 * RECENT_MS) return false;
       const { transactions, changes } = writer.takeCounts();
       if (span.isWide && changes > MOST_SINGLE * Math.max(transactions, 1)) {
-        this.restLonger(span, nowMs);
+        this.demand.rest(span, LONGEST_REST_MS, nowMs);
         return true;
       }
       return nowMs - writer.usedMs > IDLE_MS;
     });
-  }
-
-  private restLonger(span: Span, nowMs: number): void {
-    const count = this.countOf(span, nowMs);
-    count.restMs = LONGEST_REST_MS;
-    count.restUntilMs = nowMs + LONGEST_REST_MS;
   }
 
   private closeWhere(isWanted: (kept: Kept) => boolean): void {
@@ -460,19 +441,14 @@ export class Journals implements RowJournals {
   /** Somebody waits for rows of a journal with this home, opened by this change. */
   private want(home: number, id: Version): void {
     const kept = this.kept.get(home);
-    const count = kept === undefined ? this.counts.get(home) : this.countOf(kept.span, this.nowMs());
-    if (count !== undefined) {
-      const nowMs = this.nowMs();
-      const wasShort = nowMs - (kept?.sinceMs ?? nowMs) < LONGEST_REST_MS;
-      count.restMs = wasShort ? Math.min(2 * count.restMs, LONGEST_REST_MS) : REST_MS;
-      count.restUntilMs = nowMs + count.restMs;
-    }
+    const nowMs = this.nowMs();
+    this.demand.disturbed(kept?.span ?? spanOfSlot(home), nowMs - (kept?.sinceMs ?? nowMs), nowMs);
     if (kept !== undefined) {
       void this.closeOwn(home);
       return;
     }
     const { view } = this.options;
-    const writer = distinctOwners(view.owners(home)).find((member) => actorOf(view.nameOf(member)) === id.actor);
+    const writer = memberWithActor(view.topology, id.actor);
     if (writer === undefined || writer === view.self || !view.isHealthy(writer)) {
       this.takeOver(home);
       return;
@@ -481,6 +457,14 @@ export class Journals implements RowJournals {
     this.options.env.timers.after(WRITER_MS, () => {
       if (!this.isClosed && this.options.owner.journals.has(home, id)) this.takeOver(home);
     });
+  }
+
+  /** A read waits for an entry of the journal with this home (chosen-notices.ts). */
+  private remind(home: number): void {
+    if (this.kept.has(home) || !this.demand.isAwaitedAnew({ home, isWide: false }, this.nowMs())) return;
+    const writer = this.writerOf(home);
+    if (writer !== undefined)
+      this.options.tell(writer, encodeMessage({ kind: kind.AWAITED, slot: home, version: ZERO_VERSION }));
   }
 
   private takeOver(home: number): void {
@@ -492,12 +476,13 @@ export class Journals implements RowJournals {
   /** Answers a request. Throws `DamagedError`. */
   answer(payload: Uint8Array, answer: (bytes: Uint8Array) => void): void {
     const message = decodeMessage(payload);
-    if (message.kind === kind.HOLD) void this.answerHold(message.slot, answer);
+    if (message.kind === kind.HOLD) void this.answerHold(this.spans.at(message.slot), answer);
+    else if (message.kind === kind.HOLD_SLOT) void this.answerHold(spanOfSlot(message.slot), answer);
     else this.same.answer(message, answer);
   }
 
-  private async answerHold(home: number, answer: (bytes: Uint8Array) => void): Promise<void> {
-    const isHeld = await this.hold(home);
+  private async answerHold(span: Span | undefined, answer: (bytes: Uint8Array) => void): Promise<void> {
+    const isHeld = span !== undefined && (await this.hold(span));
     answer(isHeld ? new ByteWriter().u8(1).u64(this.options.coordinator.newestStamp).finish() : Uint8Array.of(0));
   }
 
@@ -506,8 +491,12 @@ export class Journals implements RowJournals {
     const { kind: of, slot, version } = decodeMessage(payload);
     const kept = this.kept.get(slot);
     if (of === kind.CHOSEN) void this.apply(slot, version);
+    else if (of === kind.AWAITED) kept?.writer.notices.awaited();
     else if (of === kind.RELEASE) {
       if (kept?.isHold === true) kept.writer.end();
+    } else if (of === kind.OFFER) {
+      this.demand.lent(spanOfSlot(slot), this.nowMs());
+      if (this.options.owner.journals.has(slot, version)) void this.open(spanOfSlot(slot), true);
     } else if (of === kind.WANTED) {
       if (kept === undefined) this.takeOver(slot);
       else void this.closeOwn(slot);

@@ -37,15 +37,7 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../r
 import type { RowListener } from '../rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { EntryRows, type EntryRowsParts, type Hindrance } from './entry-rows.ts';
-import {
-  chosenEarlier,
-  decodeEntry,
-  decodeJournal,
-  type Entry,
-  fateOf,
-  type Journal,
-  versionOfEntry,
-} from './journal-state.ts';
+import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
 import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 
@@ -89,6 +81,8 @@ export class OwnerJournals implements RowListener {
   private isWriting = false;
   /** Somebody waits for rows of the slot, whose journal was opened by this change. Set by who can have it closed. */
   wanted: (slot: number, id: Version) => void = () => undefined;
+  /** Somebody waits for the pending entry of the journal with this home. Set by the same. */
+  awaited: (home: number) => void = () => undefined;
   /** A wide journal of these slots is over. Set by the same. */
   ended: (home: number, slots: readonly number[]) => void = () => undefined;
 
@@ -162,10 +156,14 @@ export class OwnerJournals implements RowListener {
     return cover !== 0 && cover - 1 !== slot;
   }
 
-  /** The actor of the node that writes the wide journal which covers the slot; undefined: none does. */
+  /** Whether a wide journal covers the slot. */
+  isWide(slot: number): boolean {
+    return this.covers[slot] !== 0;
+  }
+
+  /** The actor of the node that writes the journal which covers the slot; undefined: none does. */
   writerOf(slot: number): number | undefined {
-    const cover = this.covers[slot] as number;
-    return cover === 0 ? undefined : this.open.get(cover - 1)?.id.actor;
+    return this.isFree(slot) ? undefined : this.openFor(slot)?.id.actor;
   }
 
   /** Open journals, with the changes that opened them. */
@@ -222,7 +220,9 @@ export class OwnerJournals implements RowListener {
 
   /** Waits until the pending entry is in its rows. Requires: the slot's journal is open. */
   waitForRows(slot: number, waiter: Waiter): void {
-    (this.openFor(slot) as Open).readers.add(waiter);
+    const { home, readers } = this.openFor(slot) as Open;
+    readers.add(waiter);
+    this.awaited(home);
   }
 
   /** Waits until the row is not pending any more; false: it is not. */
@@ -252,9 +252,8 @@ export class OwnerJournals implements RowListener {
     let isHeld = false;
     if (open !== undefined && pending !== undefined) {
       if (journal === undefined) return 'lacking';
-      const fate = fateOf(pending.version, open.id, journal);
-      isHeld = fate === 'pending';
-      const chosen = fate === 'discarded' ? chosenEarlier(pending, journal) : isHeld ? undefined : pending;
+      isHeld = equalVersions(pending.version, versionOfEntry(journal.last));
+      const chosen = isHeld ? undefined : asChosen(pending, open.id, journal);
       const hindrance = chosen === undefined ? undefined : this.entries.write(chosen);
       if (hindrance !== undefined) return hindrance;
       if (chosen !== undefined) open.pending = undefined;

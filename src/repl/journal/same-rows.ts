@@ -102,7 +102,7 @@ export class SameRows {
   /** Answers `same`. */
   answer({ slot, version }: JournalMessage, answer: (bytes: Uint8Array) => void): void {
     const { owner, know, spans } = this.options;
-    const span = owner.journals.writerOf(slot) === undefined ? spanOfSlot(slot) : spans.at(slot);
+    const span = owner.journals.isWide(slot) ? spans.at(slot) : spanOfSlot(slot);
     if (span !== undefined && !this.isKnown(span) && !span.isWide) void know(slot);
     if (span === undefined || !this.isKnown(span) || !owner.owns(slot) || !owner.journals.has(slot, version)) {
       answer(Uint8Array.of(0));

@@ -9,6 +9,8 @@
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Topology } from '../../cluster/topology.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 
 export interface Version {
@@ -46,6 +48,11 @@ export function ceilingVersion(stamp: number): Version {
 /** The actor of the node with this identity, 40 hex digits. */
 export function actorOf(identity: string): number {
   return Number.parseInt(identity.slice(0, 8), 16) || 1;
+}
+
+/** The member whose versions have this actor; undefined: there is none. */
+export function memberWithActor(topology: Pick<Topology, 'members'> | undefined, actor: number): MemberId | undefined {
+  return topology?.members.find(({ identity }) => actorOf(identity) === actor)?.id;
 }
 
 export function writeVersion(target: Uint8Array, at: number, version: Version): void {

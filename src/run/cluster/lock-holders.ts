@@ -8,7 +8,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { msOfStamp } from '../../repl/register/hlc.ts';
-import { actorOf } from '../../repl/register/version.ts';
+import { actorOf, memberWithActor } from '../../repl/register/version.ts';
 import type { RowLock } from '../../repl/transactions/row-lock.ts';
 
 export class LockHolders {
@@ -28,7 +28,7 @@ export class LockHolders {
 
   /** undefined: it is no member. */
   nodeOf({ id }: RowLock): MemberId | undefined {
-    return this.view.topology?.members.find(({ identity }) => actorOf(identity) === id.actor)?.id;
+    return memberWithActor(this.view.topology, id.actor);
   }
 
   /** Whether the node is out of reach, or has been since the transaction began: a node that starts knows nothing of it. */

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
+import { worth } from '../../../src/repl/journal/journal-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';
@@ -122,4 +123,31 @@ void test('repair of the journal’s own row leaves it open, though its last ent
   assert.equal(outcome.kind, 'done');
   assert.equal(await push(), ':6');
   assert.equal(await infoOf(stage, writer, 'journals'), 1);
+});
+
+void test('the journal goes to the node whose clients send its transactions, and on to another one', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 45 });
+  const opened = await withJournal(stage);
+  let { moved } = opened;
+  for (const client of [(opened.writer + 1) % 3, opened.writer]) {
+    for (let i = 0; i < 2 * worth.lending; i++) assert.equal(await move(stage, client), `:${++moved}`);
+    assert.equal(await infoOf(stage, client, 'journals_borrowed'), 1);
+    const forwarded = await infoOf(stage, client, 'forwarded');
+    // The others send their changes there, and it stays for a while, wherever they come from.
+    for (let i = 0; i <= worth.lendingRestMs / 500; i++) {
+      assert.equal(await move(stage, client), `:${++moved}`);
+      if (i % 5 === 0) assert.equal(await move(stage, (client + 1) % 3), `:${++moved}`);
+      await stage.loop.advance(500);
+    }
+    assert.equal(await infoOf(stage, client, 'forwarded'), forwarded);
+    await expectMoved(stage, [0, 1, 2], moved);
+  }
+  assert.deepEqual(stage.violations, []);
+});
+
+void test('it stays with the coordinator while transactions come from all nodes', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 46 });
+  const { moved } = await withJournal(stage);
+  for (let more = 1; more <= 6 * worth.lending; more++) assert.equal(await move(stage, more % 3), `:${moved + more}`);
+  for (const index of [0, 1, 2]) assert.equal(await infoOf(stage, index, 'journals_borrowed'), 0);
 });

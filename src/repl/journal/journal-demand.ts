@@ -1,0 +1,112 @@
+/** Where transactions come often enough for a journal, and at which node: what journals.ts decides by. */
+
+import type { MemberId } from '../../cluster/member.ts';
+import { AWAITED_AGAIN_MS } from './chosen-notices.ts';
+import type { Span } from './span.ts';
+
+/**
+ * So many transactions, each less than a second after the one before it, are worth a journal. `lending`: the lead over all others at
+ * which the node whose clients send them gets the journal of a slot, and how long it then stays where it is.
+ */
+export const worth = { oneSlot: 4, wide: 32, lending: 16, lendingRestMs: 10_000 };
+export const RECENT_MS = 1_000;
+
+/** A transaction of another node takes so much off the lead: only a node with over three quarters of all keeps it. */
+const LEAD_LOST = 3;
+
+/** Spans whose transactions are counted. */
+const MOST_COUNTED = 4_096;
+
+/** How long a span rests after its journal had to be closed: doubled each time, up to the longest, unless it was open longer. */
+const REST_MS = 100;
+export const LONGEST_REST_MS = 10_000;
+
+/** Transactions on the rows of a span. */
+interface Count {
+  times: number;
+  lastMs: number;
+  restUntilMs: number;
+  restMs: number;
+  /** The node that most of those in its journal have come from lately. */
+  leader: MemberId;
+  lead: number;
+  staysUntilMs: number;
+  /** When its writer was last told that a read waits. */
+  awaitedMs: number;
+}
+
+type Counted = Pick<Span, 'home' | 'isWide'>;
+
+export class JournalDemand {
+  /** By home; wide ones by −1 − home. */
+  private readonly counts = new Map<number, Count>();
+
+  /** A transaction has run without a journal. True: one is to be opened. */
+  note(span: Counted, nowMs: number): boolean {
+    const count = this.countOf(span, nowMs);
+    count.times = nowMs - count.lastMs > RECENT_MS ? 1 : count.times + 1;
+    count.lastMs = nowMs;
+    if (count.times < (span.isWide ? worth.wide : worth.oneSlot) || nowMs < count.restUntilMs) return false;
+    // In case it cannot be opened.
+    count.restUntilMs = nowMs + count.restMs;
+    return true;
+  }
+
+  /** A transaction in the span's journal has come from this node. True: that one should write it. */
+  leads(span: Counted, from: MemberId, nowMs: number): boolean {
+    const count = this.countOf(span, nowMs);
+    count.lead += from === count.leader ? 1 : -LEAD_LOST;
+    if (count.lead <= 0) {
+      count.leader = from;
+      count.lead = 1;
+    }
+    count.lead = Math.min(count.lead, worth.lending);
+    return count.lead === worth.lending && nowMs >= count.staysUntilMs;
+  }
+
+  /** The journal has changed nodes, or was offered to one. */
+  lent(span: Counted, nowMs: number): void {
+    this.countOf(span, nowMs).staysUntilMs = nowMs + worth.lendingRestMs;
+  }
+
+  /** A read waits for an entry. True: the writer is to be told. */
+  isAwaitedAnew(span: Counted, nowMs: number): boolean {
+    const count = this.countOf(span, nowMs);
+    if (nowMs - count.awaitedMs < AWAITED_AGAIN_MS) return false;
+    count.awaitedMs = nowMs;
+    return true;
+  }
+
+  /** The journal has to be closed after it was open for so long. */
+  disturbed(span: Counted, openMs: number, nowMs: number): void {
+    const { restMs } = this.countOf(span, nowMs);
+    this.rest(span, openMs < LONGEST_REST_MS ? Math.min(2 * restMs, LONGEST_REST_MS) : REST_MS, nowMs);
+  }
+
+  rest(span: Counted, restMs: number, nowMs: number): void {
+    const count = this.countOf(span, nowMs);
+    count.restMs = restMs;
+    count.restUntilMs = nowMs + restMs;
+  }
+
+  private countOf({ home, isWide }: Counted, nowMs: number): Count {
+    const { counts } = this;
+    const key = isWide ? -1 - home : home;
+    let count = counts.get(key);
+    if (count === undefined) {
+      if (counts.size >= MOST_COUNTED) counts.clear();
+      count = {
+        times: 0,
+        lastMs: nowMs,
+        restUntilMs: 0,
+        restMs: REST_MS,
+        leader: 0,
+        lead: 0,
+        staysUntilMs: 0,
+        awaitedMs: Number.NEGATIVE_INFINITY,
+      };
+      counts.set(key, count);
+    }
+    return count;
+  }
+}
