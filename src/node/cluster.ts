@@ -403,7 +403,7 @@ export class NodeCluster {
       watched: news.interest.watched,
       changed: (row, state) => news.interest.noteChange(row, state),
     });
-    rows.forwarder.writerOf = (slot) => journals.writerOf(slot);
+    rows.forwarder.journals = journals;
     this.bus.onHealth((name, isHealthy) => journals.met(name, isHealthy));
     calls.serve(busMethod.JOURNAL, ({ message }, answer) => journals.answer(message.payload, answer));
     calls.hear(busMethod.JOURNAL, (payload) => journals.hear(payload));

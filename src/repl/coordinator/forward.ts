@@ -29,7 +29,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from '../../cluster/bus-metho
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { CoordinatorBus, CoordinatorView } from './coordinator-world.ts';
+import type { CoordinatorBus, CoordinatorView, RowJournals } from './coordinator-world.ts';
 import { decodeLearnerReply, encodeQuestion, type Foretold, isLearnerReply, LEARNER } from './learner-reply.ts';
 import { slotOfRow, type RowName } from '../register/owner-message.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
@@ -119,8 +119,8 @@ export class Forwarder implements Asker<Underway> {
   private readonly bus: CoordinatorBus;
   private readonly owner: ForwarderOwner;
   private readonly mayCoordinate: (slot: number) => boolean;
-  /** As `RowJournals.writerOf`; set by the node. */
-  writerOf: (slot: number) => MemberId | undefined = () => undefined;
+  /** Set by the node. */
+  journals: Pick<RowJournals, 'writerOf' | 'declined'> | undefined = undefined;
   /** No learner reply is wanted before this time. */
   private doubtsUntilMs = 0;
   private readonly underway: Underway[] = [];
@@ -153,7 +153,7 @@ export class Forwarder implements Asker<Underway> {
    */
   coordinatorOf(slot: number, declined?: readonly MemberId[]): MemberId {
     const { view } = this;
-    const writer = this.writerOf(slot);
+    const writer = this.journals?.writerOf(slot);
     if (writer !== undefined && declined?.includes(writer) !== true) return writer;
     const { current } = view.owners(slot);
     for (let i = 0; i < current.length; i++) {
@@ -287,7 +287,9 @@ export class Forwarder implements Asker<Underway> {
   /** The node has certainly not begun the change: tries the next one. */
   private declined(change: Underway): void {
     (change.declined ??= []).push(change.target);
-    const next = this.coordinatorOf(slotOfRow(change.row), change.declined);
+    const slot = slotOfRow(change.row);
+    this.journals?.declined(slot, change.target);
+    const next = this.coordinatorOf(slot, change.declined);
     if (next === this.view.self) {
       change.isOver = true;
       change.task.runHere();

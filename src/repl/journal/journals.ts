@@ -228,8 +228,15 @@ export class Journals implements RowJournals {
       return true;
     }
     if (task.passOn === undefined || this.writerOf(slot) === undefined) return false;
-    this.options.env.timers.after(PASS_ON_MS, () => task.passOn?.());
+    this.options.env.timers.after(PASS_ON_MS, () => {
+      if (this.nowMs() < deadlineMs) task.passOn?.();
+      else task.done({ kind: 'no-quorum' });
+    });
     return true;
+  }
+
+  declined(slot: number, member: MemberId): void {
+    if (this.writerOf(slot) === member) this.options.owner.journals.end(slot);
   }
 
   /** The node that writes the journal which covers the slot; undefined: none does, or it is out of reach. */

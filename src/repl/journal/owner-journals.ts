@@ -235,9 +235,14 @@ export class OwnerJournals implements RowListener {
 
   /** Waits until the journal is closed. `isPatient`: that usually comes by itself. Requires: it is open. */
   waitForEnd(slot: number, waiter: Waiter, isPatient: boolean): void {
-    const open = this.openFor(slot) as Open;
-    open.others.add(waiter);
-    if (!isPatient) this.wanted(open.home, open.id);
+    (this.openFor(slot) as Open).others.add(waiter);
+    if (!isPatient) this.end(slot);
+  }
+
+  /** Has the slot's journal closed. Requires: it is open. */
+  end(slot: number): void {
+    const { home, id } = this.openFor(slot) as Open;
+    this.wanted(home, id);
   }
 
   // --- ACCEPT ------------------------------------------------------------------------------------------------------

@@ -1,5 +1,6 @@
 /** Directed schedules (schedules.ts) about journals: rows that change together, without locks. */
 
+import { must } from '../../../src/assert.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
@@ -10,6 +11,10 @@ const COUNT = '{slot}c';
 
 /** Transactions in quick succession, by which the slot has a journal at the latest. */
 const ENOUGH = 400;
+
+/** Until what is under way has arrived. */
+const TOLD_MS = 100;
+const TAKEN_OVER_MS = 500;
 
 /** A script with one row would be a change of that row alone. */
 const INCR = `redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])`;
@@ -52,4 +57,36 @@ export async function journalOfOldRows(seed: number): Promise<string | undefined
   const reply = await increment(stage, writer, OTHER);
   const expected = `:${Number(before?.slice(1)) + 1}`;
   return stage.violations[0] ?? (reply === expected ? undefined : `${before ?? 'nothing'} and one are ${reply}`);
+}
+
+/** The writer is cut off as soon as it has answered: the other owners have the entry, and do not know that it is chosen. */
+export async function untoldEntry(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const [writer, other] = stage.ownersOf(ROW) as [number, number];
+  await openJournal(stage, writer);
+  let reply: string | undefined;
+  void stage.begin(writer, 'EVAL', INCR, '2', ROW, COUNT).then((told) => (reply = told));
+  await stage.until(() => reply !== undefined, 'it is answered');
+  stage.isolate(writer, 'both');
+  const seen = await stage.ask(other, 'GET', ROW);
+  const isOld = seen?.startsWith('$') === true && seen.slice(1) !== reply?.slice(1);
+  return stage.violations[0] ?? (isOld ? `it was told ${reply ?? 'nothing'}; the others say ${seen}` : undefined);
+}
+
+/** The writer is started again at once, and may not coordinate for seconds: the others do not wait for that. */
+export async function restartedWriter(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const [writer, other] = stage.ownersOf(ROW) as [number, number];
+  const added = await openJournal(stage, writer);
+  await stage.loop.advance(TOLD_MS);
+  const machine = must(stage.machines[writer], 'a machine');
+  machine.end('killed');
+  machine.start();
+  await stage.until(() => machine.node !== undefined, 'it serves again', 1);
+  await stage.loop.advance(TOLD_MS);
+  const sinceUs = stage.loop.nowUs;
+  const reply = (await stage.ask(other, 'INCR', ROW)) ?? 'no answer';
+  const tookMs = (stage.loop.nowUs - sinceUs) / 1000;
+  const isRight = reply === `:${added + 1}` && tookMs < TAKEN_OVER_MS;
+  return stage.violations[0] ?? (isRight ? undefined : `it was told ${reply} after ${Math.round(tookMs)} ms`);
 }

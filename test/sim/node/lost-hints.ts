@@ -7,6 +7,7 @@
 import { must } from '../../../src/assert.ts';
 import { differingRows, rowsToCopy } from './equality.ts';
 import { idOf } from './inside.ts';
+import { repairOf } from './inside-repair.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
@@ -22,6 +23,9 @@ export async function lostHints(seed: number): Promise<string | undefined> {
   const [lost, asked, joins] = [0, 1, 3];
   for (let i = 0; i < KEYS; i++) await stage.ask(i % 3, 'SET', `key:${i}`, 'v');
   stage.machines[joins]?.start();
+  // The comparisons in the background would find the rows too, a minute later.
+  await stage.until(() => stage.machines[joins]?.node !== undefined, 'it serves');
+  for (const machine of stage.machines) repairOf(machine).pause(true);
   const isMoving = (): boolean => stage.movingSlots(asked) > 0;
   await stage.until(isMoving, 'slots move');
   stage.isolate(joins, 'both');
@@ -40,6 +44,8 @@ export async function lostHints(seed: number): Promise<string | undefined> {
   }
   if (told !== '+OK') return `${machineName(lost)} cannot be forgotten: ${told ?? 'no answer'}`;
   machine.start();
+  await stage.until(() => machine.node !== undefined, 'it serves');
+  repairOf(machine).pause(true);
   await stage.settled([0, 1, 2, 3], 4);
   const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
   await stage.loop.advance(GONE_MS);

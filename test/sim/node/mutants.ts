@@ -78,8 +78,9 @@ export const mutants = {
     replace:
       'if (sequence >= 0) {\n            give(answer);\n            return;\n        }\n        const { waiting } = this;\n        let at',
     nodes: 3,
-    swarm: { ...crashing, ...busy, blackouts: true },
-    seed: 2,
+    swarm: {},
+    schedule: 'slowDisks',
+    seed: 7,
   },
   takesStaleEpochs: {
     why: 'an owner takes requests that were addressed by an older document to other owners',
@@ -375,8 +376,9 @@ export const mutants = {
     find: "(request.kind === 'read' && !journals.isPending(slot, row))",
     replace: "request.kind === 'read'",
     nodes: 3,
-    swarm: journaled,
-    seed: 15,
+    swarm: {},
+    schedule: 'untoldEntry',
+    seed: 7,
   },
   forgetsAcceptedEntries: {
     why: 'an owner that has missed what became of an entry gives it up, though its vote has counted',
@@ -414,6 +416,16 @@ export const mutants = {
     swarm: {},
     schedule: 'lonelyJournal',
     seed: 1,
+  },
+  waitsForWriter: {
+    why: 'changes go on being sent to the writer of a journal, which declines them',
+    file: 'repl/journal/journals.js',
+    find: 'if (this.writerOf(slot) === member)',
+    replace: 'if (member < 0)',
+    nodes: 3,
+    swarm: {},
+    schedule: 'restartedWriter',
+    seed: 7,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',

@@ -4,8 +4,11 @@
  */
 
 import { must } from '../../../src/assert.ts';
+import type { NodeCluster } from '../../../src/node/cluster.ts';
+import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
 import { noFaults } from '../disk.ts';
-import { journalOfOldRows, lonelyJournal } from './journal-schedules.ts';
+import { clusterOf, rowOf } from './inside.ts';
+import { journalOfOldRows, lonelyJournal, restartedWriter, untoldEntry } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
 import {
   changedRows,
@@ -230,12 +233,26 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   const { network, loop, machines } = stage;
   const [stays, other, leaves, joins] = [0, 1, 2, 3] as const;
   const before = await Promise.all(KEYS.map((key) => stage.ask(stays, 'INCR', key)));
+  const [staying, leaving] = [stays, leaves].map((index) => clusterOf(must(machines[index]?.node, 'it serves'))) as [
+    NodeCluster,
+    NodeCluster,
+  ];
+  const { epoch } = leaving.keeper;
   machines[joins]?.start();
   await stage.until(() => stage.members(stays) === 4 && stage.members(leaves) === 4, 'it is a member');
   stage.isolate(leaves, 'both');
   await stage.settled([stays, other, joins], 4);
   const key = KEYS.find((each) => !stage.ownersOf(each).includes(leaves));
   if (key === undefined || before.some((reply) => reply !== ':1')) return 'no key has left its owner';
+  // Mostly it hears of the new document before it asks anything; this request has been on its way.
+  let promised = '';
+  const request = {
+    kind: 'prepare',
+    row: rowOf(key),
+    ballot: leaving.coordinator.newVersion(),
+    have: ZERO_VERSION,
+  } as const;
+  staying.owner.ask(request, epoch, ({ kind }) => (promised = kind));
   const changing = stage.begin(leaves, 'INCR', key);
   await loop.advance(LOST_AFTER_MS);
   network.mend(machineName(leaves), machineName(stays));
@@ -246,7 +263,33 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   const after = await stage.ask(other, 'GET', key);
   return verdict(
     stage,
+    promised !== 'stale' && `an owner has answered ${promised} to a request by an older document`,
     reply === ':2' && after !== '$2' && `INCR was answered ${reply}, and the number is ${after ?? '?'}`,
+  );
+}
+
+/** Two owners with slow disks lose power as soon as writes are acknowledged, and the third one stays away. */
+async function slowDisks(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const { loop, machines } = stage;
+  const keys = Array.from({ length: 60 }, (_, i) => `k${i}`).filter((key) => stage.ownersOf(key)[0] === 0);
+  for (const key of keys) await stage.ask(0, 'SET', key, 'old');
+  await loop.advance(WRITTEN_MS);
+  const slow = machines.slice(1);
+  for (const machine of slow) machine.diskFaults.slowness = 100;
+  const replies = await loop.settle(Promise.all(keys.map((key) => stage.begin(0, 'SET', key, 'new'))));
+  for (const machine of machines) machine.end('power cut');
+  for (const machine of slow) {
+    machine.heal();
+    machine.start();
+  }
+  await loop.advance(2 * HEALED_MS);
+  const written = keys.filter((_, i) => replies[i] === '+OK');
+  const seen = await answers(stage, 1, written);
+  return verdict(
+    stage,
+    written.length === 0 && 'nothing was acknowledged',
+    seen.some((reply) => reply !== '$new') && `acknowledged writes are not there: ${seen.join(' ')}`,
   );
 }
 
@@ -507,6 +550,9 @@ export const schedules = {
   killedAfterStop,
   lonelyJournal,
   journalOfOldRows,
+  untoldEntry,
+  restartedWriter,
+  slowDisks,
 } as const satisfies Readonly<Record<string, Schedule>>;
 
 export type ScheduleName = keyof typeof schedules;
