@@ -10,6 +10,7 @@
  *     scripts            Lua: loops, strings, sorting, cjson, cmsgpack, many commands
  *     million            collections of a million elements: cost of a step, longest turn of the event loop
  *     transactions       three nodes: transactions on rows that are shared, and on others
+ *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
@@ -27,6 +28,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   scripts: () => import('./scripts.ts'),
   million: () => import('./million.ts'),
   transactions: () => import('./transactions.ts'),
+  queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
   load: () => import('./load.ts'),
   engine: () => import('./engine.ts'),
@@ -44,6 +46,7 @@ const HELP = `npm run bench -- [MODE] [options]
   scripts            Lua scripts
   million            collections of a million elements
   transactions       transactions at three nodes, on shared rows and on others
+  queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
   load               many keys on one node, read and checked meanwhile
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb

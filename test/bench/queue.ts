@@ -1,0 +1,87 @@
+/**
+ * A job queue: BullMQ adds jobs, 50 at a time, and then works them off with 50 workers. At redis-server, one node, and three nodes with
+ * and without a hash tag; they take turns, round by round, and medians are printed.
+ */
+
+import { Queue, Worker } from 'bullmq';
+import { startCluster } from '../support/cluster-process.ts';
+import { commandLine } from '../support/command-line.ts';
+import { startRedis } from '../support/redis-process.ts';
+import { startKvorum } from '../support/server-process.ts';
+import { fixed, machine, markdownTable, median, rate, ratios } from './statistics.ts';
+
+const HELP = `npm run bench -- queue [options]
+  --jobs N         jobs of one round (default 5000)
+  --rounds N       rounds that count (default 5)
+  --warm N         rounds before them, in which the nodes' code is compiled (default 1)
+`;
+
+const CLIENTS = 50;
+
+interface Rates {
+  readonly added: number;
+  readonly worked: number;
+}
+
+async function measure(port: number, prefix: string, name: string, jobs: number): Promise<Rates> {
+  const options = { connection: { host: '127.0.0.1', port, maxRetriesPerRequest: null }, prefix };
+  const queue = new Queue(name, options);
+  let left = jobs;
+  const add = async (): Promise<void> => {
+    while (left-- > 0) await queue.add('job', { left }, { removeOnComplete: true });
+  };
+  const beganMs = performance.now();
+  await Promise.all(Array.from({ length: CLIENTS }, add));
+  const addedMs = performance.now();
+  const worker = new Worker(name, () => Promise.resolve(), { ...options, concurrency: CLIENTS });
+  let done = 0;
+  await new Promise<void>((resolve, reject) => {
+    worker.on('error', reject).on('completed', () => {
+      if (++done === jobs) resolve();
+    });
+  });
+  const workedMs = performance.now();
+  await worker.close();
+  await queue.close();
+  return { added: (1000 * jobs) / (addedMs - beganMs), worked: (1000 * jobs) / (workedMs - addedMs) };
+}
+
+export async function run(words: readonly string[]): Promise<void> {
+  const { values } = commandLine(HELP, {
+    args: words,
+    options: {
+      jobs: { type: 'string', default: '5000' },
+      rounds: { type: 'string', default: '5' },
+      warm: { type: 'string', default: '1' },
+    },
+  });
+  const started: { stop(): Promise<unknown> }[] = [];
+  const kept = <T extends (typeof started)[number]>(server: T): T => {
+    started.push(server);
+    return server;
+  };
+  console.log(`${await machine()}; ${values.jobs} jobs, ${values.rounds} rounds\n`);
+  try {
+    const contenders = [
+      { name: 'redis-server', prefix: 'bull', port: kept(await startRedis()).port },
+      { name: 'one node', prefix: 'bull', port: kept(await startKvorum()).port },
+      { name: 'three nodes', prefix: 'bull', port: kept(await startCluster({ nodes: 3 })).node(0).port },
+      { name: 'three nodes, one hash tag', prefix: '{b}', port: kept(await startCluster({ nodes: 3 })).node(0).port },
+    ];
+    const samples = contenders.map((): Rates[] => []);
+    for (let round = -Number(values.warm); round < Number(values.rounds); round++) {
+      for (const [i, { port, prefix }] of contenders.entries()) {
+        const rates = await measure(port, prefix, `q${round}`, Number(values.jobs));
+        if (round >= 0) samples[i]?.push(rates);
+      }
+    }
+    const rowOf = (field: keyof Rates): string[] => {
+      const all = samples.map((each) => each.map((rates) => rates[field]));
+      return [field, ...all.map((each) => `${rate(median(each))}, ${fixed(median(ratios(each, all[0] ?? [])), 2)}`)];
+    };
+    const header = ['jobs a second, ratio to Redis', ...contenders.map(({ name }) => name)];
+    console.log(markdownTable(header, [rowOf('added'), rowOf('worked')]));
+  } finally {
+    await Promise.all(started.map((server) => server.stop()));
+  }
+}
