@@ -58,6 +58,8 @@ export interface NodeRepairOptions {
   readonly state: KeyspaceState;
   readonly ask: AskMember;
   readonly ledger: Ledger;
+  /** The epoch that a node has last told of; 0: none. */
+  epochOf(name: string): number;
   /** These slots have lost records: this node votes on none of them until it has got them back. */
   lost(slots: readonly number[]): void;
   /** Nothing is missing any more. */
@@ -154,6 +156,7 @@ export class NodeRepair implements RepairControl {
     this.purge = new Purge({
       env,
       weakWrites,
+      epochOf: (member) => options.epochOf(keeper.nameOf(member)),
       view: keeper,
       trees,
       ask,

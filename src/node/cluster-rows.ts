@@ -58,6 +58,8 @@ interface ClusterRowsOptions extends NodeStorage {
   readonly promisedBefore: Version;
   /** A node is reachable again. */
   reached(name: string): void;
+  /** The epoch that a node has last told of; 0: none. */
+  epochOf(name: string): number;
   /** The data directory is an older copy. */
   outdated(): void;
 }
@@ -273,6 +275,7 @@ export class ClusterRows {
       state,
       ask,
       ledger: this.ledger,
+      epochOf: (name) => this.options.epochOf(name),
       lost: (slots) => {
         owner.recall.distrust(slots);
         this.recovery.lost(slots, ceilingVersion(identity.hlc.newest));

@@ -165,6 +165,7 @@ export class NodeCluster {
       calls: this.calls,
       feed: this.news.feed,
       promisedBefore,
+      epochOf: (name) => aboutOf(membership.get(name)?.about ?? '').epoch,
       reached: (name) => {
         // If only some nodes believe it dead, its rows have two coordinators, and changes become uncertain.
         membership.reached(name);

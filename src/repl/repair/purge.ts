@@ -21,6 +21,8 @@
  * - *A hint.* That of a chosen version is such an ACCEPT too. That of a write below quorum may be its only copy, and any member
  *   may keep it. So a member that is away and owns none of the slots is passed only in a cluster without such writes
  *   (weak-writes.ts). A hint up to F that turns up all the same, as one that a crash brings back, makes no row (late-hints.ts).
+ * - *An earlier owner* that is given the slot again and never hears that it had lost it. A member is passed only if it has said that it
+ *   knows the slot's present owners, so it drops what it has.
  * - *A member that the first owner does not know of yet* and that has hints. All members answer only if they serve with
  *   the same document as the first owner. Whoever let the other one in served with a newer one before.
  * - *An entry of a journal*, whose ballot may be from before the fence. The journal's register is fenced too, and an entry from
@@ -44,7 +46,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { Topology } from '../../cluster/topology.ts';
+import { isCurrent, type Topology } from '../../cluster/topology.ts';
 import { monotonicMs, sleep, type Env } from '../../env.ts';
 import type { AskMember } from '../coordinator/row-lists.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../owner/slot-list.ts';
@@ -120,6 +122,8 @@ export interface PurgeOptions {
   /** This node's own answer; undefined: it cannot be given now. */
   askSelf(request: TreeRequest): Promise<Uint8Array | undefined>;
   readonly versionAt: ConvergenceOptions['versionAt'];
+  /** The epoch of a document that the member has made durable; 0: none is known of. */
+  epochOf(member: MemberId): number;
   readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
   /** The floor in force here. */
   floorOf(slot: number): number;
@@ -185,9 +189,8 @@ export class Purge {
     const all = topology.members.map(({ id }) => id);
     const absent = all.filter((id) => !view.isHealthy(id));
     const members = all.filter((id) => !absent.includes(id));
-    const holding = absent.filter((id) => due.some(({ owners }) => owners.includes(id)));
-    this.hindrances = new Map(holding.map((id) => [id, AWAY]));
-    const groups = due.filter(({ owners }) => owners.every((id) => members.includes(id)));
+    this.hindrances = new Map();
+    const groups = absent.reduce((left, id) => this.notHeldBy(id, topology, left), due);
     for (let at = 0; at < groups.length && !this.isClosed; at += GROUPS_AT_A_TIME) {
       const some = groups.slice(at, at + GROUPS_AT_A_TIME);
       const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
@@ -198,6 +201,16 @@ export class Purge {
       for (const { owners } of some) this.purgedMs.set(owners.join(), monotonicMs(env.clock));
       await Promise.all(some.map((group) => this.purge({ ...group, members, floor, epoch: topology.epoch })));
     }
+  }
+
+  /** The groups without the slots that this absent member owns, or may believe that it owns. */
+  private notHeldBy(member: MemberId, topology: Topology, groups: readonly Group[]): Group[] {
+    const epoch = this.options.epochOf(member);
+    return groups.flatMap(({ owners, slots }) => {
+      const free = owners.includes(member) ? [] : slots.filter((slot) => isCurrent(topology, slot, epoch));
+      if (free.length < slots.length) this.hindrances.set(member, AWAY);
+      return free.length === 0 ? [] : [{ owners, slots: free }];
+    });
   }
 
   /** Slots of which this node is the first owner and that are worth it, by their owners; `all`: with any deleted row. */

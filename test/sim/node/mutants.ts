@@ -286,7 +286,7 @@ export const mutants = {
   purgesByTime: {
     why: 'deleted rows are removed once they are old enough, whoever is away',
     file: 'repl/repair/purge.js',
-    find: 'const groups = due.filter(',
+    find: 'const groups = absent.reduce(',
     replace:
       'for (const group of due) {\n' +
       '            const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);\n' +
@@ -295,7 +295,7 @@ export const mutants = {
       '                await this.all(round, { step, floor, slots: slotRanges(group.slots) });\n' +
       '            }\n' +
       '        }\n' +
-      '        const groups = [].filter(',
+      '        const groups = [] ?? absent.reduce(',
     nodes: 3,
     swarm: {},
     schedule: 'deletedWhileAway',

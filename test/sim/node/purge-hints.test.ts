@@ -94,6 +94,8 @@ void test('the first such write of a cluster, made where nobody hears of it, bri
   const stage = await Stage.open({ nodes: 5, seed: 34 });
   const { loop, machines, network } = stage;
   const { key } = foreignKey(stage);
+  // Until all have heard which document it knows.
+  await loop.advance(NOTICED_MS);
   stage.isolate(0, 'both');
   await loop.advance(NOTICED_MS);
   assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'old'), '+OK');
@@ -108,4 +110,25 @@ void test('the first such write of a cluster, made where nobody hears of it, bri
   for (const index of machines.keys()) assert.equal(await stage.ask(index, 'GET', key), 'nil');
   assert.match((await stage.ask(0, 'KV.LEDGER')) ?? '', /\$old/);
   assert.deepEqual(stage.violations, []);
+});
+
+void test('it holds up the slots that have moved since it left: it has not heard that it must drop them', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 35, later: 1 });
+  const { loop, machines } = stage;
+  const keys = Array.from({ length: 40 }, (_, i) => `key${i}`);
+  for (const key of keys) await stage.ask(0, 'SET', key, 'v');
+  machines[3]?.start();
+  await stage.until(() => stage.members(2) === 4, 'it is a member');
+  stage.isolate(2, 'both');
+  await stage.settled([0, 1, 3], 4);
+  const lost = keys.filter((key) => !stage.ownersOf(key).includes(2));
+  assert.ok(lost.length > 0);
+  for (const key of lost) assert.equal(await stage.ask(0, 'DEL', key), ':1');
+  await loop.advance(DELIVERED_MS);
+  const others = machines.toSpliced(2, 1);
+  await purge(stage, others);
+  assert.deepEqual(
+    others.map(deletedRows),
+    others.map(() => lost.length),
+  );
 });
