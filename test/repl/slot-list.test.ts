@@ -81,7 +81,10 @@ void test('what is written is read again', () => {
       assert.deepEqual(decodeMarks(encodeMarks(marks)), marks);
       assert.deepEqual(decodeMarkRecord(encodeMarkRecord(marks, rowsLeft)), { marks, left: rowsLeft });
       const { value, ...rest } = decodeRowState(encodeRowState(row));
-      assert.deepEqual({ ...rest, value: Buffer.from(value) }, row);
+      assert.deepEqual(
+        { ...rest, value: Buffer.from(value) },
+        { siblings: false, lock: undefined, cells: undefined, ...row },
+      );
     }),
   );
   assert.deepEqual(decodeCounts(encodeCounts([1, 2, 3], true), true), [1, 2, 3]);
