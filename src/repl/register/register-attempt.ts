@@ -6,7 +6,7 @@ import type { Owners } from '../../cluster/owners.ts';
 import type { RowName } from './owner-message.ts';
 import { tallyOf, type Tally } from './quorum.ts';
 import type { Held, Result } from './register-world.ts';
-import { ZERO_VERSION, type Version } from './version.ts';
+import { equalVersions, ZERO_VERSION, type Version } from './version.ts';
 
 /** A change and the time after which nobody waits for it. */
 export interface Waiting<C> {
@@ -65,6 +65,17 @@ export class Attempt<V, R> {
     this.held = held;
     this.result = result;
     this.next = next;
+  }
+
+  /** PREPARE: whether a majority has promised. */
+  get isPromised(): boolean {
+    return this.tally.isQuorum(this.yes);
+  }
+
+  /** What an owner that has promised holds: it sends no state if that is this node's. */
+  stateIn(answer: Held<V>): Held<V> {
+    const { held } = this;
+    return held !== undefined && equalVersions(held.version, answer.version) ? held : answer;
   }
 }
 
@@ -169,6 +180,19 @@ export function lookAgain<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) =>
   const changes = doubt.changes.filter((_, i) => isLook[i] !== true);
   const replies = doubt.replies?.filter((_, i) => isLook[i] !== true);
   work.doubt = changes.length === 0 ? undefined : { ...doubt, changes, replies };
+}
+
+/**
+ * Whether a PREPARE should hear the other owners too. Changes that only read are how owners that differ are repaired, and a write below
+ * quorum may be at one of them alone: built on a majority without it, the repair would overwrite what it is to spread.
+ */
+export function wantsAll<V, C, R>(
+  { doubt, waiting }: RowWork<V, C, R>,
+  { tally, yes, refused, unable }: Attempt<V, R>,
+  looks: ((change: C) => boolean) | undefined,
+): boolean {
+  if (looks === undefined || doubt !== undefined || !waiting.every(({ change }) => looks(change))) return false;
+  return !tally.isAll(yes | refused | unable);
 }
 
 /** Whether there is no majority yet without this owner, which may still accept, and one with it. */

@@ -45,8 +45,8 @@ import {
   type RowName,
 } from './owner-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
-import { changesOf, doubtOf, isDecisive, lookAgain } from './register-attempt.ts';
-import { backoffMs, DEFAULT_LIMITS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
+import { changesOf, doubtOf, isDecisive, lookAgain, wantsAll } from './register-attempt.ts';
+import { backoffMs, DEFAULT_LIMITS, LAST_OWNERS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type {
@@ -228,10 +228,7 @@ export class RegisterCore<V, C, R> {
     return compareVersions(answered.version, best.version) > 0 ? answered : best;
   }
 
-  /**
-   * What became of a proposal in doubt, judged by the highest version that a majority holds after promising to take
-   * nothing lower.
-   */
+  /** What became of a proposal in doubt, by the highest version that a majority holds after promising to take nothing lower. */
   protected fateOf({ version }: Doubt<C, R>, found: Version): 'in' | 'out' | 'unknown' {
     const order = compareVersions(found, version);
     return order === 0 ? 'in' : order < 0 ? 'out' : 'unknown';
@@ -243,9 +240,7 @@ export class RegisterCore<V, C, R> {
   }
 
   /** An ACCEPT has failed with an unknown outcome. Its ballot must not be used again. */
-  protected abandon(_work: RowWork<V, C, R>, _attempt: Attempt<V, R>): void {
-    return;
-  }
+  protected abandon(_work: RowWork<V, C, R>, _attempt: Attempt<V, R>): void {}
 
   // --- events ------------------------------------------------------------------------------------------------------
 
@@ -283,7 +278,7 @@ export class RegisterCore<V, C, R> {
       case 'promised':
         if (attempt.result !== undefined) return;
         attempt.yes |= bit;
-        attempt.best = this.choose(attempt.best, this.answered(attempt, answer));
+        attempt.best = this.choose(attempt.best, attempt.stateIn(answer));
         break;
       case 'accepted':
         if (attempt.result === undefined) return;
@@ -331,18 +326,13 @@ export class RegisterCore<V, C, R> {
     this.emit({ kind: 'whole', attempt: attempt.id, to, request });
   }
 
-  private answered(attempt: Attempt<V, R>, answer: { version: Version; value: V | undefined }): Held<V> {
-    const { held } = attempt;
-    if (held !== undefined && equalVersions(held.version, answer.version)) return held;
-    return answer;
-  }
-
   private wake(nowMs: number): void {
     if (nowMs < this.nextTickMs) return;
     for (const work of this.rows.values()) {
       if (work.dueMs > nowMs) continue;
       const attempt = work.attempt;
       if (attempt?.result !== undefined) this.fail(work, attempt, nowMs);
+      else if (attempt?.isPromised === true) this.promised(work, attempt, nowMs);
       else this.begin(work, nowMs);
     }
     this.nextTickMs = this.rows.size > 0 ? nowMs + this.limits.tickMs : Number.POSITIVE_INFINITY;
@@ -390,18 +380,21 @@ export class RegisterCore<V, C, R> {
   }
 
   private judgePrepare(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
-    if (attempt.tally.isQuorum(attempt.yes)) {
-      if (!this.mayAccept(work, attempt)) {
-        this.begin(work, nowMs);
-        return;
-      }
-      this.attempts.end(work);
-      if (work.doubt !== undefined) this.judgeDoubt(work, work.doubt, attempt.best.version);
-      if (work.doubt === undefined && work.waiting.length === 0) this.begin(work, nowMs);
-      else this.startAccept(work, attempt.owners, { ballot: attempt.ballot, sinceMs: nowMs }, attempt.best, nowMs);
-    } else if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) {
-      this.rest(work, nowMs);
+    if (!attempt.isPromised) {
+      if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.rest(work, nowMs);
+    } else if (wantsAll(work, attempt, this.world.looks)) work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS);
+    else this.promised(work, attempt, nowMs);
+  }
+
+  private promised(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
+    if (!this.mayAccept(work, attempt)) {
+      this.begin(work, nowMs);
+      return;
     }
+    this.attempts.end(work);
+    if (work.doubt !== undefined) this.judgeDoubt(work, work.doubt, attempt.best.version);
+    if (work.doubt === undefined && work.waiting.length === 0) this.begin(work, nowMs);
+    else this.startAccept(work, attempt.owners, { ballot: attempt.ballot, sinceMs: nowMs }, attempt.best, nowMs);
   }
 
   private judgeDoubt(work: RowWork<V, C, R>, doubt: Doubt<C, R>, found: Version): void {

@@ -5,6 +5,9 @@ import type { RegisterLimits } from './register-world.ts';
 /** How long one phase waits for a quorum, besides `transferMs`. An owner that answers later is as good as gone. */
 export const PHASE_TIMEOUT_MS = 1_000;
 
+/** How long a repair waits for the owners beyond a majority. */
+export const LAST_OWNERS_MS = 100;
+
 /** Throughput assumed between two nodes that are busy or far apart. */
 const SLOW_BYTES_A_MS = 5_000;
 

@@ -340,6 +340,16 @@ export const mutants = {
     swarm: { ...busy, ...cutting, kills: true },
     seed: 27,
   },
+  repairsAtAMajority: {
+    why: 'a repair builds on the first owners that answer, and overwrites a write that only the last one has',
+    file: 'repl/register/register-attempt.js',
+    find: 'return !tally.isAll(yes | refused | unable);',
+    replace: 'return false;',
+    nodes: 3,
+    swarm: {},
+    schedule: 'writtenAtOne',
+    seed: 7,
+  },
   repairsPastPromises: {
     why: 'an owner takes what is newer than what it has, though it has promised to refuse it',
     file: 'repl/register/promise-table.js',

@@ -107,6 +107,29 @@ export async function writtenOutside(seed: number): Promise<string | undefined> 
   return verdict(stage, lost ?? (await returned(stage, [`{${tag}}deleted`])));
 }
 
+/** Writes at level `one` stand at a single owner, and its hints are lost: repair must bring them to the others. */
+export async function writtenAtOne(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const { loop, machines, network } = stage;
+  for (const key of KEYS) await stage.ask(0, 'SET', key, 'old');
+  await built(stage);
+  stage.isolate(2, 'both');
+  await loop.advance(2 * WRITTEN_MS);
+  for (const key of KEYS) await stage.ask(2, 'KV.WITH', 'one', 'SET', key, 'new');
+  await loop.advance(2 * WRITTEN_MS);
+  for (const { node } of machines.slice(0, 2))
+    loseHints(must(machines[2], 'a machine'), memberOf(must(node, 'it serves')));
+  network.mendAll();
+  await loop.advance(BACK_MS);
+  await compared(stage);
+  await whole(stage);
+  for (const key of KEYS) {
+    const reply = await stage.ask(0, 'GET', key);
+    if (reply !== '$new') return verdict(stage, `a write was acknowledged, and ${key} is ${reply}`);
+  }
+  return verdict(stage);
+}
+
 /** A write arrives that was sent before the row was deleted, and the deletion removed. */
 export async function lateWrite(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });

@@ -17,6 +17,7 @@ import {
   missedInBusySlot,
   killedAfterStop,
   lateWrite,
+  writtenAtOne,
   writtenOutside,
 } from './repair-schedules.ts';
 import { machineName } from './setting.ts';
@@ -543,6 +544,7 @@ export const schedules = {
   refusedTopology,
   deletedWhileAway,
   writtenOutside,
+  writtenAtOne,
   deletedInJournal,
   missedInBusySlot,
   lateWrite,
