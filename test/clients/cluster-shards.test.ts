@@ -67,8 +67,15 @@ async function withCluster(use: (client: ReturnType<typeof newCluster>) => Promi
 /** The same command at several ports at once. */
 async function atOnce(ports: readonly number[], ...words: readonly Word[]): Promise<(string | RespValue)[]> {
   const clients = await Promise.all(ports.map((at) => RawClient.connect({ port: at })));
+  // Each node has taken its connection.
+  await Promise.all(clients.map((client) => client.call('PING')));
   try {
-    const replies = await Promise.all(clients.map((client) => client.call(...words)));
+    // Else the first node may have finished before the last one is asked.
+    for (const { pid } of cluster.nodes) process.kill(pid, 'SIGSTOP');
+    const asked = clients.map((client) => client.call(...words));
+    await new Promise((resolve) => setImmediate(resolve));
+    for (const { pid } of cluster.nodes) process.kill(pid, 'SIGCONT');
+    const replies = await Promise.all(asked);
     return replies.map((reply) =>
       reply instanceof RespError ? reply.message : reply instanceof RespSimple ? reply.text : reply,
     );
