@@ -269,3 +269,11 @@ void test('hints on disk are fetched before they are sent, a bounded number at a
   assert.equal(bench.hints.count(2), 0);
   assert.equal(bench.hints.counts.delivered, 10);
 });
+
+void test('a repair of an older write does not take the place of a loose hint; a later write does', () => {
+  const { hints } = new Bench();
+  const row = rowOf('a');
+  assert.ok(hints.keep(2, row, ballot(5), stringState('weak', ballot(5)), true));
+  assert.equal(hints.keep(2, row, ballot(7), stringState('older', ballot(3))), false);
+  assert.ok(hints.keep(2, row, ballot(8), stringState('later', ballot(8))));
+});

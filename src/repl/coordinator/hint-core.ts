@@ -192,6 +192,12 @@ export class HintCore {
     return hint !== undefined && compareVersions(hint.version, version) >= 0;
   }
 
+  /** The version of the loose hint that is kept for this target and row; undefined: there is none. */
+  looseVersion(target: MemberId, row: RowName): Version | undefined {
+    const hint = this.targets.get(target)?.hints.get(row);
+    return hint?.loose === true ? hint.version : undefined;
+  }
+
   /** Whether the target will have everything that was meant for it once no hints are left. */
   isComplete(target: MemberId): boolean {
     return this.targets.get(target)?.incomplete !== true;

@@ -23,11 +23,12 @@ import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store } from '../../engine/store.ts';
 import { monotonicMs, turnEnd, type Env, type Timer } from '../../env.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { modifiedOf } from './given-rows.ts';
 import { HintCore, type HintEffect, type HintEvent, type HintLimits } from './hint-core.ts';
 import { slotOfRow, type AcceptRequest, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
 import type { SlotRange } from '../owner/slot-list.ts';
 import { localKey } from '../rows/row-key.ts';
-import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../register/version.ts';
+import { compareVersions, readVersion, VERSION_BYTES, writeVersion, type Version } from '../register/version.ts';
 
 /** How often to look whether targets are back, while hints are kept. */
 const REACH_INTERVAL_MS = 100;
@@ -136,6 +137,9 @@ export class Hints {
       this.counts.dropped++;
       return false;
     }
+    // A repair gives an older write a newer version: that must not take the place of the only copy of a later one.
+    const waiting = loose ? undefined : this.core.looseVersion(target, row);
+    if (waiting !== undefined && compareVersions(modifiedOf(state), waiting) < 0) return false;
     this.watch(target);
     const hint: HintToKeep = { kind: 'keep', target, row, version, bytes: state?.length ?? 0, loose };
     const isWritten = this.step(hint, state);

@@ -242,11 +242,6 @@ class ReadRun implements Run {
   /** Owners that hold `best`. */
   private holders = 0;
 
-  /** As in `ReadRequest`. */
-  private get isLight(): boolean {
-    return this.task.light !== undefined;
-  }
-
   constructor(host: LevelRun, row: RowName, level: Level, task: ReadTask, deadlineMs: number) {
     this.host = host;
     this.row = row;
@@ -302,7 +297,7 @@ class ReadRun implements Run {
     while (this.asked < count && !this.isOver && round === this.round) {
       const to = this.ranked[this.asked++] as MemberId;
       const isAlone = isEnoughToRead(this.level, this.tally, this.tally.bitOf(host.view.self), host.centres);
-      const request = { kind: 'read', row, digest: false, light: this.isLight, isAlone } as const;
+      const request = { kind: 'read', row, digest: false, light: this.task.light !== undefined, isAlone } as const;
       host.coordinator.deliver(to, request, priority.CLIENT, (answer) => {
         if (!this.isOver && round === this.round) this.take(to, answer);
       });
@@ -381,7 +376,7 @@ class WriteRun implements Run {
   private missed = 0;
   /** Owners that may have taken some version of it. */
   private touched = 0;
-  private newest: Version = ZERO_VERSION;
+  private isDiscarded = false;
 
   constructor(host: LevelRun, row: RowName, level: Level, task: WriteTask, deadlineMs: number) {
     this.host = host;
@@ -445,7 +440,7 @@ class WriteRun implements Run {
         host.hlc.observe(answer.max.stamp);
         if (compareVersions(answer.held, request.ballot) > 0) {
           this.written |= bit;
-          if (compareVersions(answer.held, this.newest) > 0) this.discard(answer.held);
+          this.discard(answer.held, from);
         } else this.refuse(from, bit);
         break;
       case 'stale':
@@ -498,12 +493,12 @@ class WriteRun implements Run {
     });
   }
 
-  /** A newer version won over this write. */
-  private discard(newer: Version): void {
+  /** A newer version won over this write. It may be a repair's, of an older write: a hint finds that out (repair/late-hints.ts). */
+  private discard(newer: Version, holder: MemberId): void {
     const { host, request, row } = this;
-    const isFirst = this.newest === ZERO_VERSION;
-    this.newest = newer;
-    if (!isFirst) return;
+    if (this.isDiscarded) return;
+    this.isDiscarded = true;
+    if (this.leaveHint(holder)) this.touched |= this.tally.bitOf(holder);
     host.counts.discarded++;
     const { ballot: version, value: state } = request;
     host.ledger.add({ row, version, newer, level: levelText(this.level), atMs: host.wallMs(), state });

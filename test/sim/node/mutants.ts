@@ -350,6 +350,16 @@ export const mutants = {
     schedule: 'writtenAtOne',
     seed: 7,
   },
+  losesToRepairs: {
+    why: 'a write below quorum gives way to any newer version, though that is a repair of an older write',
+    file: 'repl/coordinator/level-run.js',
+    find: 'if (this.leaveHint(holder))',
+    replace: 'if (holder < 0)',
+    nodes: 3,
+    swarm: {},
+    schedule: 'writtenBehindRepair',
+    seed: 7,
+  },
   repairsPastPromises: {
     why: 'an owner takes what is newer than what it has, though it has promised to refuse it',
     file: 'repl/register/promise-table.js',

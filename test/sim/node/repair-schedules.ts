@@ -4,6 +4,7 @@ import { assert, must } from '../../../src/assert.ts';
 import { priority } from '../../../src/cluster/frame.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import { deletedRowState } from '../../../src/repl/owner/row-state.ts';
+import { STAMPS_PER_MS } from '../../../src/repl/register/hlc.ts';
 import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { headKey } from '../../../src/repl/rows/row-key.ts';
 import { differingRows } from './equality.ts';
@@ -128,6 +129,24 @@ export async function writtenAtOne(seed: number): Promise<string | undefined> {
     if (reply !== '$new') return verdict(stage, `a write was acknowledged, and ${key} is ${reply}`);
   }
   return verdict(stage);
+}
+
+/** A write at level `available` meets a version that is ahead of its node's clock: that of a repair, which has changed nothing. */
+export async function writtenBehindRepair(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const [key] = KEYS as [string];
+  await stage.ask(0, 'SET', key, 'old');
+  await stage.loop.advance(WRITTEN_MS);
+  const owners = stage.machines.map(clusterOf);
+  const { version, value } = must(owners[0]?.owner.held(rowOf(key)), 'an owner has it');
+  const ballot = { stamp: version.stamp + (WRITTEN_MS + 300) * STAMPS_PER_MS, actor: version.actor };
+  for (const { owner, keeper } of owners.slice(1)) {
+    owner.ask({ kind: 'accept', row: rowOf(key), ballot, value, next: ballot }, keeper.epoch, () => undefined);
+  }
+  const reply = await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'new');
+  await stage.loop.advance(BACK_MS);
+  const seen = await stage.ask(1, 'GET', key);
+  return verdict(stage, seen === '$new' ? undefined : `a write was answered ${reply}, and its row is ${seen}`);
 }
 
 /** A write arrives that was sent before the row was deleted, and the deletion removed. */

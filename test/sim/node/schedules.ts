@@ -18,6 +18,7 @@ import {
   killedAfterStop,
   lateWrite,
   writtenAtOne,
+  writtenBehindRepair,
   writtenOutside,
 } from './repair-schedules.ts';
 import { machineName } from './setting.ts';
@@ -545,6 +546,7 @@ export const schedules = {
   deletedWhileAway,
   writtenOutside,
   writtenAtOne,
+  writtenBehindRepair,
   deletedInJournal,
   missedInBusySlot,
   lateWrite,
