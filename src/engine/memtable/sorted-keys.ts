@@ -24,7 +24,7 @@ const FIRST_DIRECTORY_BLOCKS = 16;
 /** A list of keys in order, by the offsets of their records. */
 class KeyList {
   offsets: Uint32Array;
-  /** Bytes [skip, skip + 4) and [skip + 4, skip + 8) of each key, big-endian, missing ones as zeros. */
+  /** Bytes [skip, skip + 4) and [skip + 4, skip + 8) of each key, as `fourBytes` gives them. */
   high: Int32Array;
   low: Int32Array;
   count = 0;

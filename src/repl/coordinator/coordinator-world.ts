@@ -62,7 +62,7 @@ export interface RowJournals {
   run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** The node that writes the journal which covers the slot, and so coordinates its rows; undefined: none does. */
   writerOf(slot: number): MemberId | undefined;
-  /** This node has not begun a change of the slot's rows. If it is their writer, nobody else can until its journal is closed. */
+  /** The member has not begun a change of the slot's rows. If it is their writer, nobody else can until its journal is closed. */
   declined(slot: number, member: MemberId): void;
   /** As `writerOf`, if it is one for all these rows. */
   writerFor(rows: Iterable<RowName>): MemberId | undefined;

@@ -4,7 +4,7 @@
  */
 
 import type { RowName } from '../register/owner-message.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { equalVersions, type Version } from '../register/version.ts';
 
 /** Writes kept. */
 export const MAX_LEDGER_ENTRIES = 1_024;
@@ -38,7 +38,7 @@ export class Ledger {
   }
 
   has(row: RowName, version: Version): boolean {
-    return this.ring.some((entry) => entry.row === row && compareVersions(entry.version, version) === 0);
+    return this.ring.some((entry) => entry.row === row && equalVersions(entry.version, version));
   }
 
   /** The newest first. */

@@ -173,7 +173,7 @@ export function fateOf(
 }
 
 /**
- * An entry that was accepted as a part of the journal `id`, as it was chosen; undefined: it was not. One that was proposed again in vain
+ * An entry that was accepted as a part of this journal, as it was chosen by a later state; undefined: it was not. One that was proposed again in vain
  * may still be chosen under an earlier version, with the vote of an owner that has it only under the new one now.
  */
 export function asChosen(entry: Entry, journalId: Version, journal: Journal): Entry | undefined {

@@ -4,7 +4,7 @@
  *
  * ```
  * up to the slot's floor, not passed          it was delivered before: the hint is from an older copy of this node's data
- * no row, and a purge has passed this node   it may have been deleted later (weak-writes.ts): the write goes to the ledger
+ * no row, and a purge has passed this node    it may have been deleted later (weak-writes.ts): the write goes to the ledger
  * the row was written later                   the write has lost, as it would have if it had come in time
  * else                                        a change of the row makes the write, under a new version
  * ```

@@ -21,6 +21,18 @@ function foreignKey(stage: Stage): { readonly key: string; readonly owners: read
   return { key, owners: stage.ownersOf(key) };
 }
 
+/** The first machine is cut off and keeps a write of the key in hints; the others write the key later, and delete it. */
+async function deleteBehindHint(stage: Stage, key: string): Promise<void> {
+  const { loop } = stage;
+  stage.isolate(0, 'both');
+  await loop.advance(NOTICED_MS);
+  assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'old'), '+OK');
+  // Longer than the stamps of two nodes may be apart.
+  await loop.advance(NOTICED_MS);
+  assert.equal(await stage.ask(1, 'SET', key, 'new'), '+OK');
+  assert.equal(await stage.ask(1, 'DEL', key), ':1');
+}
+
 void test('a write that no owner has comes to them from its hint, though they were started since', async () => {
   const stage = await Stage.open({ nodes: 5, seed: 31 });
   const { loop, machines } = stage;
@@ -43,13 +55,7 @@ void test('with writes below quorum any member that is away holds up a purge, is
   const first = machines[owners[0] as number] as Machine;
   assert.equal(await stage.ask(2, 'KV.WITH', 'one', 'SET', 'other', 'v'), '+OK');
   await loop.advance(NOTICED_MS);
-  stage.isolate(0, 'both');
-  await loop.advance(NOTICED_MS);
-  assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'old'), '+OK');
-  // Longer than the stamps of two nodes may be apart.
-  await loop.advance(NOTICED_MS);
-  assert.equal(await stage.ask(1, 'SET', key, 'new'), '+OK');
-  assert.equal(await stage.ask(1, 'DEL', key), ':1');
+  await deleteBehindHint(stage, key);
   await loop.advance(NOTICED_MS);
   const before = deletedRows(first);
   await purge(stage, others);
@@ -96,12 +102,7 @@ void test('the first such write of a cluster, made where nobody hears of it, bri
   const { key } = foreignKey(stage);
   // Until all have heard which document it knows.
   await loop.advance(NOTICED_MS);
-  stage.isolate(0, 'both');
-  await loop.advance(NOTICED_MS);
-  assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'old'), '+OK');
-  await loop.advance(NOTICED_MS);
-  assert.equal(await stage.ask(1, 'SET', key, 'new'), '+OK');
-  assert.equal(await stage.ask(1, 'DEL', key), ':1');
+  await deleteBehindHint(stage, key);
   await purge(stage, machines.slice(1));
   assert.deepEqual(machines.map(deletedRows), [0, 0, 0, 0, 0]);
   network.mendAll();

@@ -4,10 +4,10 @@
  */
 
 import { must } from '../../../src/assert.ts';
-import type { NodeCluster } from '../../../src/node/cluster.ts';
 import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
 import { noFaults } from '../disk.ts';
-import { clusterOf, rowOf } from './inside.ts';
+import { clusterOf } from './inside-repair.ts';
+import { rowOf } from './inside.ts';
 import { journalOfOldRows, lonelyJournal, restartedWriter, untoldEntry } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
 import {
@@ -235,10 +235,8 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   const { network, loop, machines } = stage;
   const [stays, other, leaves, joins] = [0, 1, 2, 3] as const;
   const before = await Promise.all(KEYS.map((key) => stage.ask(stays, 'INCR', key)));
-  const [staying, leaving] = [stays, leaves].map((index) => clusterOf(must(machines[index]?.node, 'it serves'))) as [
-    NodeCluster,
-    NodeCluster,
-  ];
+  const staying = clusterOf(must(machines[stays], 'a machine'));
+  const leaving = clusterOf(must(machines[leaves], 'a machine'));
   const { epoch } = leaving.keeper;
   machines[joins]?.start();
   await stage.until(() => stage.members(stays) === 4 && stage.members(leaves) === 4, 'it is a member');
