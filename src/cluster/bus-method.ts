@@ -52,6 +52,8 @@ export const busMethod = {
   PURGE: 36,
   /** Rows of a slot that change together: repl/journal/journals.ts */
   JOURNAL: 37,
+  /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
+  DIRECT: 38,
 } as const;
 
 /** Method of a normal answer. */

@@ -3,6 +3,9 @@
  * missed. It only puts the parts together, each in a function.
  */
 
+import { EMPTY } from '../bytes.ts';
+import { AbleMembers } from '../cluster/able-members.ts';
+import { busMethod } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
 import type { Bus } from '../cluster/bus.ts';
 import type { MemberId } from '../cluster/member.ts';
@@ -26,6 +29,7 @@ import { RowCopies } from '../repl/owner/row-copies.ts';
 import { SlotRecovery } from '../repl/owner/slot-recovery.ts';
 import { isJournalRow, slotOfRow } from '../repl/register/owner-message.ts';
 import { ceilingVersion, type Version } from '../repl/register/version.ts';
+import { ExpectedRows } from '../repl/rows/expected-rows.ts';
 import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { Server } from '../run/server-state.ts';
@@ -67,6 +71,7 @@ interface ClusterRowsOptions extends NodeStorage {
 export class ClusterRows {
   readonly copies: RowCopies;
   readonly owner: Owner;
+  readonly expected: ExpectedRows;
   readonly rollCall: RollCall;
   readonly recovery: SlotRecovery;
   readonly hints: Hints;
@@ -84,6 +89,10 @@ export class ClusterRows {
     this.options = options;
     this.copies = this.newCopies();
     this.owner = this.newOwner();
+    this.expected = new ExpectedRows({
+      expect: (head, length) => this.owner.expectRow(head, 0, length),
+      touchExpected: () => this.owner.touchExpected(),
+    });
     this.rollCall = newRollCall({ ...options, owner: this.owner }, () => options.outdated());
     this.recovery = this.newRecovery();
     this.hints = this.newHints();
@@ -191,7 +200,11 @@ export class ClusterRows {
   // --- changes that it coordinates ---------------------------------------------------------------------------------
 
   private newCoordinator(): Coordinator {
-    const { bus, env, identity, keeper } = this.options;
+    const { bus, calls, env, identity, keeper } = this.options;
+    const greeting = { method: busMethod.DIRECT, payload: EMPTY };
+    const direct = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
+    bus.onHealth((name, isHealthy) => direct.met(name, isHealthy));
+    calls.serve(busMethod.DIRECT, (_arrival, answer) => answer(EMPTY));
     return new Coordinator({
       env,
       view: keeper,
@@ -199,6 +212,7 @@ export class ClusterRows {
       owner: this.owner,
       hlc: identity.hlc,
       actor: identity.actor,
+      takesDirect: (member) => direct.knows(member),
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),
       copies: this.copies,
@@ -242,6 +256,7 @@ export class ClusterRows {
     return new Hints({
       env,
       store: engine,
+      write: (batch) => this.owner.remembered.writeBeside(batch),
       view: keeper,
       send: (to, request, answered) => this.coordinator.deliverHint(to, request, answered),
       settle: (row) => this.coordinator.bringTogether(row),

@@ -10,6 +10,7 @@ import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import { aboutOf, Membership } from '../cluster/membership.ts';
 import { ClusterWaits, LEASE_MS } from '../run/blocking/cluster-waits.ts';
+import type { ExpectedRows } from '../repl/rows/expected-rows.ts';
 import type { ClusterHost } from '../run/cluster/cluster-host.ts';
 import { ClusterFacade } from '../run/cluster/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
@@ -200,6 +201,11 @@ export class NodeCluster {
   }
 
   /** Whether rows are shared with other nodes; then only their registers change them. */
+  /** Shared rows that are about to be read or changed. */
+  get expected(): ExpectedRows {
+    return this.rows.expected;
+  }
+
   get isShared(): boolean {
     return this.keeper.isShared;
   }

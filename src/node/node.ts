@@ -151,9 +151,8 @@ export class Node {
       port: {
         open: (connection) => admit(server, connection),
         expect: (client, keys) => {
-          // Shared rows must be read from their owners, which takes longer than this turn.
-          if (this.cluster?.isShared === true) return;
-          keyspace.expected.expect(keyspace.physicalDatabase(client.database), keys);
+          const expected = this.cluster?.isShared === true ? this.cluster.expected : keyspace.expected;
+          expected.expect(keyspace.physicalDatabase(client.database), keys);
         },
         execute: (client, args, follows) => transfer.refusal(args) ?? dispatcher.execute(client, args, follows),
         sequenceToAwait: () => dispatcher.sequenceToAwait(),

@@ -130,6 +130,7 @@ void test('writes kept back until they are known to be chosen are bounded in byt
     keepHint: (target) => hints.push(target) > 0,
     read: () => undefined,
     giveUp: (target) => givenUp.push(target),
+    versionAt: () => undefined,
     isLeaving: () => false,
   });
   const half = new Uint8Array(MAX_KEPT_BYTES / 2 - 100);

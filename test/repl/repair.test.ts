@@ -223,6 +223,7 @@ void test('every write that an owner misses in one moment becomes a hint, or is 
       });
     },
     giveUp: (_, slot) => givenUp.push(slot),
+    versionAt: () => undefined,
     isLeaving: () => false,
   });
   const rows = Array.from({ length: 1_000 }, (_, i) => `\u0000\u0001row:${i}`);
@@ -243,6 +244,7 @@ void test('an owner out of reach that loses the slot gets no hints; it is given 
       over();
     },
     giveUp: (target, slot) => givenUp.push([target, slot]),
+    versionAt: () => undefined,
     isLeaving: (target, slot) => target === 3 && slot === 5,
   });
   const [moving, still] = ['\u0000\u0005row', '\u0000\u0006row'];

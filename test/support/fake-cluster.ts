@@ -180,6 +180,8 @@ export class FakeNode {
       askPlain: () => false,
       tellPlain: () => undefined,
       whenDurable: (_sequence: number, run: () => void) => run(),
+      baseFor: () => undefined,
+      proposals: { begin: () => undefined, end: () => undefined },
       refusesAll: () => false,
       expectRow: () => undefined,
       touchExpected: () => undefined,

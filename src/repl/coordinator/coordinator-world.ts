@@ -10,6 +10,7 @@ import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
 import type { TransactionOutcome, TransactionRun } from '../transactions/transaction-run.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
+import type { OwnProposals } from '../owner/own-proposals.ts';
 import type { RowCopies } from '../owner/row-copies.ts';
 import type { OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
 import type { Held, RegisterLimits } from '../register/register-world.ts';
@@ -47,6 +48,9 @@ export interface CoordinatorOwner {
   tellPlain(bytes: Uint8Array, start: number, end: number, epoch: number, group: DurableGroup): Uint8Array | undefined;
   whenDurable(sequence: number, run: () => void): void;
   held(row: RowName): Held<Uint8Array> | undefined;
+  /** As `Owner.baseFor`. */
+  baseFor(row: RowName, ballot: Version, isReserved: boolean): Held<Uint8Array> | undefined;
+  readonly proposals: Pick<OwnProposals, 'begin' | 'end'>;
   /** Whether this owner has promised to refuse the ballot for all rows of the slot, and so probably the others too. */
   refusesAll(slot: number, ballot: Version): boolean;
   /** Announces a change of the row whose name is bytes[start, end); see `Owner.touchExpected`. */
@@ -58,6 +62,8 @@ export interface CoordinatorOwner {
 export interface RowJournals {
   /** Takes a change of a row that a journal covers; false: none does. */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
+  /** Whether changes of the slot's rows go into a journal here, or are held back for one. */
+  keeps(slot: number): boolean;
   /** Runs a transaction in the journal of its slots; undefined: they have none here. `elsewhere`: it cannot run there. */
   run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** The node that writes the journal which covers the slot, and so coordinates its rows; undefined: none does. */
@@ -84,6 +90,8 @@ export interface CoordinatorOptions {
   readonly actor: number;
   /** Large collections that this node lacks; without it they are always sent whole. */
   readonly copies?: Pick<RowCopies, 'counts' | 'lacking' | 'isCopied' | 'isBehind' | 'at' | 'missed' | 'want'>;
+  /** Whether the member is known to take direct changes, in the life that it is in; default: none is. */
+  readonly takesDirect?: (member: MemberId) => boolean;
   /** Keeps a write for an owner that missed it. */
   readonly keepHint?: KeepHint;
   /** The target may lack rows of the slot, and no hint will bring them. */

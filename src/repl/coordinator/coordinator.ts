@@ -3,6 +3,7 @@
  * node's own owner.
  *
  * ```
+ * changeDirectly ─▶ turns, as do short changes whose ballot is promised
  * change, submit ─▶ register-core ─ ask ─▶ owner-asks: this node's owner, or the bus ─▶ answer ─▶ the core
  * read ───────────▶ read-core ───── ask ─▶ "                                          settle ─▶ submit
  * ```
@@ -40,6 +41,7 @@ import { RowCatchUp } from './row-catch-up.ts';
 import { isDelta } from '../owner/row-state.ts';
 import {
   ChangeOf,
+  type DirectTask,
   learnersOf,
   NameOf,
   ReadOf,
@@ -123,7 +125,17 @@ export class Coordinator {
   /** Wraps changes of rows that somebody wants to hear of: `RowInterest.watched`. */
   watched: ((row: RowName, task: RowTask) => RowTask) | undefined = undefined;
   /** Counted for INFO, since the start. */
-  readonly counts = { changes: 0, reads: 0, repairs: 0, settles: 0, uncertain: 0, noQuorum: 0, overloaded: 0 };
+  readonly counts = {
+    changes: 0,
+    directChanges: 0,
+    collisions: 0,
+    reads: 0,
+    repairs: 0,
+    settles: 0,
+    uncertain: 0,
+    noQuorum: 0,
+    overloaded: 0,
+  };
 
   constructor(options: CoordinatorOptions) {
     const { env, view, owner, hlc } = options;
@@ -140,6 +152,10 @@ export class Coordinator {
     this.missed = new MissedWrites({
       keepHint: options.keepHint ?? (() => false),
       read: (row, found, over) => this.readForHint(row, found, over),
+      versionAt: (target, row, told) =>
+        this.deliver(target, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) => {
+          told(answer.kind === 'held' ? answer.version : undefined);
+        }),
       giveUp: (target, slot) => options.giveUp?.(target, slot),
       isLeaving: (target, slot) => {
         const { incoming } = view.owners(slot);
@@ -189,9 +205,13 @@ export class Coordinator {
       owner,
       ballots: this.ballots,
       register: this.register,
+      missed: this.missed,
+      counts: this.counts,
+      takesDirect: options.takesDirect ?? (() => false),
       answerOf: (from, outcome) => this.asks.answerOf(from, outcome),
       ask: (asked, to) => this.askForChange(asked, to),
       answered: (from, asked, answer) => this.answeredChange(from, asked, answer),
+      tellCore: (attempt, from, answer) => this.tellCore(attempt, from, answer),
       wholeOf: (row) => this.runner.wholeOf(row),
       nowMs: () => this.nowMs(),
     });
@@ -221,7 +241,13 @@ export class Coordinator {
 
   /** Changes and reads that are not answered yet. */
   get pending(): number {
-    return this.register.pending + this.reads.pending + this.early.length + (this.journals?.pending ?? 0);
+    return (
+      this.register.pending +
+      this.reads.pending +
+      this.missed.pending +
+      this.early.length +
+      (this.journals?.pending ?? 0)
+    );
   }
 
   /** A version above all that this node has given. Throws an `EngineError` `refused` when the clock has none left. */
@@ -286,6 +312,18 @@ export class Coordinator {
   submit(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.catchUp.isBusy && this.catchUp.holdsBack(row, task, () => this.submit(row, task, deadlineMs))) return;
     this.coordinate(row, task, deadlineMs);
+  }
+
+  /** Makes the change at this node, whichever coordinates the row; false: it is for that one, and nothing has happened. */
+  changeDirectly(row: RowName, task: DirectTask, deadlineMs: number): boolean {
+    const nowMs = this.nowMs();
+    if (this.isClosed || !this.mayBegin(nowMs) || this.journals?.keeps(slotOfRow(row)) === true) return false;
+    if (!this.turns.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) return false;
+    this.hasBegun = true;
+    this.counts.changes++;
+    this.counts.directChanges++;
+    this.wakeInTime();
+    return true;
   }
 
   /** Changes that `submitAll` submits begin together: those of one row in one ACCEPT. */
@@ -470,7 +508,11 @@ export class Coordinator {
       this.turns.handOver(request.row, nowMs);
       this.register.outpromised(request.row, answer.max);
     }
-    this.carryOut(this.register.step({ kind: 'answer', attempt, from: to, answer }, nowMs));
+    this.tellCore(attempt, to, answer, nowMs);
+  }
+
+  private tellCore(attempt: number, from: MemberId, answer: OwnerAnswer<Uint8Array>, nowMs = this.nowMs()): void {
+    this.carryOut(this.register.step({ kind: 'answer', attempt, from, answer }, nowMs));
   }
 
   private readForHint(

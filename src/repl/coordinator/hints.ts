@@ -46,6 +46,8 @@ const VALUE_HEADER = VERSION_BYTES + 1;
 export interface HintsOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly store: Store;
+  /** In place of the store's own `write`. */
+  readonly write?: (batch: Batch) => void;
   readonly view: Pick<ClusterView, 'topology' | 'owners' | 'isHealthy' | 'onTopology'>;
   /**
    * Sends the request to the member, after clients' work; `answered` is called once (`unable` when no answer comes).
@@ -71,6 +73,7 @@ export interface LateHint {
 export class Hints {
   private readonly env: HintsOptions['env'];
   private readonly store: Store;
+  private readonly writeBatch: (batch: Batch) => void;
   private readonly view: HintsOptions['view'];
   private readonly send: HintsOptions['send'];
   private readonly settle: (row: RowName) => void;
@@ -90,6 +93,7 @@ export class Hints {
   constructor(options: HintsOptions) {
     this.env = options.env;
     this.store = options.store;
+    this.writeBatch = options.write ?? ((batch) => void this.store.write(batch));
     this.view = options.view;
     this.send = (to, request, answered) => options.send(to, request, answered);
     this.settle = (row) => options.settle(row);
@@ -217,7 +221,7 @@ export class Hints {
   /** If the write fails, a new hint is lost, and a delivered one is delivered again after a restart. */
   private write(): boolean {
     try {
-      this.store.write(this.batch);
+      this.writeBatch(this.batch);
       return true;
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;

@@ -5,6 +5,9 @@
  * may become one. A missed write is kept back until its attempt has succeeded; if an owner turns out to have missed
  * it only after that, the row is read again at a quorum, and what is chosen by then becomes the hint.
  *
+ * An owner that has refused a direct change is mostly about to get a later one, with which that has collided. So it is asked a little
+ * later, and gets a hint only if it is still behind.
+ *
  * An owner that loses the slot, and is out of reach, gets no hints: while a lost node is forgotten, each row that is
  * settled would be stored once more for it. It is given up, which matters only if the move is cancelled.
  *
@@ -18,7 +21,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { type AcceptRequest, type RowName, slotOfRow } from '../register/owner-message.ts';
 import { isDelta } from '../owner/row-state.ts';
 import { markerOf } from '../owner/row-whole.ts';
-import type { Version } from '../register/version.ts';
+import { compareVersions, type Version } from '../register/version.ts';
 
 /** Attempts kept back at most, and bytes of their names and states. */
 const MAX_KEPT = 20_000;
@@ -27,6 +30,9 @@ export const MAX_KEPT_BYTES = 64 * 1024 * 1024;
 /** Rows read again at a time, and rows that wait for that: while slots move, a new owner may miss many in a moment. */
 const MAX_READS = 64;
 const MAX_WAITING = 20_000;
+
+/** For the change that a direct one has collided with to reach all owners. */
+const COLLIDED_MS = 50;
 
 /** An attempt is decided within a phase or two. */
 const FORGET_MS = 5_000;
@@ -51,6 +57,8 @@ export interface MissedWritesOptions {
     found: (version: Version, state: Uint8Array | undefined) => void,
     over: () => void,
   ) => void;
+  /** Asks for the target's version of the row; undefined: it does not tell. */
+  readonly versionAt: (target: MemberId, row: RowName, told: (version: Version | undefined) => void) => void;
   /** The target may lack rows of the slot, and no hint will bring them. */
   readonly giveUp: (target: MemberId, slot: number) => void;
   /** It is out of reach, and the slot moves to owners among which it is not. */
@@ -63,6 +71,13 @@ interface Missed {
   readonly sinceMs: number;
 }
 
+interface Refused {
+  readonly target: MemberId;
+  readonly row: RowName;
+  readonly ballot: Version;
+  readonly sinceMs: number;
+}
+
 export class MissedWrites {
   private readonly options: MissedWritesOptions;
   /** By the ballot object, of which an attempt has one; in the order in which they came. */
@@ -70,9 +85,34 @@ export class MissedWrites {
   private keptBytes = 0;
   private reads = 0;
   private readonly waiting: { readonly target: MemberId; readonly row: RowName }[] = [];
+  /** The oldest first. */
+  private readonly refusals: Refused[] = [];
+  private asking = 0;
 
   constructor(options: MissedWritesOptions) {
     this.options = options;
+  }
+
+  /** Refusals of which it is not known yet whether they need a hint. */
+  get pending(): number {
+    return this.refusals.length + this.asking;
+  }
+
+  /** The target has refused a direct change that another owner took. */
+  refused(refusal: Refused): void {
+    if (this.pending < MAX_WAITING) this.refusals.push(refusal);
+    else this.options.giveUp(refusal.target, slotOfRow(refusal.row));
+  }
+
+  private askAgain(nowMs: number): void {
+    const young = this.refusals.findIndex(({ sinceMs }) => nowMs - sinceMs < COLLIDED_MS);
+    for (const { target, row, ballot } of this.refusals.splice(0, young < 0 ? this.refusals.length : young)) {
+      this.asking++;
+      this.options.versionAt(target, row, (version) => {
+        this.asking--;
+        if (version === undefined || compareVersions(version, ballot) < 0) this.late(target, row);
+      });
+    }
   }
 
   /** `target` missed this ACCEPT, whose attempt is not decided yet. */
@@ -110,6 +150,11 @@ export class MissedWrites {
     else this.options.giveUp(target, slotOfRow(row));
   }
 
+  /** Nobody knows what the target has of a row of this slot. */
+  giveUp(target: MemberId, slot: number): void {
+    this.options.giveUp(target, slot);
+  }
+
   private isLeft(target: MemberId, row: RowName): boolean {
     const slot = slotOfRow(row);
     const isLeaving = this.options.isLeaving(target, slot);
@@ -143,6 +188,7 @@ export class MissedWrites {
 
   /** Gives up what was never decided: some owners may have it, and others not. */
   sweep(nowMs: number): void {
+    this.askAgain(nowMs);
     for (const [ballot, missed] of this.kept) {
       if (nowMs - missed.sinceMs < FORGET_MS) return;
       this.drop(ballot, missed);

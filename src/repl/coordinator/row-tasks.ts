@@ -44,6 +44,12 @@ export interface RowTask {
   done(outcome: ChangeOutcome<undefined>): void;
 }
 
+/** A change that any owner may make (turns.ts). */
+export interface DirectTask extends RowTask {
+  /** In place of `done`: it has collided with another change, and nothing has happened. It is for the row's coordinator now. */
+  collided(): void;
+}
+
 export interface LightReader {
   readonly anyCopy?: boolean;
   again(): void;

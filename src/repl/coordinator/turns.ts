@@ -1,63 +1,50 @@
 /**
- * The changes that one turn of the event loop begins are sent as a group: most rows are idle, have a promised ballot and
- * get a short state, and so need no more than one ACCEPT, whose answer is yes.
+ * Short changes of idle rows, which need one round of messages. Those of one turn of the event loop are sent as a group
+ * (turn-group.ts); each row stays a register of its own, with its ballot, its owners and its majority.
  *
  * ```
- * change ─ the row is idle, its ballot is promised ─▶ run ─▶ a short state,  taken by this node's own owner ─▶ the turn's group
- *                                                       └─ anything else ─▶ register-core
- * group ─ end of the turn: the same bytes for all owners ─▶ "all accepted" ─ a majority ─▶ done
- *              └─ refused, unanswered, or another change of the row comes ─▶ register-core takes that row over
+ * direct    at any owner: promise a new ballot ─ run on the own copy ─ DIRECT ─ one takes it ─ so does this node ─▶ done
+ *                                                                          └─ all refuse ─▶ nothing happened: to the coordinator
+ * promised  at the coordinator, under the ballot it keeps: run ─ this node takes it ─ ACCEPT ─ a majority ─▶ done
+ * either    its outcome is unknown, or the coordinator gets another change of the row ─▶ register-core takes the row over
  * ```
  *
- * Each row stays a register of its own: with its ballot, its owners and its majority. What is shared is the bookkeeping.
+ * A direct change needs a slot where this node and any other owner are a majority, as with three (register/acceptor.ts says why it is safe).
+ * It is not made of a row that is *reserved*: one for which the owners have promised its coordinator a ballot. A row becomes so when
+ * changes collide, and stays so until its coordinator makes a direct change of it.
  *
  * Invariants:
  * - A row is under way here or in the core, never in both.
+ * - This node takes its direct change only after another owner has: alone it is no majority that could have promised.
+ * - Nobody sends a direct change twice; so an owner that has answered anything but "accepted" never has it, unless it was chosen.
  * - A ballot is taken out of the cache before use, and the next one is put there only once a majority has accepted.
- * - Whatever is not "yes" is judged by the core, which is told who had accepted until then.
  */
 
-import { pooledCopy } from '../../bytes.ts';
-import { EngineError } from '../../engine/engine-error.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
-import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
-import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
+import { BATCH_BYTES } from '../../cluster/bus-batch.ts';
+import type { BusOutcome } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
 import { isDelta } from '../owner/row-state.ts';
+import { EXPECTED_MIN } from '../register/row-records.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
 import { InFlight } from '../register/in-flight.ts';
-import { ACCEPTED_BYTES, acceptLength, writeAccept } from '../register/owner-codec.ts';
-import {
-  type AcceptRequest,
-  isInSystem,
-  type OwnerAnswer,
-  type RowName,
-  slotOfRow,
-} from '../register/owner-message.ts';
-import { type Tally, tallyOf } from '../register/quorum.ts';
-import type { Begun } from '../register/register-attempt.ts';
+import { ACCEPTED_BYTES, nameStartOf } from '../register/owner-codec.ts';
+import { isInSystem, type OwnerAnswer, type RowName, slotOfRow } from '../register/owner-message.ts';
+import { tallyOf } from '../register/quorum.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
-import type { Result } from '../register/register-world.ts';
-import { equalVersions, type Version } from '../register/version.ts';
+import { equalVersions } from '../register/version.ts';
 import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
-import type { AnsweredChange, AskedChange } from './owner-asks.ts';
-import { learnersOf, type RowTask, type Whole } from './row-tasks.ts';
-
-/** Longest ACCEPT in a group, which is closed before it could outgrow its memory. */
-const MAX_REQUEST_BYTES = 2_048;
-
-/** Memory of groups that is kept for reuse. */
-const MAX_SPARE = 16;
-
-/** Of a change that the core has not taken over; no attempt has this number. */
-const NO_ATTEMPT = 0;
+import type { MissedWrites } from './missed-writes.ts';
+import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';
+import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
+import { NO_ATTEMPT, Route, Sent, Turn, TurnBundle, type TurnListener } from './turn-group.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
-const RESULT_REPLIES = [undefined] as const;
+
+type Answer = OwnerAnswer<Uint8Array>;
 
 export interface TurnsOptions {
   readonly view: CoordinatorView;
@@ -65,174 +52,30 @@ export interface TurnsOptions {
   readonly owner: CoordinatorOwner;
   readonly ballots: BallotCache;
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
+  readonly missed: Pick<MissedWrites, 'refused' | 'giveUp'>;
+  /** For INFO. */
+  readonly counts: { collisions: number };
+  takesDirect(member: MemberId): boolean;
   /** As `OwnerAsks.answerOf`. */
-  answerOf(from: MemberId, outcome: BusOutcome): OwnerAnswer<Uint8Array>;
+  answerOf(from: MemberId, outcome: BusOutcome): Answer;
   /** Asks the owners of a change that is in the core. */
   ask(asked: AskedChange, to: readonly MemberId[]): void;
   /** An owner's answer about a change that is not under way here. */
   readonly answered: AnsweredChange;
+  /** As `answered`, for the core alone: what the owner lacks has been seen to. */
+  tellCore(attempt: number, from: MemberId, answer: Answer): void;
   /** Makes whole states of the row's deltas. */
   wholeOf(row: RowName): Whole;
   nowMs(): number;
 }
 
-/** A change under way, and the ACCEPT that its owners are asked for. */
-class Sent implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined> {
-  readonly kind = 'accept';
-  readonly row: RowName;
-  readonly ballot: Version;
-  readonly value: Uint8Array | undefined;
-  readonly next: Version;
-  readonly change: RowTask;
-  readonly deadlineMs: number;
-  readonly owners: Owners;
-  readonly tally: Tally;
-  readonly turn: Turn;
-  /** Who has accepted, as a mask of `tally`. */
-  yes = 0;
-  isChosen = false;
-  /** Set once the core has taken it over. */
-  attempt = NO_ATTEMPT;
-
-  constructor(options: {
-    row: RowName;
-    ballot: Version;
-    value: Uint8Array | undefined;
-    next: Version;
-    change: RowTask;
-    deadlineMs: number;
-    owners: Owners;
-    turn: Turn;
-  }) {
-    this.row = options.row;
-    this.ballot = options.ballot;
-    this.value = options.value;
-    this.next = options.next;
-    this.change = options.change;
-    this.deadlineMs = options.deadlineMs;
-    this.owners = options.owners;
-    this.tally = tallyOf(options.owners);
-    this.turn = options.turn;
-  }
-
-  get request(): this {
-    return this;
-  }
-
-  get dueMs(): number {
-    return this.turn.dueMs;
-  }
-
-  get waiting(): { readonly change: RowTask; readonly deadlineMs: number } {
-    return this;
-  }
-
-  get result(): Result<Uint8Array, undefined> {
-    return { value: this.value, replies: RESULT_REPLIES };
-  }
-}
-
-/** What a turn has begun. */
-class Turn implements DurableGroup {
-  readonly epoch: number;
-  readonly dueMs: number;
-  /** The requests as a batch has them: u32 length | ACCEPT. */
-  readonly bytes: Uint8Array;
-  end = 0;
-  readonly sent: Sent[] = [];
-  /** One for each other owner. */
-  readonly bundles: TurnBundle[] = [];
-  /** Bundles that still have to copy the bytes. */
-  unwritten = 0;
-  isSealed = false;
-  /** What must be durable before this node's own owner may say that it has accepted. */
-  sequence = 0;
-
-  constructor(epoch: number, dueMs: number, bytes: Uint8Array) {
-    this.epoch = epoch;
-    this.dueMs = dueMs;
-    this.bytes = bytes;
-  }
-
-  get isFull(): boolean {
-    return this.end + MAX_REQUEST_BYTES > BATCH_BYTES || this.sent.length >= BATCH_PARTS;
-  }
-}
-
-/** The changes of a turn that one other owner is asked for. */
-class TurnBundle extends Bundle {
-  readonly owner: MemberId;
-  readonly sent: Sent[] = [];
-  /** Ranges of the turn's bytes: start, end, start, end, … */
-  private readonly ranges: number[] = [];
-  length = 0;
-  private readonly turns: Turns;
-  private readonly turn: Turn;
-
-  constructor(turns: Turns, turn: Turn, owner: MemberId) {
-    super({ method: busMethod.OWNER, epoch: turn.epoch, deadlineMs: turn.dueMs });
-    this.turns = turns;
-    this.turn = turn;
-    this.owner = owner;
-  }
-
-  get count(): number {
-    return this.sent.length;
-  }
-
-  get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
-    if (this.count !== 1) return undefined;
-    const [start, end] = this.ranges as [number, number];
-    const payload = pooledCopy(this.turn.bytes, start + REQUEST_HEADER, end);
-    const { method, priority, deadlineMs, epoch } = this;
-    this.letGo();
-    return { outgoing: { method, priority, deadlineMs, epoch, payload }, ended: (outcome) => this.endAll(outcome) };
-  }
-
-  /** Adds the request in bytes[start, end) of the turn. */
-  add(sent: Sent, start: number, end: number): void {
-    const { ranges } = this;
-    this.sent.push(sent);
-    this.length += end - start;
-    if (ranges[ranges.length - 1] === start) ranges[ranges.length - 1] = end;
-    else ranges.push(start, end);
-  }
-
-  seal(): void {
-    this.turns.seal(this.turn);
-  }
-
-  write(into: Uint8Array, start: number): void {
-    const { ranges, turn } = this;
-    let at = start;
-    for (let i = 0; i < ranges.length; i += 2) {
-      const range = turn.bytes.subarray(ranges[i], ranges[i + 1]);
-      into.set(range, at);
-      at += range.length;
-    }
-    this.letGo();
-  }
-
-  /** The turn's bytes are copied. */
-  private letGo(): void {
-    if (--this.turn.unwritten === 0) this.turns.reuse(this.turn.bytes);
-  }
-
-  protected end(place: number, outcome: BusOutcome): void {
-    this.turns.answered([this.sent[place] as Sent], this.owner, outcome);
-  }
-
-  protected endAll(outcome: BusOutcome): void {
-    this.turns.answered(this.sent, this.owner, outcome);
-  }
-}
-
-export class Turns {
+export class Turns implements TurnListener {
   private readonly options: TurnsOptions;
   /** By their rows, the oldest first. */
   private readonly underWay = new InFlight<RowName, Sent>();
   private turn: Turn | undefined = undefined;
-  private readonly spare: Uint8Array[] = [];
+  /** Of the turn that is open. */
+  private readonly bytes = new Uint8Array(BATCH_BYTES);
   /** When `wake` is wanted next; Infinity: nothing is under way. */
   wakeAtMs = Number.POSITIVE_INFINITY;
 
@@ -249,19 +92,44 @@ export class Turns {
     return false;
   }
 
+  // --- beginning ---------------------------------------------------------------------------------------------------
+
+  /** Begins a direct change; false: it is none, and nothing has happened. `change`: the task, or what wraps it. */
+  proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
+    const { register, owner } = this.options;
+    const route = this.routeFor(row, deadlineMs, nowMs);
+    if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.underWay.has(row)) return false;
+    const ballot = register.newBallot();
+    // An owner that forwards a change could not make it itself: unless that is because of a reservation, the row needs one.
+    const held = ballot && owner.baseFor(row, ballot, learnersOf(task).length > 0);
+    if (ballot === undefined || held === undefined) return false;
+    const sent = new Sent(row, ballot, change, deadlineMs, route);
+    sent.value = change.run(held.value, ballot, this.options.wholeOf(row));
+    if (!sent.isShort || !register.reserve()) return false;
+    sent.direct = task;
+    sent.builtOn = held.version;
+    owner.proposals.begin(row, ballot);
+    route.turn.write(sent);
+    this.addToGroup(sent);
+    return true;
+  }
+
+  private isDirect({ tally, bundles }: Route): boolean {
+    const own = tally.bitOf(this.options.view.self);
+    const isEnough = ({ owner }: TurnBundle): boolean => tally.isQuorum(own | tally.bitOf(owner));
+    return own !== 0 && bundles.every((bundle) => isEnough(bundle) && this.options.takesDirect(bundle.owner));
+  }
+
   /**
-   * Begins the change if it needs no more than an ACCEPT. False: it is for the core, which has all earlier changes of the row
+   * Begins the change if its ballot is promised. False: it is for the core, which has all earlier changes of the row
    * by now.
    */
   propose(row: RowName, change: RowTask, deadlineMs: number, nowMs: number): boolean {
-    const { register, ballots, view, owner } = this.options;
-    if (this.handOver(row, nowMs) || !register.isIdle(row)) return false;
-    if (change.looks === true || deadlineMs <= nowMs || isInSystem(row)) return false;
-    const owners = view.owners(slotOfRow(row));
-    const turn = this.turnFor(owners, nowMs);
-    if (turn === undefined) return false;
-    const cached = ballots.take(row, owners, nowMs);
-    if (cached === undefined) return false;
+    const { register, ballots, owner } = this.options;
+    if (this.handOver(row, nowMs) || change.looks === true) return false;
+    const route = this.routeFor(row, deadlineMs, nowMs);
+    const cached = route && ballots.take(row, route.owners, nowMs);
+    if (route === undefined || cached === undefined) return false;
     const held = owner.held(row);
     if (held === undefined || !equalVersions(held.version, cached.version)) return false;
     const { ballot } = cached;
@@ -272,94 +140,183 @@ export class Turns {
       ballots.put(row, cached);
       return false;
     }
-    const value = change.run(held.value, modified, this.options.wholeOf(row));
-    const sent = new Sent({ row, ballot, value, next, change, deadlineMs, owners, turn });
-    if (this.addToGroup(sent)) return true;
-    sent.attempt = register.adopt(sent, nowMs);
-    this.options.ask(sent, sent.tally.members);
+    const sent = new Sent(row, ballot, change, deadlineMs, route);
+    sent.next = next;
+    sent.value = change.run(held.value, modified, this.options.wholeOf(row));
+    const { turn, tally } = route;
+    if (sent.isShort) turn.write(sent);
+    if (sent.isShort && this.takeHere(sent, turn)) {
+      turn.taken.push(sent);
+      this.addToGroup(sent);
+    } else {
+      sent.attempt = register.adopt(sent, nowMs);
+      this.options.ask(sent, tally.members);
+    }
     return true;
   }
 
-  /** Has this node's own owner take the change, and all others be asked for it; false: it is none for a group. */
-  private addToGroup(sent: Sent): boolean {
-    const { owner, view } = this.options;
-    const { row, value, turn, tally } = sent;
-    // An owner may ask for the whole of a delta.
-    if (isDelta(sent.value)) return false;
-    if (acceptLength(row, value) > MAX_REQUEST_BYTES - REQUEST_HEADER) return false;
-    const start = turn.end + REQUEST_HEADER;
-    const end = writeAccept(turn.bytes, start, sent);
+  /** Whether this node's own owner takes the change at once; it says so when `group` is durable. */
+  private takeHere(sent: Sent, group: DurableGroup): boolean {
+    const { owner } = this.options;
+    const { bytes, epoch } = sent.route.turn;
     try {
-      const isPlain = owner.tellPlain(turn.bytes, start, end, turn.epoch, turn) === ACCEPTED_BYTES;
-      if (!isPlain && owner.tell(sent, turn.epoch, turn)?.kind !== 'accepted') return false;
+      if (owner.tellPlain(bytes, sent.start, sent.end, epoch, group) === ACCEPTED_BYTES) return true;
+      return owner.tell(sent, epoch, group)?.kind === 'accepted';
     } catch (thrown) {
       if (!(thrown instanceof EngineError)) throw thrown;
       return false;
     }
-    writeU32(turn.bytes, turn.end, end - start);
-    for (const member of tally.members) {
-      if (member !== view.self) bundleOf(turn, member)?.add(sent, turn.end, end);
-    }
-    turn.end = end;
-    turn.sent.push(sent);
-    if (turn.dueMs < this.wakeAtMs) this.wakeAtMs = turn.dueMs;
-    this.underWay.set(row, sent);
-    return true;
   }
 
-  /** The group that is open, if it reaches all these owners. */
-  private turnFor(owners: Owners, nowMs: number): Turn | undefined {
-    const { view, bus } = this.options;
+  private addToGroup(sent: Sent): void {
+    const { turn } = sent.route;
+    turn.add(sent);
+    if (turn.dueMs < this.wakeAtMs) this.wakeAtMs = turn.dueMs;
+    this.underWay.set(sent.row, sent);
+  }
+
+  /** The way to the row's owners in the group that is open; undefined: the change is none for a group. */
+  private routeFor(row: RowName, deadlineMs: number, nowMs: number): Route | undefined {
+    const { view, register } = this.options;
+    if (deadlineMs <= nowMs || isInSystem(row) || !register.isIdle(row)) return undefined;
+    const owners = view.owners(slotOfRow(row));
     const epoch = view.topology?.epoch ?? 0;
     let { turn } = this;
-    if (turn !== undefined && (turn.isSealed || turn.isFull || turn.epoch !== epoch)) turn = undefined;
-    const { members } = tallyOf(owners);
-    for (const member of members) {
-      const isReached = turn !== undefined && bundleOf(turn, member) !== undefined;
-      if (!isReached && !view.isHealthy(member)) return undefined;
+    if (turn === undefined || !turn.isOpen || turn.isFull || turn.epoch !== epoch) {
+      turn?.close();
+      turn = new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.bytes);
     }
-    turn ??= new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.spare.pop() ?? new Uint8Array(BATCH_BYTES));
-    for (const member of members) {
-      if (member === view.self || bundleOf(turn, member) !== undefined) continue;
-      const bundle = new TurnBundle(this, turn, member);
-      if (!bus.sendTogether(view.nameOf(member), bundle)) {
-        if (turn.bundles.length === 0) this.reuse(turn.bytes);
-        return undefined;
-      }
-      turn.bundles.push(bundle);
-      // From now on it is certain to be sealed.
-      this.turn = turn;
-    }
-    return turn.bundles.length === 0 ? undefined : turn;
+    return turn.routes.get(owners) ?? (turn.routes.has(owners) ? undefined : this.newRoute(turn, owners));
   }
 
-  /** The requests of the turn are about to leave. */
+  private newRoute(turn: Turn, owners: Owners): Route | undefined {
+    const { view, bus } = this.options;
+    const others = tallyOf(owners).members.filter((member) => member !== view.self);
+    turn.routes.set(owners, undefined);
+    if (others.length === 0 || !others.every((member) => view.isHealthy(member))) return undefined;
+    const bundles: TurnBundle[] = [];
+    for (const member of others) {
+      let bundle = turn.bundles.find(({ owner }) => owner === member);
+      if (bundle === undefined) {
+        bundle = new TurnBundle(this, turn, member);
+        if (!bus.sendTogether(view.nameOf(member), bundle)) return undefined;
+        turn.bundles.push(bundle);
+        // From now on it is certain to be sealed.
+        this.turn = turn;
+      }
+      bundles.push(bundle);
+    }
+    const route = new Route(turn, owners, bundles);
+    turn.routes.set(owners, route);
+    return route;
+  }
+
   seal(turn: Turn): void {
     if (turn.isSealed) return;
     turn.isSealed = true;
-    const { owner, view } = this.options;
-    for (const { count } of turn.bundles) if (count > 0) turn.unwritten++;
-    if (turn.unwritten === 0) this.reuse(turn.bytes);
-    owner.whenDurable(turn.sequence, () => {
-      for (const sent of turn.sent) this.countVote(sent, view.self);
-    });
+    turn.close();
+    if (turn.taken.length > 0) this.voteWhenDurable(turn.taken, turn);
   }
 
-  reuse(bytes: Uint8Array): void {
-    if (this.spare.length < MAX_SPARE) this.spare.push(bytes);
+  private voteWhenDurable(taken: readonly Sent[], { sequence }: DurableGroup): void {
+    const { owner, view } = this.options;
+    owner.whenDurable(sequence, () => {
+      for (const sent of taken) this.countVote(sent, view.self);
+    });
   }
 
   // --- answers -----------------------------------------------------------------------------------------------------
 
   answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void {
     const answer = this.options.answerOf(from, outcome);
+    if (answer.kind === 'accepted') {
+      this.accepted(changes, from);
+      return;
+    }
     for (const sent of changes) {
-      if (answer.kind === 'accepted') this.countVote(sent, from);
+      if (sent.direct !== undefined) this.notTaken(sent, from, outcome.kind === 'unknown' ? undefined : answer);
       else {
         if (!sent.isChosen) this.leave(sent, this.options.nowMs());
         this.options.answered(from, sent, answer);
       }
     }
+  }
+
+  private accepted(changes: readonly Sent[], from: MemberId): void {
+    const group = { sequence: 0 };
+    const taken: Sent[] = [];
+    if (changes.length >= EXPECTED_MIN) this.expect(changes);
+    for (const sent of changes) {
+      if (sent.builtOn !== undefined && this.follow(sent, group)) taken.push(sent);
+      this.countVote(sent, from);
+    }
+    if (taken.length > 0) this.voteWhenDurable(taken, group);
+  }
+
+  /** Fetches the memory of the rows that this node is about to take, in parallel. */
+  private expect(changes: readonly Sent[]): void {
+    const { owner } = this.options;
+    for (const { builtOn, route, start, row } of changes) {
+      if (builtOn !== undefined) owner.expectRow(route.turn.bytes, nameStartOf(start), nameStartOf(start) + row.length);
+    }
+    owner.touchExpected();
+  }
+
+  /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */
+  private follow(sent: Sent, group: DurableGroup): boolean {
+    const { owner, view } = this.options;
+    sent.builtOn = undefined;
+    const isTaken = this.takeHere(sent, group);
+    if (!isTaken) {
+      this.leave(sent, this.options.nowMs());
+      this.askHere(sent, view.self);
+    }
+    owner.proposals.end(slotOfRow(sent.row));
+    if ((sent.refused | sent.unable) === 0) return isTaken;
+    const { tally } = sent.route;
+    for (const member of tally.members)
+      if ((tally.bitOf(member) & (sent.refused | sent.unable)) !== 0) this.noteLack(sent, member);
+    return isTaken;
+  }
+
+  /** Under the epoch in which its owners were counted. */
+  private askHere(sent: Sent, self: MemberId): void {
+    this.options.owner.ask(sent, sent.route.turn.epoch, (answer) => {
+      if (answer.kind !== 'accepted') this.noteLack(sent, self);
+      this.options.tellCore(sent.attempt, self, answer);
+    });
+  }
+
+  private noteLack({ row, ballot }: Sent, target: MemberId): void {
+    this.options.missed.refused({ target, row, ballot, sinceMs: this.options.nowMs() });
+  }
+
+  /** An owner has not accepted a direct change. `answer` undefined: it may have all the same. */
+  private notTaken(sent: Sent, from: MemberId, answer: Answer | undefined): void {
+    const { register, view } = this.options;
+    const { tally } = sent.route;
+    if (answer === undefined) sent.unable |= tally.bitOf(from);
+    else sent.refused |= tally.bitOf(from);
+    if (answer?.kind === 'conflict') register.outpromised(sent.row, answer.max);
+    const isOpen = sent.builtOn !== undefined;
+    if (!isOpen) this.noteLack(sent, from);
+    if (sent.attempt !== NO_ATTEMPT) this.options.tellCore(sent.attempt, from, answer === undefined ? REFUSED : UNSENT);
+    if (isOpen && tally.isAll(sent.refused | sent.unable | tally.bitOf(view.self))) this.withdraw(sent);
+  }
+
+  /** No other owner is known to have taken a direct change, and so this node does not. */
+  private withdraw(sent: Sent): void {
+    const { owner, view, missed, counts } = this.options;
+    const { tally } = sent.route;
+    const slot = slotOfRow(sent.row);
+    const isVoid = sent.unable === 0 && sent.attempt === NO_ATTEMPT;
+    if (isVoid) this.forget(sent);
+    else this.leave(sent, this.options.nowMs());
+    owner.proposals.end(slot);
+    if (sent.unable === 0) counts.collisions++;
+    for (const member of tally.members) if ((tally.bitOf(member) & sent.unable) !== 0) missed.giveUp(member, slot);
+    if (isVoid) sent.direct?.collided();
+    else this.options.tellCore(sent.attempt, view.self, UNSENT);
   }
 
   private countVote(sent: Sent, from: MemberId): void {
@@ -368,25 +325,32 @@ export class Turns {
       this.options.answered(from, sent, ACCEPTED);
       return;
     }
-    const { tally } = sent;
+    const { tally } = sent.route;
     sent.yes |= tally.bitOf(from);
     if (tally.isQuorum(sent.yes)) this.choose(sent);
     else this.tellLearners(sent);
   }
 
   private choose(sent: Sent): void {
-    const { row, ballot, next, owners, turn } = sent;
+    const { row, ballot, next, route } = sent;
     sent.isChosen = true;
-    this.underWay.delete(sent.row);
-    this.options.register.release();
-    this.options.ballots.put(row, { ballot: next, version: ballot, owners, sinceMs: turn.dueMs - PHASE_TIMEOUT_MS });
+    this.forget(sent);
+    if (sent.direct === undefined) {
+      const sinceMs = route.turn.dueMs - PHASE_TIMEOUT_MS;
+      this.options.ballots.put(row, { ballot: next, version: ballot, owners: route.owners, sinceMs });
+    }
     sent.change.done({ kind: 'done', reply: undefined, version: ballot });
   }
 
+  private forget({ row }: Sent): void {
+    this.underWay.delete(row);
+    this.options.register.release();
+  }
+
   /** As the core does: the node that asked for the change may be the one that is missing from a majority. */
-  private tellLearners({ change, tally, yes, ballot }: Sent): void {
+  private tellLearners({ change, route: { tally }, yes, refused, ballot }: Sent): void {
     for (const learner of learnersOf(change)) {
-      const bit = tally.bitOf(learner);
+      const bit = tally.bitOf(learner) & ~refused;
       if (bit !== 0 && tally.isQuorum(yes | bit)) change.tellLearner?.(ballot, learner);
     }
   }
@@ -419,9 +383,4 @@ export class Turns {
       this.leave(sent, nowMs);
     }
   }
-}
-
-function bundleOf(turn: Turn, owner: MemberId): TurnBundle | undefined {
-  for (const bundle of turn.bundles) if (bundle.owner === owner) return bundle;
-  return undefined;
 }

@@ -18,6 +18,7 @@
  * or never was, and then closes it.
  */
 
+import { AbleMembers } from '../../cluster/able-members.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -34,7 +35,6 @@ import type { HashTrees } from '../repair/hash-trees.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import { type JournalChange, JournalCloser } from './journal-closer.ts';
 import { JournalDemand, LONGEST_REST_MS, RECENT_MS } from './journal-demand.ts';
-import { JournalMembers } from './journal-members.ts';
 import { decodeMessage, encodeMessage, type JournalMessage, kind } from './journal-message.ts';
 import { decodeJournal, encodeJournal, type Journal, MOST_PAST, pastWith } from './journal-state.ts';
 import type { JournalOutcome } from './journal-turn.ts';
@@ -64,6 +64,8 @@ const PASS_ON_MS = 1;
 
 /** How long a node that stops waits for others to close their journals. */
 const FINISH_MS = 200;
+
+const GREETING: JournalMessage = { kind: kind.SAME, slot: 0, version: ZERO_VERSION };
 
 const PHASE_MS = 2_000;
 const TIMEOUT_MS = 500;
@@ -105,7 +107,8 @@ interface Kept {
 
 export class Journals implements RowJournals {
   private readonly options: JournalsOptions;
-  private readonly members: JournalMembers;
+  /** A node of an earlier release would take a journal's register for any other. */
+  private readonly members: AbleMembers;
   private readonly closer: JournalCloser;
   private readonly spans: WideSpans;
   private readonly same: SameRows;
@@ -125,7 +128,7 @@ export class Journals implements RowJournals {
     this.options = options;
     const { env, view, owner, coordinator } = options;
     this.spans = owner.journals.spans;
-    this.members = new JournalMembers(view, (to, message) => this.ask(to, message));
+    this.members = new AbleMembers(view, (to) => this.ask(to, GREETING));
     this.same = new SameRows({
       ...options,
       spans: this.spans,
@@ -233,6 +236,10 @@ export class Journals implements RowJournals {
       else task.done({ kind: 'no-quorum' });
     });
     return true;
+  }
+
+  keeps(slot: number): boolean {
+    return this.kept.size > 0 && this.keptAt(slot) !== undefined;
   }
 
   declined(slot: number, member: MemberId): void {

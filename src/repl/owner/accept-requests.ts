@@ -64,7 +64,7 @@ export class AcceptRequests {
       if (group === undefined) deferred.untilWritable(request, epoch, answer);
       return;
     }
-    const { row, ballot, next, value } = request;
+    const { row, ballot, next, value, builtOn } = request;
     // A damaged state is refused before anything is decided.
     const state = value === undefined ? undefined : decodeRowState(value);
     if (isJournalRow(row) && !this.isJournalReady(request, state, epoch, answer, group)) return;
@@ -77,7 +77,8 @@ export class AcceptRequests {
     const base = state?.cells?.base;
     if (base !== undefined) copies?.note(row, ballot, value as Uint8Array);
     const isBaseLost = base !== undefined && equalVersions(base, rows.floor) && !rows.takesDelta();
-    const verdict = isBaseLost ? NEED : acceptor.accept(row, ballot, next, rows.floor, base);
+    const refusal = builtOn === undefined ? undefined : acceptor.refuseDirect(row, ballot, builtOn, rows.held);
+    const verdict = refusal ?? (isBaseLost ? NEED : acceptor.accept(row, ballot, next, rows.floor, base));
     switch (verdict.kind) {
       case 'need':
         this.acceptCopied(request, state as RowState, epoch, answer, group);

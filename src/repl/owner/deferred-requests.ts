@@ -7,6 +7,7 @@
  * the topology document of its epoch  by which this node may own the slot
  * the slot's flush mark               its ballot must be above every promise of the slot (mark-queue.ts)
  * the slot's journal                  to be read, to move on, or to be closed
+ * this node's own direct change       which it would outbid (own-proposals.ts)
  * ```
  *
  * Invariants: their number and bytes are bounded (waiting-room.ts); those that find no room are refused for now.
@@ -27,6 +28,7 @@ import {
 } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import { MarkQueues } from './mark-queue.ts';
+import type { OwnProposals } from './own-proposals.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import { type RoomLimits, WaitingRoom } from './waiting-room.ts';
 
@@ -40,6 +42,7 @@ export interface DeferredRequestsOptions {
   readonly rows: OwnerRows;
   readonly journals: OwnerJournals;
   readonly promises: PromiseTable;
+  readonly proposals: OwnProposals;
   readonly limits: Partial<RoomLimits> | undefined;
   /** Since the start. */
   readonly counts: { refused: number; fetches: number };
@@ -103,6 +106,14 @@ export class DeferredRequests {
     return true;
   }
 
+  /** The open proposals of the row's slot. */
+  forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
+    const kept = this.room.enter(request);
+    if (kept === undefined) return false;
+    this.options.proposals.wait(slotOfRow(request.row), () => this.takeUp(kept, epoch, answer));
+    return true;
+  }
+
   /** The slot's journal. With a `group` the request is not kept: its sender asks again. */
   forJournal(
     request: OwnerRequest<Uint8Array>,
@@ -122,7 +133,9 @@ export class DeferredRequests {
     // It will be refused in any case: whoever asks must not wait for that.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
     if (group !== undefined) return true;
-    const kept = this.room.enter(request);
+    // A direct change is no reason to close the journal: it goes to its writer instead.
+    const isDirect = request.kind === 'accept' && request.builtOn !== undefined;
+    const kept = isDirect ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);
       return true;

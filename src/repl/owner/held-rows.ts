@@ -9,7 +9,7 @@
  * Invariant: nothing remembered is used after a write to the store that was not reported here.
  */
 
-import type { Store } from '../../engine/store.ts';
+import type { Batch, Store } from '../../engine/store.ts';
 import { fieldDeadlines } from '../rows/deadline-index.ts';
 import { Head, headFlag, type RowType } from '../rows/head.ts';
 import { HELD_FIELD } from '../register/promise-table.ts';
@@ -64,6 +64,13 @@ export class HeldRows {
     if (writeCount === this.seenAt) return;
     this.seenAt = writeCount;
     this.foreignAt = this.store.lastSequence;
+  }
+
+  /** Writes records that belong to no row of a slot, so that all stays remembered. Throws `EngineError`. */
+  writeBeside(batch: Batch): void {
+    this.noteForeign();
+    this.store.write(batch);
+    this.seenAt = this.store.writeCount;
   }
 
   /** The row with this record (-1: it has none) was just written, as the store's last record, with this head. */

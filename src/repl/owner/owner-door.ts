@@ -25,6 +25,7 @@ import type { Env } from '../../env.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { ACCEPTED_BYTES, decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
+import { EXPECTED_MIN } from '../register/row-records.ts';
 import type { Owner } from './owner.ts';
 import {
   ANY_DATABASE,
@@ -42,9 +43,6 @@ import { listRows } from './slot-walk.ts';
 
 /** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
 const MAX_LISTS = 64;
-
-/** From this many requests on, a batch is scanned first to fetch the memory of all their rows in parallel. */
-const EXPECTED_MIN = 4;
 
 export interface OwnerDoorOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;

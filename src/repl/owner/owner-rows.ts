@@ -309,6 +309,11 @@ export class OwnerRows {
     return this.exists && (this.before.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
   }
 
+  /** Whether the row that was looked up last has the lock of a transaction. */
+  get isLocked(): boolean {
+    return this.exists && this.before.lock !== undefined;
+  }
+
   /** Whether the row that was looked up last is a collection that a delta can be applied to. */
   takesDelta(): boolean {
     const { before } = this;

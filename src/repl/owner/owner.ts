@@ -50,6 +50,7 @@ import {
 import { ACCEPTED_BYTES, isDigestRequest, nameEndOf, nameStartOf, slotOfRequest } from '../register/owner-codec.ts';
 import { OwnerJournals } from '../journal/owner-journals.ts';
 import { MarkApply } from './mark-apply.ts';
+import { OwnProposals } from './own-proposals.ts';
 import { OwnerRecall } from './owner-recall.ts';
 import { OwnerRows } from './owner-rows.ts';
 import { OwnerSlots } from './owner-slots.ts';
@@ -106,6 +107,8 @@ export class Owner {
   private readonly answers = new DurableAnswers<OwnerAnswer<Uint8Array>>();
   private readonly slots: OwnerSlots;
   readonly recall: OwnerRecall;
+  readonly proposals: OwnProposals;
+  readonly remembered: HeldRows;
   /** Rows that change together (journal/). */
   readonly journals: OwnerJournals;
   /** Shows large collections to other nodes. */
@@ -132,11 +135,12 @@ export class Owner {
     this.view = view;
     this.promises = new PromiseTable({ promisedBefore: options.promisedBefore });
     const newGeneration = (): number => hlc.next();
-    const remembered = new HeldRows(store, this.promises.rows);
+    const remembered = (this.remembered = new HeldRows(store, this.promises.rows));
     const { cells: memory } = options;
     if (options.feed !== undefined) state.listen(options.feed);
     this.rows = new OwnerRows({ store, state, remembered, newGeneration, memory });
-    this.plain = new PlainRequests({ store, state, promises: this.promises, remembered, clock: hlc });
+    const proposals = (this.proposals = new OwnProposals(this.rows, this.promises));
+    this.plain = new PlainRequests({ store, state, promises: this.promises, remembered, proposals, clock: hlc });
     this.acceptor = new Acceptor({ promises: this.promises, clock: hlc });
     this.marks = new MarkApply({
       timers: env.timers,
@@ -164,6 +168,7 @@ export class Owner {
       rows: this.rows,
       journals: this.journals,
       promises: this.promises,
+      proposals,
       limits: options.limits,
       counts: this.counts,
       ask: (request, epoch, answer) => this.ask(request, epoch, answer),
@@ -351,9 +356,13 @@ export class Owner {
     return true;
   }
 
+  /** Whether nothing holds up writes in general. */
+  private get takesWrites(): boolean {
+    return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= 0;
+  }
+
   private takePlain(bytes: Uint8Array, start: number, end: number, group: DurableGroup): boolean {
-    const { store } = this;
-    if (this.deferred.isAnyMarkAwaited || store.refusal !== undefined || store.writeDelayMs > 0) return false;
+    if (!this.takesWrites) return false;
     const sequence = this.plain.accept(bytes, start, end);
     if (sequence === 0) return false;
     this.counts.accepts++;
@@ -411,6 +420,19 @@ export class Owner {
       return undefined;
     }
     return { version: rows.held, value: rows.stateRead };
+  }
+
+  /** As `OwnProposals.baseFor`, if this node could take the change now. */
+  baseFor(row: RowName, ballot: Version, isReserved: boolean): Held<Uint8Array> | undefined {
+    const slot = slotOfRow(row);
+    if (!this.takesWrites || !this.owns(slot)) return undefined;
+    try {
+      const isFree = this.journals.learn(slot) && this.journals.isFree(slot);
+      return isFree ? this.proposals.baseFor(row, ballot, isReserved) : undefined;
+    } catch (error) {
+      this.unableFor(error);
+      return undefined;
+    }
   }
 
   refusesAll(slot: number, ballot: Version): boolean {
@@ -504,6 +526,11 @@ export class Owner {
       if (group === undefined) this.deferred.fetch(request, epoch, answer);
       return;
     }
+    if (
+      this.proposals.holdsBack(request) &&
+      (group !== undefined || this.deferred.forProposals(request, epoch, answer))
+    )
+      return;
     if (this.deferred.isAnyMarkAwaited && request.kind !== 'read') {
       if (group !== undefined || this.deferred.forMark(request, epoch, answer)) return;
     }

@@ -11,7 +11,7 @@
 
 import { copyInto } from '../../bytes.ts';
 import type { Batch, Store } from '../../engine/store.ts';
-import type { BallotClock } from '../register/acceptor.ts';
+import { type BallotClock, takesDirect } from '../register/acceptor.ts';
 import { Head, headFlag, headLength, MAX_INLINE_BYTES, rowType, writeHead } from '../rows/head.ts';
 import type { HeldRows } from './held-rows.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
@@ -23,6 +23,7 @@ import {
   nameEndOf,
   nameStartOf,
 } from '../register/owner-codec.ts';
+import type { OwnProposals } from './own-proposals.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import { compareVersions, equalVersions, readVersionInto, type VersionCell } from '../register/version.ts';
 import { SYSTEM_DATABASE } from '../rows/row-key.ts';
@@ -33,14 +34,16 @@ export class PlainRequests {
   private readonly state: KeyspaceState;
   private readonly promises: PromiseTable;
   private readonly remembered: HeldRows;
+  private readonly proposals: OwnProposals;
   private readonly clock: BallotClock;
   private readonly batch: Batch;
   private readonly places = new AcceptPlaces();
   private readonly head = new Head();
-  /** Of the request at hand: its ballot, the next one, and when the value was modified. */
+  /** Of the request at hand: its ballot, the next one, when the value was modified, and what a direct one is built on. */
   private readonly ballot: VersionCell = { stamp: 0, actor: 0 };
   private readonly next: VersionCell = { stamp: 0, actor: 0 };
   private readonly modified: VersionCell = { stamp: 0, actor: 0 };
+  private readonly builtOn: VersionCell = { stamp: 0, actor: 0 };
   /** Sequence that must be durable before the last digest may be told. */
   sequence = 0;
 
@@ -49,12 +52,14 @@ export class PlainRequests {
     state: KeyspaceState;
     promises: PromiseTable;
     remembered: HeldRows;
+    proposals: OwnProposals;
     clock: BallotClock;
   }) {
     this.store = options.store;
     this.state = options.state;
     this.promises = options.promises;
     this.remembered = options.remembered;
+    this.proposals = options.proposals;
     this.clock = options.clock;
     this.batch = options.store.newBatch();
     this.head.type = rowType.STRING;
@@ -108,6 +113,10 @@ export class PlainRequests {
       !Number.isSafeInteger(modified.stamp)
     )
       return 0;
+    if (places.builtOn >= 0) {
+      readVersionInto(this.builtOn, bytes, places.builtOn);
+      if (!takesDirect(ballot, this.builtOn, before, promises.reservedAt(at, slot, before))) return 0;
+    } else if (this.proposals.mayHoldBack(slot, ballot)) return 0;
     if (promises.isAboveAt(at, slot, ballot) || !this.clock.observe(next.stamp)) return 0;
     promises.raiseAt(at, slot, next);
     head.stamp = ballot.stamp;

@@ -8,8 +8,13 @@
  * ACCEPT(B, cells, q)  B = b            → p := max(p, q), OK       (a repetition, or repair came first)
  *                      B ≥ p and B > b  → b := B, apply cells (durable), p := q ≥ B, OK          else CONFLICT(max)
  *                      cells against the base m (row-delta.ts), B ≥ p and B > b, but b ≠ m     → NEED, nothing changes
+ * DIRECT(B, cells, m)  b ≤ m, and no other node was promised more than b → as ACCEPT(B, cells, B)   else CONFLICT(max)
  * READ                 → (b, cells)
  * ```
+ *
+ * DIRECT is PREPARE and ACCEPT at once. Its sender has promised B, holds m and has made the cells of it; with this owner that is a
+ * majority whose highest version is m, so the cells are what PREPARE would have led to. The second condition is not needed for that: it keeps
+ * a ballot that a majority has promised good for its ACCEPT, which would otherwise be uncertain.
  *
  * Invariants:
  * - p ≥ every ballot ever promised for the row, by this process or an earlier one. Promises live in memory; after a
@@ -55,6 +60,11 @@ const REPEAT = { kind: 'repeat' } as const;
 const NEED = { kind: 'need' } as const;
 const AHEAD = { kind: 'unable', reason: 'ahead' } as const;
 
+/** The conditions of DIRECT. `reservedFor`: as `PromiseTable.reserved`. */
+export function takesDirect(ballot: Version, builtOn: Version, held: Version, reservedFor: number): boolean {
+  return compareVersions(held, builtOn) <= 0 && (reservedFor === 0 || reservedFor === ballot.actor);
+}
+
 export class Acceptor {
   private readonly promises: PromiseTable;
   private readonly clock: BallotClock;
@@ -92,6 +102,13 @@ export class Acceptor {
     if (!this.clock.observe(next.stamp)) return AHEAD;
     this.promises.raise(row, next);
     return APPLY;
+  }
+
+  /** What stands against a direct change besides the rule of `accept`; undefined: nothing. `held`: the row's version. */
+  refuseDirect(row: RowName, ballot: Version, builtOn: Version, held: Version): FinalRefusal | undefined {
+    if (equalVersions(ballot, held) || takesDirect(ballot, builtOn, held, this.promises.reserved(row, held)))
+      return undefined;
+    return { kind: 'conflict', max: maxVersion(this.promises.of(row), held), held };
   }
 
   /**

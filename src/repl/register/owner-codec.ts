@@ -6,6 +6,7 @@
  *   1 prepare   version ballot | version have
  *   2 accept    version ballot | version next | u8 has a state | state
  *   3 read      u8: 0 whole, 1 digest, 2 light
+ *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method DIRECT)
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted
  *   3 held      version | u8 has a state | state          4 conflict  version max | version held
@@ -27,7 +28,7 @@ import type { AcceptRequest, OwnerAnswer, OwnerRequest, PassingRefusal, RowName 
 import { writeStamp } from '../rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from './version.ts';
 
-const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3 } as const;
+const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3, DIRECT: 4 } as const;
 const answerKind = { PROMISED: 1, ACCEPTED: 2, HELD: 3, CONFLICT: 4, STALE: 5, UNABLE: 6, NEED: 7 } as const;
 
 /** Append-only: a reason is encoded as its index. */
@@ -85,10 +86,10 @@ export function acceptLength(row: RowName, value: Uint8Array | undefined): numbe
 
 /** Writes an ACCEPT to bytes[start…], and returns where it ends. Requires: there is room. */
 export function writeAccept(bytes: Uint8Array, start: number, request: AcceptRequest<Uint8Array>): number {
-  const { value } = request;
-  const at = writeStart(bytes, start, requestKind.ACCEPT, request.row);
+  const { value, builtOn } = request;
+  const at = writeStart(bytes, start, builtOn === undefined ? requestKind.ACCEPT : requestKind.DIRECT, request.row);
   writeVersion(bytes, at, request.ballot);
-  writeVersion(bytes, at + VERSION_BYTES, request.next);
+  writeVersion(bytes, at + VERSION_BYTES, builtOn ?? request.next);
   writeState(bytes, at + 2 * VERSION_BYTES, value);
   return at + 2 * VERSION_BYTES + 1 + (value?.length ?? 0);
 }
@@ -106,10 +107,14 @@ export function decodeRequest(payload: Uint8Array, start = 0, end = payload.leng
     case requestKind.PREPARE:
       expect(left === 2 * VERSION_BYTES);
       return { kind: 'prepare', row, ballot: version(payload, at), have: version(payload, at + VERSION_BYTES) };
-    case requestKind.ACCEPT: {
+    case requestKind.ACCEPT:
+    case requestKind.DIRECT: {
       expect(left > 2 * VERSION_BYTES);
       const value = readState(payload, at + 2 * VERSION_BYTES, end);
-      return { kind: 'accept', row, ballot: version(payload, at), value, next: version(payload, at + VERSION_BYTES) };
+      const ballot = version(payload, at);
+      const second = version(payload, at + VERSION_BYTES);
+      if (kind === requestKind.ACCEPT) return { kind: 'accept', row, ballot, value, next: second };
+      return { kind: 'accept', row, ballot, value, next: ballot, builtOn: second };
     }
     case requestKind.READ:
       expect(left === 1 && (payload[at] as number) <= 2);
@@ -149,13 +154,16 @@ export class AcceptPlaces {
   nameEnd = 0;
   ballot = 0;
   next = 0;
+  /** -1: it is not direct. */
+  builtOn = -1;
   /** The state goes from here to the request's end. */
   state = 0;
 }
 
 /** Sets `places` if payload[start, end) is an ACCEPT with a state; false: it is something else, or damaged. */
 export function findAccept(payload: Uint8Array, start: number, end: number, places: AcceptPlaces): boolean {
-  if (end - start < NAME_AT + MIN_NAME_BYTES || payload[start] !== requestKind.ACCEPT) return false;
+  const isDirect = payload[start] === requestKind.DIRECT;
+  if (end - start < NAME_AT + MIN_NAME_BYTES || (!isDirect && payload[start] !== requestKind.ACCEPT)) return false;
   const nameStart = start + NAME_AT;
   const nameEnd = nameStart + readU32(payload, start + 1);
   const state = nameEnd + 2 * VERSION_BYTES + 1;
@@ -163,7 +171,8 @@ export function findAccept(payload: Uint8Array, start: number, end: number, plac
   places.nameStart = nameStart;
   places.nameEnd = nameEnd;
   places.ballot = nameEnd;
-  places.next = nameEnd + VERSION_BYTES;
+  places.next = isDirect ? nameEnd : nameEnd + VERSION_BYTES;
+  places.builtOn = isDirect ? nameEnd + VERSION_BYTES : -1;
   places.state = state;
   return true;
 }

@@ -81,6 +81,11 @@ export interface AcceptRequest<V> extends OwnRequest {
   readonly value: V | undefined;
   /** Promised together with the acceptance: the sender's next ballot, or `ballot` itself. */
   readonly next: Version;
+  /**
+   * Set in a direct change, whose PREPARE is part of this request: the sender has promised the ballot, holds this version, and is a
+   * majority together with any other owner. `next` is then the ballot.
+   */
+  readonly builtOn?: Version | undefined;
 }
 
 export interface ReadRequest extends OwnRequest {

@@ -67,6 +67,22 @@ export class PromiseTable {
     return at >= 0 && isHigherAt(this.rows.numbers, at + PROMISE_FIELD, ballot);
   }
 
+  /**
+   * The actor for which the row with this record (-1: it has none) is reserved: it was promised a ballot that it may still use. 0: there
+   * is none. `held`: the row's version.
+   */
+  reservedAt(at: number, slot: number, held: Version): number {
+    const { numbers } = this.rows;
+    if (at < 0 || !isHigherAt(numbers, at + PROMISE_FIELD, held)) return 0;
+    const promise = versionAt(numbers, at + PROMISE_FIELD);
+    return this.isSlotAbove(slot, promise) ? 0 : promise.actor;
+  }
+
+  /** As `reservedAt`. */
+  reserved(row: RowName, held: Version): number {
+    return this.reservedAt(this.rows.find(row), slotOfRow(row), held);
+  }
+
   /** Whether the ballot is refused for every row of the slot. */
   isSlotAbove(slot: number, ballot: Version): boolean {
     return isHigherAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR, ballot);

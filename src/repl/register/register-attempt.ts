@@ -87,8 +87,10 @@ export interface Begun<V, C, R> {
   readonly next: Version;
   readonly owners: Owners;
   readonly result: Result<V, R>;
-  /** Who has accepted, as a mask of `tallyOf(owners)`. */
+  /** The answers so far, as in `Attempt`. */
   readonly yes: number;
+  readonly refused: number;
+  readonly unable: number;
   readonly dueMs: number;
 }
 
@@ -140,13 +142,16 @@ export class AttemptTable<V, C, R> {
   }
 
   /** The work on a row whose attempt was begun elsewhere. */
-  adopt({ row, waiting, ballot, next, owners, result, yes, dueMs }: Begun<V, C, R>): RowWork<V, C, R> {
+  adopt(begun: Begun<V, C, R>): RowWork<V, C, R> {
+    const { row, waiting, ballot, next, owners, result, dueMs } = begun;
     const work = new RowWork<V, C, R>(row, waiting);
     work.batch = work.waiting;
     work.waiting = [];
     work.dueMs = dueMs;
     const attempt = new Attempt<V, R>(this.newId(), ballot, owners, undefined, result, next);
-    attempt.yes = yes;
+    attempt.yes = begun.yes;
+    attempt.refused = begun.refused;
+    attempt.unable = begun.unable;
     this.enter(work, attempt);
     return work;
   }

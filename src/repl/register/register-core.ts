@@ -210,9 +210,9 @@ export class RegisterCore<V, C, R> {
     return attempt.tally.isAll(attempt.refused);
   }
 
-  /** Whether the promised ballot may be cached: a refusal means that another coordinator is at work. */
+  /** Whether the next ballot may be cached: a refusal means that another coordinator is at work, and a direct change has none. */
   protected mayCache(attempt: Attempt<V, R>): boolean {
-    return !attempt.conflictSeen;
+    return !attempt.conflictSeen && !equalVersions(attempt.next, attempt.ballot);
   }
 
   /**

@@ -28,6 +28,9 @@ const USED = 0x1_0000;
 /** Records in use that are skipped at most to find one to evict: some 20 µs. */
 const MAX_PASSED = 4_096;
 
+/** Fewer look-ups are not worth announcing (`expect`). */
+export const EXPECTED_MIN = 4;
+
 /** Rows announced at a time; more are looked up as if they had not been. */
 const MAX_EXPECTED = 512;
 

@@ -15,10 +15,10 @@ export interface Ranges {
 }
 
 export class ExpectedRows {
-  private readonly store: Store;
+  private readonly store: Pick<Store, 'expect' | 'touchExpected'>;
   private readonly head = new Uint8Array(MAX_HEAD_BYTES);
 
-  constructor(store: Store) {
+  constructor(store: ExpectedRows['store']) {
     this.store = store;
   }
 

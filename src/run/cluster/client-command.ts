@@ -3,7 +3,7 @@
  *
  * ```
  * read       quorum read here → handler → reply          (a row past its deadline: as a change)
- * change     at the row's coordinator: here, or forwarded → reply
+ * change     directly, here; else at the row's coordinator: here, or forwarded → reply
  * overwrite  below quorum: handler → to the owners at once → reply
  * ```
  *
@@ -16,7 +16,8 @@
 import { copyInto, copyOf, pooledBytes } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
-import type { Coordinator, ReadTask, RowTask } from '../../repl/coordinator/coordinator.ts';
+import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
+import type { DirectTask, ReadTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import { type Level, levelOfCounts, levelText, QUORUM } from '../../repl/coordinator/level.ts';
@@ -67,7 +68,7 @@ export interface RunHost {
   release(run: ClientCommand): void;
 }
 
-export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask {
+export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTask {
   readonly takesDelta = true;
   client!: Client;
   command!: AnyCommand;
@@ -151,8 +152,14 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
     this.finish(error);
   }
 
-  /** Runs the command as a change, at the row's coordinator. */
+  /** Runs the command as a change. */
   change(): void {
+    const { handler, coordinator } = this.host;
+    const isBegun = handler.mayBeDirect(this.args) && coordinator.changeDirectly(this.row, this, this.deadlineMs);
+    if (!isBegun) this.changeAtCoordinator();
+  }
+
+  private changeAtCoordinator(): void {
     const { host } = this;
     const target = host.forwarder.coordinatorOf(slotOfRow(this.row));
     if (target === host.self) {
@@ -304,7 +311,7 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
     this.read();
   }
 
-  // --- RowTask -----------------------------------------------------------------------------------------------------
+  // --- DirectTask --------------------------------------------------------------------------------------------------
 
   run(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { handler } = this.host;
@@ -317,7 +324,11 @@ export class ClientCommand implements ReadTask, RowTask, ForwardTask, WriteTask 
   }
 
   passOn(): void {
-    this.change();
+    this.changeAtCoordinator();
+  }
+
+  collided(): void {
+    this.changeAtCoordinator();
   }
 
   done(outcome: ChangeOutcome<undefined>): void {

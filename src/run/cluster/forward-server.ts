@@ -171,7 +171,8 @@ export class ForwardServer implements ServedHost {
     }
     levels.follow(this.handler);
     run.deadlineMs = coordinator.nowMs() + run.leftMs;
-    this.submit(run);
+    const mayBeDirect = run.exec === undefined && this.handler.mayBeDirect(run.args);
+    if (!mayBeDirect || !coordinator.changeDirectly(run.row, run, run.deadlineMs)) this.submit(run);
   }
 
   /** Fills `run` from the request in payload[start, end). False: it was handled otherwise, or refused. */

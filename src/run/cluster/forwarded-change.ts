@@ -6,7 +6,7 @@
 
 import { EMPTY } from '../../bytes.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { onlyLearner, type RowTask } from '../../repl/coordinator/row-tasks.ts';
+import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
@@ -43,7 +43,7 @@ export interface ServedExec {
   readonly marks: readonly RowMark[];
 }
 
-export class ForwardedChange implements RowTask, RowCommand, SingleCommand {
+export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
   readonly takesDelta = true;
   row: RowName = '';
   isResp3 = false;
@@ -153,6 +153,10 @@ export class ForwardedChange implements RowTask, RowCommand, SingleCommand {
 
   passOn(): void {
     this.end(NOT_BEGUN);
+  }
+
+  collided(): void {
+    this.host.submit(this);
   }
 
   private end(payload: Uint8Array): void {

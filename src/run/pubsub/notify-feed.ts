@@ -55,6 +55,11 @@ export class NotifyFeed {
     this.mask = eventMask(letters);
   }
 
+  /** Whether anybody asks for events. */
+  get isOn(): boolean {
+    return this.mask !== 0;
+  }
+
   /** Whether anybody asks for events and listens. */
   get isActive(): boolean {
     if (this.mask === 0) return false;

@@ -1,18 +1,17 @@
-/** Which members know journals: a node of an earlier release would take a journal's register for any other. */
+/** Which members know a part of the protocol that earlier releases lack: those that answer a greeting by its method. */
 
-import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
-import { ZERO_VERSION } from '../register/version.ts';
-import { type JournalMessage, kind } from './journal-message.ts';
+import type { ClusterView } from './cluster-view.ts';
+import type { MemberId } from './member.ts';
+import { distinctOwners, type Owners } from './owners.ts';
 
-export class JournalMembers {
+export class AbleMembers {
   private readonly view: ClusterView;
-  private readonly ask: (to: MemberId, message: JournalMessage) => Promise<Uint8Array | undefined>;
+  /** undefined: no answer. */
+  private readonly ask: (to: MemberId) => Promise<Uint8Array | undefined>;
   private readonly able = new Set<string>();
   private readonly greetings = new Map<string, Promise<void>>();
 
-  constructor(view: ClusterView, ask: JournalMembers['ask']) {
+  constructor(view: ClusterView, ask: AbleMembers['ask']) {
     this.view = view;
     this.ask = ask;
   }
@@ -38,12 +37,11 @@ export class JournalMembers {
     if (isThere && member !== undefined) void this.greet(member);
   }
 
-  /** Finds out whether a member knows journals; a node of an earlier release does not answer. */
   private greet(member: MemberId): Promise<void> {
     const name = this.view.nameOf(member);
     let greeting = this.greetings.get(name);
     if (greeting === undefined) {
-      greeting = this.ask(member, { kind: kind.SAME, slot: 0, version: ZERO_VERSION }).then((answer) => {
+      greeting = this.ask(member).then((answer) => {
         this.greetings.delete(name);
         if (answer !== undefined) this.able.add(name);
       });
