@@ -11,6 +11,8 @@ export const PLACES = 512;
 /** Texts seen lately, each in the place that its length and its last bytes tell; and their bytes. */
 const seen: string[] = Array.from({ length: PLACES }, () => '');
 const seenBytes = new Uint8Array(PLACES * LONGEST);
+/** Asking a text for its length would fetch it from memory, mostly in vain where keys do not recur. */
+const seenLengths = new Uint8Array(PLACES);
 
 /** Below `PLACES`, by the length and the last bytes of what ends at `end`; of less than five bytes, by what is before them too. */
 export function placeOf(bytes: Uint8Array, end: number, length: number): number {
@@ -26,12 +28,12 @@ export function recurringText(bytes: Uint8Array, start: number, end: number): st
   const length = end - start;
   if (length <= JOINED_TEXT || length > LONGEST) return latin1(bytes, start, end);
   const place = placeOf(bytes, end, length);
-  const known = seen[place] as string;
   const at = place * LONGEST;
   // Keys mostly differ at their ends.
   let i = length - 1;
-  if (known.length === length) while (i >= 0 && seenBytes[at + i] === bytes[start + i]) i--;
-  if (i < 0) return known;
+  if (seenLengths[place] === length) while (i >= 0 && seenBytes[at + i] === bytes[start + i]) i--;
+  if (i < 0) return seen[place] as string;
+  seenLengths[place] = length;
   for (; i >= 0; i--) seenBytes[at + i] = bytes[start + i] as number;
   return (seen[place] = latin1(bytes, start, end));
 }

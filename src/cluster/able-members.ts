@@ -31,8 +31,13 @@ export class AbleMembers {
   }
 
   /** The connection to this member has ended, or there is one again: it may have come back in another release. */
-  met(name: string, isThere: boolean): void {
+  forget(name: string): void {
     this.able.delete(name);
+  }
+
+  /** As `forget`; if it is there, it is asked at once. */
+  met(name: string, isThere: boolean): void {
+    this.forget(name);
     const member = this.view.topology?.members.find(({ identity }) => identity === name)?.id;
     if (isThere && member !== undefined) void this.greet(member);
   }

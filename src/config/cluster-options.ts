@@ -176,6 +176,11 @@ export const clusterOptions = {
     change: 'live',
     summary: 'collections of more bytes are copied between nodes in parts; others are sent in one message',
   }),
+  'cluster-direct-changes': yesNo({
+    initial: true,
+    change: 'live',
+    summary: 'this node makes short changes of its keys itself; no: it sends all to the coordinator of the key',
+  }),
   replicas: integer({
     initial: 3,
     min: 1,

@@ -5,9 +5,12 @@
  * sockets that we open, not for those that a server accepts. So an accepted socket only provides its handle: the
  * server leaves it paused, and a second socket with our `onread` takes over the handle. This takes a third less CPU
  * per operation than the stream interface.
+ *
+ * Writes go straight to the socket's descriptor while the operating system takes them at once, as it nearly always does. The stream
+ * gets only the rest, and reports the errors.
  */
 
-import { chmodSync } from 'node:fs';
+import { chmodSync, writeSync } from 'node:fs';
 import {
   createServer,
   Socket,
@@ -47,9 +50,9 @@ const TLS_HIGH_WATER_BYTES = 256 * 1024;
 
 const NOTHING = Buffer.alloc(0);
 
-/** node:net's private handle of a socket; only passed from one socket to another. */
+/** node:net's private handle of a socket. Its descriptor is negative where there is none, as on Windows. */
 interface HandleOwner {
-  _handle: unknown;
+  _handle: { readonly fd?: number } | null | undefined;
 }
 
 type HandleSocketOptions = SocketConstructorOpts & { readonly handle: unknown; readonly onread: OnReadOpts };
@@ -66,6 +69,7 @@ class NodeConnection implements Connection {
   readonly certificate?: NonNullable<Connection['certificate']>;
   readonly #socket: Socket;
   #events: ConnectionEvents | undefined;
+  #descriptor = -1;
   #drainAsked = false;
   #isPaused = false;
   /** TLS: the bytes are encrypted after the call. */
@@ -88,6 +92,7 @@ class NodeConnection implements Connection {
     const socket = this.#socket;
     this.peer = file === undefined ? plainAddress(socket.remoteAddress, socket.remotePort) : `${file}:0`;
     this.local = file === undefined ? plainAddress(socket.localAddress, socket.localPort) : this.peer;
+    if (!this.#copies) this.#descriptor = (socket as unknown as HandleOwner)._handle?.fd ?? -1;
     socket.on('close', () => this.#events?.onClose());
     socket.on('end', () => this.#ended());
     this.#events = events(this);
@@ -123,10 +128,21 @@ class NodeConnection implements Connection {
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
     if (!socket.writable) return true;
-    socket.write(this.#copies ? Buffer.from(bytes) : bytes);
+    const written = this.#descriptor < 0 || socket.writableLength > 0 ? 0 : this.#writeAtOnce(bytes);
+    if (written === bytes.length) return true;
+    socket.write(this.#copies ? Buffer.from(bytes) : bytes.subarray(written));
     if (socket.writableLength <= (this.#copies ? TLS_HIGH_WATER_BYTES : 0)) return true;
     this.#askDrain();
     return false;
+  }
+
+  /** Returns how many bytes were taken. */
+  #writeAtOnce(bytes: Uint8Array): number {
+    try {
+      return writeSync(this.#descriptor, bytes, 0, bytes.length);
+    } catch {
+      return 0;
+    }
   }
 
   pause(): void {

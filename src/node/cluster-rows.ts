@@ -200,10 +200,10 @@ export class ClusterRows {
   // --- changes that it coordinates ---------------------------------------------------------------------------------
 
   private newCoordinator(): Coordinator {
-    const { bus, calls, env, identity, keeper } = this.options;
+    const { bus, calls, config, env, identity, keeper } = this.options;
     const greeting = { method: busMethod.DIRECT, payload: EMPTY };
     const direct = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
-    bus.onHealth((name, isHealthy) => direct.met(name, isHealthy));
+    bus.onHealth((name) => direct.forget(name));
     calls.serve(busMethod.DIRECT, (_arrival, answer) => answer(EMPTY));
     return new Coordinator({
       env,
@@ -212,7 +212,7 @@ export class ClusterRows {
       owner: this.owner,
       hlc: identity.hlc,
       actor: identity.actor,
-      takesDirect: (member) => direct.knows(member),
+      takesDirect: (member) => config.get('cluster-direct-changes') && direct.knows(member),
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),
       copies: this.copies,

@@ -12,8 +12,7 @@ import { ownBytes, type Reply } from '../commands/reply.ts';
 const MAX_PENDING_REPLIES = 256;
 
 export class ReplyQueue {
-  /** Replies, and what must be durable before each may be sent. */
-  private readonly entries: { readonly pending: PendingReply; readonly sequence: number }[] = [];
+  private entries: PendingReply[] = [];
   private first = 0;
 
   get length(): number {
@@ -25,26 +24,28 @@ export class ReplyQueue {
   }
 
   add(pending: PendingReply): void {
-    this.entries.push({ pending, sequence: 0 });
+    this.entries.push(pending);
   }
 
   /** Adds a finished reply after those that are pending. */
   addReady(reply: Reply, sequence: number): void {
     const pending = new PendingReply();
     pending.reply = ownBytes(reply);
-    this.entries.push({ pending, sequence });
+    pending.sequence = sequence;
+    this.entries.push(pending);
   }
 
   /** Passes on, in order, the replies that may be sent. */
   sendReady(send: (reply: Reply, sequence: number) => void): void {
     const { entries } = this;
     for (; this.first < entries.length; this.first++) {
-      const { pending, sequence } = entries[this.first] as (typeof entries)[number];
-      if (pending.reply === undefined) break;
-      send(pending.reply, sequence);
+      const { reply, sequence } = entries[this.first] as PendingReply;
+      if (reply === undefined) break;
+      send(reply, sequence);
     }
     if (this.first < entries.length && this.first < MAX_PENDING_REPLIES) return;
-    entries.splice(0, this.first);
+    // A new array is young, as what it will hold: an old one would have to tell the garbage collector of each entry.
+    this.entries = entries.slice(this.first);
     this.first = 0;
   }
 }

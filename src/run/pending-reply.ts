@@ -8,6 +8,8 @@ import type { Reply } from '../commands/reply.ts';
 export class PendingReply {
   /** undefined until it is settled. */
   reply: Reply | undefined = undefined;
+  /** What must be durable before it is sent; 0: nothing. */
+  sequence = 0;
   /** Called once, when it is settled; set by whoever sends the reply. */
   onSettled: (() => void) | undefined = undefined;
 

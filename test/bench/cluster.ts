@@ -22,7 +22,7 @@ const HELP = `npm run bench -- cluster [options]
   --bytes N        size of a value (default 100)
   --nodes N        nodes (default 3)
   --appendfsync P  always, everysec or no, for everybody (default everysec)
-  --only LIST      rows, as set,get,incr,p1,p16 (default all)
+  --only LIST      rows, as set,get,incr,p1,p16,many,hot (default all); hot: on one key
   --beside MAIN    beside the nodes of another Kvorum, by the path of its main.js, instead of redis-server
   --json FILE      also writes every single measurement
 `;
@@ -62,7 +62,12 @@ function chosenRows(only: string | undefined): readonly BenchRow[] {
   const chosen = (only ?? '').split(',').filter((word) => word !== '');
   const wants = (of: readonly string[], value: string): boolean =>
     !of.some((word) => chosen.includes(word)) || chosen.includes(value);
-  return ROWS.filter((row) => wants(['set', 'get', 'incr'], row.workload) && wants(['p1', 'p16'], `p${row.pipeline}`));
+  return ROWS.filter(
+    ({ workload, pipeline, hot }) =>
+      wants(['set', 'get', 'incr'], workload) &&
+      wants(['p1', 'p16'], `p${pipeline}`) &&
+      wants(['many', 'hot'], hot ? 'hot' : 'many'),
+  );
 }
 
 export async function run(words: readonly string[]): Promise<void> {

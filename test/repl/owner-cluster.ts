@@ -131,6 +131,7 @@ export class TestNode {
       owner: this.owner,
       hlc,
       actor: id * 65_536 + 1,
+      takesDirect: () => true,
       keepHint: (target, row, version, value) => this.hints.keep(target, row, version, value),
     });
     this.hints = new Hints({

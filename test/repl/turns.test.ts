@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { latin1 } from '../../src/bytes.ts';
 import { applyChanges, type Topology } from '../../src/cluster/topology.ts';
+import type { DirectTask } from '../../src/repl/coordinator/row-tasks.ts';
 import { decodeRowState, deletedRowState } from '../../src/repl/owner/row-state.ts';
 import { type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../src/repl/register/register-world.ts';
@@ -11,7 +12,7 @@ import { Prng } from '../sim/prng.ts';
 import { rowOf, stringState, threeMembers } from './owner-bench.ts';
 import { TestCluster, type TestNode } from './owner-cluster.ts';
 
-const SEEDS = 15;
+const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 30);
 
 /** Three members that all own these rows' slots. */
 function sharedBy(rows: readonly RowName[]): Topology {
@@ -45,6 +46,23 @@ function append(
     coordinator.nowMs() + waitMs,
     said,
   );
+}
+
+/** As `append`, but as a client's node does: directly, or else at the coordinator, which is node 1. */
+function appendAt(
+  cluster: TestCluster,
+  node: TestNode,
+  row: RowName,
+  word: string,
+  said: (kind: string) => void,
+): void {
+  const toCoordinator = (): void => append(cluster.node(1), row, word, ({ kind }) => said(kind));
+  const task: DirectTask = {
+    run: (state, ballot) => stringState(`${textOf(state)}${word} `, ballot),
+    done: ({ kind }) => said(kind),
+    collided: toCoordinator,
+  };
+  if (!node.coordinator.changeDirectly(row, task, node.coordinator.nowMs() + 500)) toCoordinator();
 }
 
 async function textAt(cluster: TestCluster, row: RowName): Promise<string> {
@@ -144,27 +162,77 @@ void test('an owner that refuses one row of a turn, and a majority that is gone'
   cluster.close();
 });
 
-void test(`what is done is done once, two coordinators and owners that come and go, seeds 1 to ${SEEDS}`, async () => {
-  const rows = Array.from({ length: 5 }, (_, i) => rowOf(`key:${i}`));
-  const topology = sharedBy(rows);
-  const counts = { done: 0, uncertain: 0, 'no-quorum': 0, overloaded: 0 };
+void test('any owner changes rows that were never written with one question to each other owner', async () => {
+  const rows = Array.from({ length: 50 }, (_, i) => rowOf(`key:${i}`));
+  const cluster = new TestCluster({ members: 3, topology: sharedBy(rows), random: new Prng(1) });
+  const kinds: string[] = [];
+  for (const node of cluster.nodes) {
+    const before = cluster.messages;
+    for (const row of rows) appendAt(cluster, node, row, String(node.id), (kind) => kinds.push(kind));
+    await cluster.run(cluster.kernel.nowMs + 20);
+    assert.equal(cluster.messages - before, 4);
+  }
+  assert.deepEqual(kinds, Array(150).fill('done'));
+  for (const row of rows) assert.equal(await textAt(cluster, row), '1 2 3 ');
+  cluster.close();
+});
+
+void test('a row is reserved for its coordinator while it is busy, and free after that one’s next direct change', async () => {
+  const row = rowOf('key');
+  const cluster = new TestCluster({ members: 3, topology: sharedBy([row]), random: new Prng(1) });
+  const isDirect = async (id: number, afterMs: number): Promise<boolean> => {
+    const { counts } = cluster.node(id).coordinator;
+    const before = counts.directChanges;
+    await cluster.run(cluster.kernel.nowMs + afterMs);
+    appendAt(cluster, cluster.node(id), row, 'b', (kind) => assert.equal(kind, 'done'));
+    return counts.directChanges > before;
+  };
+  append(cluster.node(1), row, 'a', () => undefined);
+  const direct = [await isDirect(2, 100), await isDirect(1, 10), await isDirect(1, 100), await isDirect(2, 10)];
+  assert.deepEqual(direct, [false, false, true, true]);
+  await cluster.run(cluster.kernel.nowMs + 10);
+  assert.equal(await textAt(cluster, row), 'a b b b b ');
+  cluster.close();
+});
+
+void test('no change is direct where two owners are no majority', () => {
+  const row = rowOf('key');
+  const moves = [{ slot: slotOfRow(row), to: [1, 2] }];
+  const topology = applyChanges(sharedBy([row]), [{ kind: 'start-moves', moves }]);
+  const cluster = new TestCluster({ members: 3, topology, random: new Prng(1) });
+  for (const node of cluster.nodes) appendAt(cluster, node, row, 'a', () => undefined);
+  assert.deepEqual(
+    cluster.nodes.map(({ coordinator }) => coordinator.counts.directChanges),
+    [0, 0, 0],
+  );
+  cluster.close();
+});
+
+void test(`what is done is done once: direct changes, two coordinators, owners that come and go, seeds 1 to ${SEEDS}`, async () => {
+  const all = Array.from({ length: 60 }, (_, i) => rowOf(`key:${i}`));
+  const topology = sharedBy(all);
+  const counts: Record<string, number> = {};
+  const count = (what: string, more = 1): void => void (counts[what] = (counts[what] ?? 0) + more);
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new Prng(seed);
     const cluster = new TestCluster({ members: 3, topology, random });
     const outcomes = new Map<string, string>();
+    const rows = all.slice(0, seed % 2 === 0 ? all.length : 5);
     let last = 0;
     for (let round = 0; round < 60; round++) {
       // Mostly one coordinator, as the product has it.
       const node = cluster.node(random.next() < 0.9 ? 1 : 2);
-      const count = 1 + Math.floor(random.next() * 8);
-      for (let i = 0; i < count && node.up; i++) {
+      const changes = 1 + Math.floor(random.next() * 8);
+      for (let i = 0; i < changes && node.up; i++) {
         const word = String(++last);
         const row = rows[Math.floor(random.next() * rows.length)] as RowName;
-        append(node, row, word, ({ kind }) => {
+        const said = (kind: string): void => {
           assert.ok(!outcomes.has(word), `seed ${seed}: two outcomes`);
           outcomes.set(word, kind);
-          counts[kind]++;
-        });
+          count(kind);
+        };
+        if (seed % 2 === 0) appendAt(cluster, random.pick(cluster.nodes), row, word, said);
+        else append(node, row, word, ({ kind }) => said(kind));
       }
       const moved = cluster.node(1 + Math.floor(random.next() * 3));
       if (random.next() < 0.15) moved.up = !moved.up;
@@ -181,7 +249,13 @@ void test(`what is done is done once, two coordinators and owners that come and 
       const isRight = kind === 'done' ? times === 1 : kind === 'uncertain' ? times <= 1 : times === 0;
       assert.ok(isRight, `seed ${seed}: change ${word} was ${kind}, and is there ${times} times`);
     }
+    for (const { coordinator } of cluster.nodes) count('collisions', coordinator.counts.collisions);
     cluster.close();
   }
-  assert.ok(counts.done > 1_000 && counts.uncertain > 10, JSON.stringify(counts));
+  assert.ok(
+    Object.entries({ done: 1_000, uncertain: 10, collisions: 30 }).every(
+      ([what, least]) => (counts[what] ?? 0) > least,
+    ),
+    JSON.stringify(counts),
+  );
 });

@@ -117,7 +117,12 @@ export class Turns implements TurnListener {
   private isDirect({ tally, bundles }: Route): boolean {
     const own = tally.bitOf(this.options.view.self);
     const isEnough = ({ owner }: TurnBundle): boolean => tally.isQuorum(own | tally.bitOf(owner));
-    return own !== 0 && bundles.every((bundle) => isEnough(bundle) && this.options.takesDirect(bundle.owner));
+    // Each of them that is not known yet is asked.
+    return (
+      own !== 0 &&
+      bundles.every(isEnough) &&
+      bundles.filter(({ owner }) => !this.options.takesDirect(owner)).length === 0
+    );
   }
 
   /**

@@ -36,6 +36,8 @@ export class PromiseTable {
   /** Side by side, since every ACCEPT looks at both: see `slotField`. */
   private readonly slots = new Float64Array(SLOT_COUNT * SLOT_FIELDS);
   private promisedBefore: Version;
+  /** The highest stamp of a slot's floor. Nearly all ballots are newer, and need no look at their slot's. */
+  private highestFloor = 0;
 
   constructor(options: { promisedBefore: Version; limit?: number }) {
     this.promisedBefore = options.promisedBefore;
@@ -85,7 +87,7 @@ export class PromiseTable {
 
   /** Whether the ballot is refused for every row of the slot. */
   isSlotAbove(slot: number, ballot: Version): boolean {
-    return isHigherAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR, ballot);
+    return ballot.stamp <= this.highestFloor && isHigherAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR, ballot);
   }
 
   /** Promises to refuse ballots below `ballot` for this row. */
@@ -138,6 +140,7 @@ export class PromiseTable {
 
   /** Promises to refuse ballots below `ballot` for every row of the slot. */
   raiseSlot(slot: number, ballot: Version): void {
+    this.highestFloor = Math.max(this.highestFloor, ballot.stamp);
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.FLOOR, ballot);
   }
 }

@@ -55,12 +55,16 @@ export function keepPrintsSecret(random: Random): void {
   factorB = drawn.getInt32(12) | 1;
 }
 
+/** Names are hashed two bytes a step; this stands for the second of a last step that has one. */
+const ODD = 0x1_0000;
+
 /** Sets `lastHash` (32 bits) and `lastRest` (21 bits) for the name. */
 function hash(name: RowName): void {
   let a = firstA;
   let b = firstB;
-  for (let i = 0; i < name.length; i++) {
-    const code = name.charCodeAt(i);
+  const end = name.length;
+  for (let i = 0; i < end; i += 2) {
+    const code = name.charCodeAt(i) | (i + 1 < end ? name.charCodeAt(i + 1) << 8 : ODD);
     a = mixA(a, code);
     b = mixB(b, code);
   }
@@ -72,8 +76,8 @@ function hash(name: RowName): void {
 function hashBytes(bytes: Uint8Array, start: number, end: number): void {
   let a = firstA;
   let b = firstB;
-  for (let i = start; i < end; i++) {
-    const code = bytes[i] as number;
+  for (let i = start; i < end; i += 2) {
+    const code = (bytes[i] as number) | (i + 1 < end ? (bytes[i + 1] as number) << 8 : ODD);
     a = mixA(a, code);
     b = mixB(b, code);
   }

@@ -32,8 +32,8 @@ export class ClientCluster {
   /** The highest version read or written, while there is no token. */
   private highest: Version = ZERO_VERSION;
   private highestWeak: Version = ZERO_VERSION;
-  private writes: { row: RowName; version: Version }[] | undefined = undefined;
-  private lastWrite = 0;
+  /** The newest last; up to twice as many as are kept. */
+  private writes: { readonly row: RowName; readonly version: Version }[] = [];
 
   /** The level that the client asks for with the present command; undefined: none. */
   get named(): Level | undefined {
@@ -66,7 +66,7 @@ export class ClientCluster {
     this.token = undefined;
     this.highest = ZERO_VERSION;
     this.highestWeak = ZERO_VERSION;
-    this.writes = undefined;
+    this.writes = [];
   }
 
   /** The session's token, which is kept from the first call on. */
@@ -106,21 +106,14 @@ export class ClientCluster {
 
   noteWrite(row: RowName, version: Version, isWeak: boolean): void {
     this.noteRead(row, version, isWeak);
-    const writes = (this.writes ??= []);
-    if (writes.length < WRITES_KEPT) {
-      writes.push({ row, version });
-      return;
-    }
-    this.lastWrite = (this.lastWrite + 1) % WRITES_KEPT;
-    const write = writes[this.lastWrite] as { row: RowName; version: Version };
-    write.row = row;
-    write.version = version;
+    if (this.writes.push({ row, version }) === 2 * WRITES_KEPT) this.writes = this.writes.slice(WRITES_KEPT);
   }
 
   /** The highest versions of the rows written last. */
   lastWrites(): ReadonlyMap<RowName, Version> {
     const rows = new Map<RowName, Version>();
-    for (const { row, version } of this.writes ?? []) rows.set(row, maxVersion(version, rows.get(row) ?? ZERO_VERSION));
+    for (const { row, version } of this.writes.slice(-WRITES_KEPT))
+      rows.set(row, maxVersion(version, rows.get(row) ?? ZERO_VERSION));
     return rows;
   }
 }

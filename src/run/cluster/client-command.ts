@@ -10,14 +10,13 @@
  * At levels other than `quorum`, reads go through level-run.ts, and a change at a level above it is confirmed
  * afterwards.
  *
- * Invariants: a run ends once, by `finish`; it is then reused, so nobody may keep a reference to it.
+ * Invariant: it ends once, by `finish`, and is then its own reply.
  */
 
-import { copyInto, copyOf, pooledBytes } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import type { DirectTask, ReadTask } from '../../repl/coordinator/row-tasks.ts';
+import type { DirectTask, LightReader, ReadTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import { type Level, levelOfCounts, levelText, QUORUM } from '../../repl/coordinator/level.ts';
@@ -28,7 +27,7 @@ import { deletedRowState, isDelta, isLockedState } from '../../repl/owner/row-st
 import { equalVersions, type Version, ZERO_VERSION } from '../../repl/register/version.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import type { View } from '../../repl/rows/view.ts';
-import { Args } from '../../commands/args.ts';
+import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isStandIn } from '../no-connection.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
@@ -39,9 +38,6 @@ import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { readInSlices } from './long-read.ts';
 import { errorOf, type RowHandler } from './row-handler.ts';
-
-/** Length of the words that a run can hold in its own buffer; longer ones get a new one. */
-const KEPT_WORD_BYTES = 512;
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
 const MAX_TRIES = 3;
@@ -64,30 +60,27 @@ export interface RunHost {
   ownerCount(row: RowName): number;
   /** Runs the read at another node's copy; undefined: no other node coordinates the row. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
-  observe(run: ClientCommand, reply: Reply): void;
-  release(run: ClientCommand): void;
+  observe(run: ClientCommand, startUs: number, reply: Reply): void;
 }
 
-export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTask {
-  readonly takesDelta = true;
-  client!: Client;
-  command!: AnyCommand;
-  readonly args = new Args(new Uint8Array(0), 8);
-  database = 0;
+export class ClientCommand extends PendingReply implements ReadTask, LightReader, DirectTask, ForwardTask, WriteTask {
+  readonly client: Client;
+  readonly command: AnyCommand;
+  /** A copy. */
+  readonly args: Args;
+  readonly database: number;
+  readonly row: RowName;
+  readonly deadlineMs: number;
   level: Level = QUORUM;
-  row: RowName = '';
-  deadlineMs = 0;
-  startUs = 0;
+  /** When it began; undefined: it is part of another command, which is counted as a whole. */
+  startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
   workUs = 0;
-  /** False: it is part of another command, which is counted as a whole. */
-  isWhole = true;
   /** Whether whoever awaits the reply takes one that was made in slices (long-read.ts). */
-  mayBeLong = true;
-  pending!: PendingReply;
+  mayBeLong = false;
   private readonly host: RunHost;
-  private readonly memory = new Uint8Array(KEPT_WORD_BYTES);
-  private reply: Reply = null;
+  /** The reply of the last run. */
+  private result: Reply = null;
   /** Whether the handler's last reply is a copy. */
   private isOwned = false;
   private modified: Version = ZERO_VERSION;
@@ -97,41 +90,34 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
   private isOfSession = false;
   /** The row as the last run of the change found it, if it was locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
-
-  /** This read, as one that accepts this node's copy of a large collection. */
-  private readonly here: ReadTask;
   /** How often another version was found than that of this node's copy. */
   private tries = 0;
 
-  constructor(host: RunHost) {
+  constructor(host: RunHost, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
+    super();
     this.host = host;
-    this.here = {
-      light: { again: () => this.read(), elsewhere: () => this.readElsewhere() },
-      found: (version, state) => this.found(version, state),
-      failed: (reason) => this.failed(reason),
-    };
+    this.client = client;
+    this.command = command;
+    this.args = args.copy();
+    this.database = client.database;
+    this.row = row;
+    this.deadlineMs = deadlineMs;
   }
 
-  /** Takes a copy of the words. */
-  setWords(words: Args): void {
-    const { args } = this;
-    const from = words.starts[0] as number;
-    const end = words.ends[words.count - 1] as number;
-    const length = end - from;
-    const memory = length <= KEPT_WORD_BYTES ? this.memory : pooledBytes(length);
-    copyInto(memory, 0, words.bytes, from, end);
-    args.bytes = memory;
-    args.count = 0;
-    for (let i = 0; i < words.count; i++) {
-      args.push((words.starts[i] as number) - from, (words.ends[i] as number) - from);
-    }
+  /** It runs on this node's copy of a large collection, whether it reads or changes it. */
+  get takesDelta(): boolean {
+    return true;
+  }
+
+  get light(): LightReader {
+    return this;
   }
 
   read(): void {
     const { host, level } = this;
     if (level.name === 'session') this.isOfSession = true;
-    if (level === QUORUM) host.coordinator.readRow(this.row, this.here, this.deadlineMs);
-    else host.levelRun.read(this.row, level, this.here, this.deadlineMs);
+    if (level === QUORUM) host.coordinator.readRow(this.row, this, this.deadlineMs);
+    else host.levelRun.read(this.row, level, this, this.deadlineMs);
   }
 
   /** Runs a command that ignores the old value, at a level below quorum. */
@@ -189,7 +175,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
       void transactions.readLocked(this.row, version, state, this.deadlineMs).then((outcome) => {
         const isThere = outcome.kind === 'done' && transactions.isHere(this.row, outcome.state);
         if (isThere) this.showLoaded(outcome.version, outcome.state);
-        else if (outcome.kind === 'done' || outcome.kind === 'too-large') this.readElsewhere();
+        else if (outcome.kind === 'done' || outcome.kind === 'too-large') this.elsewhere();
         else this.failed(outcome.kind);
       });
     }
@@ -221,7 +207,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
       this.change();
       return;
     }
-    if (this.isWhole && !isLong) host.countHits();
+    if (this.startUs !== undefined && !isLong) host.countHits();
     this.publish(handler.notes);
     this.client.cluster.noteRead(this.row, modified, name === 'counts' || reach === 'few');
     if (isLong) void this.showInSlices(version, state);
@@ -247,7 +233,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
       );
       if (read.isOfOneMoment || this.isHere(version)) {
         ({ reply } = read);
-        if (this.isWhole) this.host.countHits(read.view);
+        if (this.startUs !== undefined) this.host.countHits(read.view);
       }
     } catch (thrown) {
       reply = errorOf(thrown);
@@ -257,8 +243,13 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
     }
     // The turns of others count too, as on a single node.
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
-    if (reply === undefined) this.readElsewhere();
+    if (reply === undefined) this.elsewhere();
     else this.finish(reply);
+  }
+
+  /** What its copy of a large collection lacked is in memory. */
+  again(): void {
+    this.read();
   }
 
   /** Whether this node's copy has this version. */
@@ -268,7 +259,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
   }
 
   /** This node's copy of a large collection has another version: it is being changed, or this node is no owner. */
-  private readElsewhere(): void {
+  elsewhere(): void {
     const { transactions, coordinator } = this.host;
     const mayRetry = ++this.tries <= MAX_TRIES && transactions.hasCopy(this.row);
     if (mayRetry && coordinator.nowMs() < this.deadlineMs) this.read();
@@ -317,7 +308,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
     const { handler } = this.host;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
-    this.reply = this.timed(state, ballot);
+    this.result = this.timed(state, ballot);
     this.modified = modifiedOf(handler.state);
     this.notes = handler.notes;
     return handler.state;
@@ -336,7 +327,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
     if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
       this.publish(this.notes);
-      this.acknowledge(this.modified, this.own(this.reply));
+      this.acknowledge(this.modified, this.own(this.result));
     } else if (this.tries > MAX_TRIES && this.host.coordinator.nowMs() < this.deadlineMs) {
       // Reads see through locks: if they waited, the next transaction might be there first, again and again.
       this.tries = 0;
@@ -364,7 +355,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
 
   stateFor(version: Version): Uint8Array | undefined {
     const { handler } = this.host;
-    this.reply = handler.run(this, this.client.context, this.row, undefined, version);
+    this.result = handler.run(this, this.client.context, this.row, undefined, version);
     // A row that expires at once is deleted.
     this.notes = handler.notes;
     return handler.state ?? deletedRowState(version);
@@ -373,7 +364,7 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
   written(version: Version): void {
     this.host.noteChange(this.client, this.row, version, true);
     this.publish(this.notes);
-    this.finish(this.own(this.reply));
+    this.finish(this.own(this.result));
   }
 
   // --- ForwardTask -------------------------------------------------------------------------------------------------
@@ -404,23 +395,14 @@ export class ClientCommand implements ReadTask, DirectTask, ForwardTask, WriteTa
   // --- the end -----------------------------------------------------------------------------------------------------
 
   private finish(reply: Reply): void {
-    const { host, pending } = this;
-    if (this.isWhole) host.observe(this, reply);
-    this.reply = null;
-    this.workUs = 0;
-    this.isOfSession = false;
-    this.isOwned = false;
-    this.tries = 0;
-    this.locked = undefined;
-    host.release(this);
-    pending.settle(reply);
+    if (this.startUs !== undefined) this.host.observe(this, this.startUs, reply);
+    this.settle(reply);
   }
 
-  /** Copies parts of the reply that are views of the words, whose buffer is reused; states are never reused. */
+  /** The parts of a reply may be views of memory that is used again; its words and states are not. */
   private own(reply: Reply): Reply {
     if (this.isOwned) return reply;
     if (typeof reply !== 'object' || reply === null || reply instanceof SimpleString) return reply;
-    if (reply instanceof Uint8Array) return reply.buffer === this.memory.buffer ? copyOf(reply) : reply;
-    return ownBytes(reply);
+    return reply instanceof Uint8Array ? reply : ownBytes(reply);
   }
 }

@@ -19,18 +19,22 @@ interface Shape {
   readonly otherwise: Plan;
 }
 
-const shapes = new WeakMap<CommandRow, Shape>();
-
 /** Index of the word with the command's only key, if its plan is `ROW`; filled by `planOf`. */
 export class Planned {
   kind: Plan = plan.LOCAL;
   keyAt = 0;
+  /** Of the command that was planned last, which mostly comes again. */
+  command: CommandRow | undefined = undefined;
+  shape: Shape = { keyAt: 0, otherwise: plan.LOCAL };
 }
 
 /** Fills `planned`. */
 export function planOf(command: CommandRow, args: Args, planned: Planned): void {
-  let shape = shapes.get(command);
-  if (shape === undefined) shapes.set(command, (shape = shapeOf(command)));
+  if (command !== planned.command) {
+    planned.command = command;
+    planned.shape = shapeOf(command);
+  }
+  const { shape } = planned;
   planned.kind = shape.otherwise;
   planned.keyAt = shape.keyAt;
   if (shape.keyAt !== 0) {

@@ -46,14 +46,14 @@ import { ClusterTransactions } from './cluster-transactions.ts';
 import { FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, planExec } from './exec-run.ts';
 import { standInFor } from '../no-connection.ts';
-import { PendingReply, whenSettled } from '../pending-reply.ts';
+import { type PendingReply, whenSettled } from '../pending-reply.ts';
 import { unknownCommand } from '../refusals.ts';
 import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
 import { isPipelined, PipelinedScripts } from './pipelined-scripts.ts';
 import { RowHandler } from './row-handler.ts';
 import { ClientCommand } from './client-command.ts';
-import { MAX_KEPT_WORDS, ForwardServer } from './forward-server.ts';
+import { ForwardServer } from './forward-server.ts';
 import type { Server } from '../server-state.ts';
 import { SeveralRows } from './several-rows.ts';
 import type { SharedRows } from './shared-rows.ts';
@@ -62,9 +62,6 @@ import { SystemChanges } from './system-change.ts';
 import { SystemRows } from './system-rows.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { forgetTransaction } from '../transaction.ts';
-
-/** Idle runs kept for reuse, about a kilobyte each. */
-const MAX_FREE_RUNS = 1024;
 
 /** A row in the first slot. */
 const ANY_ROW: RowName = '\0\0\0';
@@ -91,7 +88,6 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
   private readonly planned = new Planned();
-  private readonly free: ClientCommand[] = [];
   /** The row that `mustWait` has named last, and for which words: usually they run next. */
   private named: RowName = '';
   private namedFor: Args | undefined = undefined;
@@ -207,9 +203,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     switch (planned.kind) {
       case plan.ROW: {
         const run = this.newRun(client, command, args, planned.keyAt, startUs);
-        const { pending } = run;
         this.startRun(run);
-        return pending;
+        return run;
       }
       case plan.READ:
         return this.counted(client, command, args, startUs, (words) => this.several.read(client, command, words));
@@ -266,14 +261,10 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     return this.several.forwardedReads.forward(client, run, { row, isAlone: true, takesAnyCopy }, deadlineMs);
   }
 
-  observe(run: ClientCommand, reply: Reply): void {
+  observe(run: ClientCommand, startUs: number, reply: Reply): void {
     run.client.cluster.end(run.row);
     if (run.command.access !== 'read') this.writes.underWay--;
-    this.server.observer.after(run.client, run.command, run.args, run.startUs, reply, run.workUs);
-  }
-
-  release(run: ClientCommand): void {
-    if (this.free.length < MAX_FREE_RUNS && run.args.capacity <= MAX_KEPT_WORDS) this.free.push(run);
+    this.server.observer.after(run.client, run.command, run.args, startUs, reply, run.workUs);
   }
 
   /** Sends a client at a shard port on, by its first key as it has chosen this node; undefined: the command runs. */
@@ -326,9 +317,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const parts: Promise<Reply>[] = [];
     for (let i = 1; i < args.count; i += 2) {
       const run = this.part(client, command, Args.of(name, args.at(i), args.at(i + 1)), 1, 0);
-      const { pending } = run;
       this.startRun(run);
-      parts.push(whenSettled(pending));
+      parts.push(whenSettled(run));
     }
     return Promise.all(parts).then((replies) => replies.find((reply) => reply !== OK) ?? OK);
   }
@@ -387,13 +377,13 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const { clock } = this.server.env;
     const startUs = clock.monotonicUs();
     const run = this.part(client, command, args, planned.keyAt, startUs);
-    const { pending, row } = run;
+    const { row } = run;
     const isRead = command.access === 'read';
     const coordinatedBy = isRead ? this.self : this.forwarder.coordinatorOf(slotOfRow(row));
     this.startRun(run);
     const { level } = run;
     const isWeak = !isRead && levels.mayOverwrite(level, row, command, args);
-    const reply = await whenSettled(pending);
+    const reply = await whenSettled(run);
     const tookUs = clock.monotonicUs() - startUs;
     entries.push(
       ['path', isRead ? 'read' : isWeak ? 'write without asking' : 'change'],
@@ -433,7 +423,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   private newRun(client: Client, command: AnyCommand, args: Args, keyAt: number, startUs: number): ClientCommand {
     const row = this.namedFor === args ? this.named : this.rowAt(client.database, args, keyAt);
     const run = this.part(client, command, args, keyAt, startUs, row);
-    run.isWhole = true;
+    run.startUs = startUs;
     run.mayBeLong = true;
     client.cluster.begin(run.row);
     if (command.access !== 'read') this.writes.underWay++;
@@ -449,19 +439,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     startUs: number,
     row = this.rowAt(client.database, args, keyAt),
   ): ClientCommand {
-    const run = this.free.pop() ?? new ClientCommand(this);
-    run.client = client;
-    run.command = command;
-    run.database = client.database;
-    run.row = row;
-    run.setWords(args);
-    run.startUs = startUs;
-    run.deadlineMs = startUs > 0 ? startUs / 1_000 + this.requestTimeoutMs() : this.deadlineMs();
-    run.level = QUORUM;
-    run.isWhole = false;
-    run.mayBeLong = false;
-    run.pending = new PendingReply();
-    return run;
+    const deadlineMs = startUs > 0 ? startUs / 1_000 + this.requestTimeoutMs() : this.deadlineMs();
+    return new ClientCommand(this, client, command, args, row, deadlineMs);
   }
 
   rowAt(database: number, args: Args, i: number): RowName {
@@ -489,12 +468,11 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     planOf(command, words, planned);
     if (planned.kind === plan.ROWS) return this.several.change(client, command, words, beyond);
     const run = this.part(client, command, words, planned.keyAt, 0);
-    const { pending } = run;
     this.levels.follow(this.handler);
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
     else run.change();
-    return whenSettled(pending);
+    return whenSettled(run);
   }
 
   // --- several rows ------------------------------------------------------------------------------------------------
@@ -541,12 +519,10 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   /** Runs a command on a row of the system database, as on any other row. */
   private async runOnSystemRow(client: Client, command: AnyCommand, key: Uint8Array, words: Args): Promise<Reply> {
     const attempt = (): Promise<Reply> => {
-      const run = this.part(client, command, words, 0, 0);
-      run.row = rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
-      const { pending } = run;
+      const run = this.part(client, command, words, 0, 0, rowNameOf(SYSTEM_DATABASE, key, 0, key.length));
       if (command.access === 'read') run.read();
       else run.change();
-      return whenSettled(pending);
+      return whenSettled(run);
     };
     if (command.access === 'read') return attempt();
     const isShard = asksEveryNode(client);

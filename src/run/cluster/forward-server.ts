@@ -42,7 +42,7 @@ import type { CommandTable } from '../../commands/table.ts';
 const MAX_FREE_RUNS = 1024;
 
 /** Runs with room for more words than this are not kept. */
-export const MAX_KEPT_WORDS = 64;
+const MAX_KEPT_WORDS = 64;
 
 const UNKNOWN_COMMAND = 'a command that this node does not know';
 

@@ -138,8 +138,7 @@ export class ForwardedReads {
     const run = this.runs.part(client, call.command, call.args, 0, 0, row);
     run.level = takesAnyCopy ? ONE : QUORUM;
     run.mayBeLong = true;
-    const { pending } = run;
     run.read();
-    return whenSettled(pending);
+    return whenSettled(run);
   }
 }

@@ -161,9 +161,8 @@ export class RowsReader {
     const exists = this.host.table.get('exists') as AnyCommand;
     const words = Args.of('exists', keyOfHead(Buffer.from(row, 'latin1')));
     const run = this.runs.part(client, exists, words, 1, 0, row);
-    const { pending } = run;
     run.change();
-    return whenSettled(pending);
+    return whenSettled(run);
   }
 }
 

@@ -196,9 +196,8 @@ export class SeveralRows {
       const words = Args.of(readOnly, ...args.from(1).words());
       const run = this.runs.part(client, this.host.table.get(readOnly) as Command, words, 1, 0);
       run.mayBeLong = true;
-      const { pending } = run;
       run.read();
-      return whenSettled(pending);
+      return whenSettled(run);
     }
     const call = { command, args, database };
     await this.prepare(client, [call]);
@@ -233,9 +232,8 @@ export class SeveralRows {
     const keyAt = keyIndexes(known.command, known.args)[0] as number;
     const run = this.runs.part(client, known.command, known.args, keyAt, 0);
     run.level = beyond(run.row) ?? QUORUM;
-    const { pending } = run;
     run.change();
-    return whenSettled(pending);
+    return whenSettled(run);
   }
 
   /**

@@ -30,6 +30,16 @@ const FIELDS: Readonly<Record<string, Described>> = {
   no_quorum: { name: 'no_quorum_total', type: 'counter', help: 'requests refused for want of a majority' },
   overloaded: { name: 'overloaded_total', type: 'counter', help: 'requests refused since too many waited' },
   changes: { name: 'changes_total', type: 'counter', help: 'changes of rows that this node coordinated' },
+  direct_changes: {
+    name: 'direct_changes_total',
+    type: 'counter',
+    help: 'changes that this node made as any owner may, in one round',
+  },
+  collisions: {
+    name: 'collisions_total',
+    type: 'counter',
+    help: 'direct changes that met another one, and went to the coordinator',
+  },
   reads: { name: 'reads_total', type: 'counter', help: 'quorum reads of rows' },
   repairs: { name: 'read_repairs_total', type: 'counter', help: 'rows brought to an owner that a read found behind' },
   forwarded: { name: 'forwarded_total', type: 'counter', help: 'changes sent on to the coordinator of the row' },

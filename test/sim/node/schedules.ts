@@ -6,6 +6,7 @@
 import { must } from '../../../src/assert.ts';
 import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
 import { noFaults } from '../disk.ts';
+import { collidingChanges, forgottenOwnPromise, lostDirectAnswers, staleProposer } from './direct-schedules.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf } from './inside.ts';
 import { journalOfOldRows, lonelyJournal, restartedWriter, untoldEntry } from './journal-schedules.ts';
@@ -52,6 +53,11 @@ async function open(seed: number, appendfsync = 'always'): Promise<Stage> {
   return Stage.open({ nodes: 3, seed, appendfsync });
 }
 
+/** Nodes that leave all changes to the coordinators of the rows. */
+async function coordinated(seed: number): Promise<Stage> {
+  return Stage.open({ nodes: 3, seed, isDirect: false });
+}
+
 /** The first thing that is wrong, of what the machines themselves complain of and what the schedule saw. */
 function verdict(stage: Stage, ...wrongs: (string | false | undefined)[]): string | undefined {
   return stage.violations[0] ?? wrongs.find((wrong) => typeof wrong === 'string');
@@ -70,7 +76,7 @@ async function lonelyWriter(seed: number): Promise<string | undefined> {
 
 /** Both other owners have died: the last one acknowledges nothing, whatever hints it keeps for them. */
 async function desertedWriter(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const [alone, ...others] = stage.ownersOf('n') as [number, number, number];
   // With a ballot that was promised before, one question would be enough.
   const before = await stage.ask(alone, 'INCR', 'n');
@@ -125,7 +131,7 @@ async function lostAnswers(seed: number): Promise<string | undefined> {
  * connection breaks before the answer: it may stand there, so that it must not be made again.
  */
 async function lostAcceptance(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
   const [first, rival, last] = stage.ownersOf('n') as [number, number, number];
   const [a, b, c] = [first, rival, last].map((index) => machineName(index)) as [string, string, string];
@@ -164,7 +170,7 @@ async function lostAcceptance(seed: number): Promise<string | undefined> {
  * ballot that was promised before, or what is acknowledged so is lost to the rival's value.
  */
 async function forgottenPromise(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
   const [first, rival, last] = stage.ownersOf('n') as [number, number, number];
   const [a, b, c] = [first, rival, last].map((index) => machineName(index)) as [string, string, string];
@@ -198,7 +204,7 @@ async function forgottenPromise(seed: number): Promise<string | undefined> {
  * not be given the change as a hint.
  */
 async function lateHint(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
   const [first, rival, last] = stage.ownersOf('n') as [number, number, number];
   const [a, b, c] = [first, rival, last].map((index) => machineName(index)) as [string, string, string];
@@ -312,7 +318,7 @@ async function clockSetBack(seed: number): Promise<string | undefined> {
 
 /** As `lostForward`, and the connection breaks before the node counts as gone. */
 async function brokenForward(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
   const [first, second, last] = stage.ownersOf('n') as [number, number, number];
   const before = await stage.ask(last, 'INCR', 'n');
@@ -331,7 +337,7 @@ async function brokenForward(seed: number): Promise<string | undefined> {
 
 /** The node that a change was forwarded to makes it, and cannot say so: nobody may make it again. */
 async function lostForward(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { network, loop } = stage;
   const owners = stage.ownersOf('n') as [number, number, number];
   const before = await stage.ask(owners[2], 'INCR', 'n');
@@ -349,7 +355,7 @@ async function lostForward(seed: number): Promise<string | undefined> {
  * when that node goes on, over what was written meanwhile.
  */
 async function changeOfBefore(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { loop, machines } = stage;
   const [first, second, last] = stage.ownersOf('k') as [number, number, number];
   const before = await stage.ask(last, 'SET', 'k', 'old');
@@ -418,7 +424,7 @@ async function forgottenWaiter(seed: number): Promise<string | undefined> {
 
 /** What was taken for a client that waits does not come back with its answer: the client must not be given another one. */
 async function lostPop(seed: number): Promise<string | undefined> {
-  const stage = await open(seed);
+  const stage = await coordinated(seed);
   const { network, loop } = stage;
   const [first, second, last] = stage.ownersOf('q') as [number, number, number];
   // Changes begin a while after the start.
@@ -555,6 +561,10 @@ export const schedules = {
   untoldEntry,
   restartedWriter,
   slowDisks,
+  collidingChanges,
+  staleProposer,
+  lostDirectAnswers,
+  forgottenOwnPromise,
 } as const satisfies Readonly<Record<string, Schedule>>;
 
 export type ScheduleName = keyof typeof schedules;

@@ -13,6 +13,8 @@ export interface Setting {
   readonly appendfsync: string;
   readonly requestTimeoutMs: number;
   readonly copyThreshold: number;
+  /** `cluster-direct-changes`; default: yes. */
+  readonly isDirect?: boolean;
   /** Nodes to join at; a node without any founds a cluster, unless its disk knows one. */
   readonly seeds: readonly string[];
 }
@@ -36,6 +38,7 @@ function clusterDirectives({
   replicas,
   requestTimeoutMs,
   copyThreshold,
+  isDirect = true,
   seeds,
 }: Setting): Record<string, string> {
   if (nodes === 1) return {};
@@ -45,6 +48,7 @@ function clusterDirectives({
     replicas: String(replicas),
     'request-timeout': String(requestTimeoutMs),
     'cluster-copy-threshold': String(copyThreshold),
+    'cluster-direct-changes': isDirect ? 'yes' : 'no',
     ...(seeds.length === 0 ? {} : { join: seeds.map((seed) => `${seed}:${CLIENT_PORT}`).join(',') }),
   };
 }

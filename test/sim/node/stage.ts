@@ -48,6 +48,7 @@ export class Stage {
     seed: number;
     appendfsync?: string;
     copyThreshold?: number;
+    isDirect?: boolean;
     later?: number;
   }): Promise<Stage> {
     const { nodes, seed, later = 0 } = options;
@@ -62,8 +63,8 @@ export class Stage {
       note: () => {},
       violation: (what: string) => stage.violations.push(what),
     };
-    const { appendfsync = 'always', copyThreshold = 1024 * 1024 } = options;
-    const setting = { nodes, replicas, appendfsync, requestTimeoutMs: 1_000, copyThreshold };
+    const { appendfsync = 'always', copyThreshold = 1024 * 1024, isDirect = true } = options;
+    const setting = { nodes, replicas, appendfsync, requestTimeoutMs: 1_000, copyThreshold, isDirect };
     for (let index = 0; index < nodes + later; index++) {
       const args = argumentsOf({ ...setting, index, seeds: [machineName((index + 1) % nodes)] });
       const name = machineName(index);

@@ -40,6 +40,8 @@ export interface Swarm {
   readonly padding: number;
   /** `cluster-copy-threshold` of the nodes: with a low one such collections are copied in parts. */
   readonly copyThreshold: number;
+  /** Owners make short changes themselves; else coordinators make all, as beside an earlier release. */
+  readonly isDirect: boolean;
   readonly runMs: number;
   readonly thinkMs: number;
   readonly clientTimeoutMs: number;
@@ -152,6 +154,7 @@ function drawFaults(random: Prng, nodes: number): Omit<Swarm, 'rots'> {
     keys: [...Array.from({ length: random.between(2, 6) }, () => random.pick(workloads)), ...ofCollections],
     padding: mix.pick([0, 0, 150, 400]),
     copyThreshold: random.split('copies').pick([WHOLE, 0, 2_000]),
+    isDirect: random.split('direct').chance(0.85),
     companies: [
       ...(mix.chance(0.5) ? new Set([mix.pick(companies), mix.pick(companies)]) : []),
       ...laterCompanies.filter(() => later.chance(LATER_COMPANY_CHANCE)),
@@ -203,6 +206,7 @@ export function calmSwarm(nodes: number): Swarm {
     tag: '',
     padding: 150,
     copyThreshold: WHOLE,
+    isDirect: true,
     runMs: 1_000,
     thinkMs: 3,
     clientTimeoutMs: 1_000,

@@ -1,0 +1,129 @@
+/** Directed schedules about direct changes (src/repl/coordinator/turns.ts); see schedules.ts. */
+
+import { must } from '../../../src/assert.ts';
+import { Prng } from '../prng.ts';
+import { clusterOf } from './inside-repair.ts';
+import { machineName } from './setting.ts';
+import { Stage } from './stage.ts';
+
+/** Until changes begin after a start, and all owners have one. */
+const READY_MS = 300;
+
+/** Much less than until a silent node counts as gone. */
+const MOMENT_MS = 10;
+
+const HEALED_MS = 4_000;
+
+const NODES = [0, 1, 2] as const;
+
+function countsOf(stage: Stage, index: number): { readonly directChanges: number; readonly collisions: number } {
+  return clusterOf(must(stage.machines[index], 'a machine')).coordinator.counts;
+}
+
+/** Three nodes that know of each other that they take direct changes. */
+async function open(seed: number, appendfsync = 'always'): Promise<Stage> {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync });
+  await stage.loop.advance(READY_MS);
+  for (const index of NODES) await stage.ask(index, 'SET', `greeting${index}`, 'v');
+  await stage.loop.advance(READY_MS);
+  return stage;
+}
+
+/** Begins a change, and returns once the node has sent it as a direct one. */
+async function beginDirect(stage: Stage, index: number, ...words: string[]): Promise<{ reply: Promise<unknown> }> {
+  const before = countsOf(stage, index).directChanges;
+  const reply = stage.begin(index, ...words);
+  await stage.until(() => countsOf(stage, index).directChanges > before, 'a direct change begins');
+  return { reply };
+}
+
+function cut(stage: Stage, from: number, to: number): void {
+  stage.network.cut(machineName(from), machineName(to));
+}
+
+/** Nothing fails, and clients of all nodes count the same keys at nearly the same moments: nothing is uncertain, lost or left behind. */
+export async function collidingChanges(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const { loop, network } = stage;
+  const random = new Prng(seed).split('collisions');
+  network.faults.jitterUs = 1_000;
+  const keys = Array.from({ length: 150 }, (_, i) => `n${i}`);
+  const wrong: string[] = [];
+  for (const key of keys) {
+    const replies: Promise<string | undefined>[] = [];
+    for (let i = 0; i < 4; i++) {
+      replies.push(stage.begin(random.pick(NODES), 'INCR', key));
+      await loop.advance(random.between(0, 2));
+    }
+    const told = (await loop.settle(Promise.all(replies))).toSorted((a = '', b = '') => a.localeCompare(b)).join(' ');
+    if (told !== ':1 :2 :3 :4') wrong.push(`four INCR were answered ${told}`);
+  }
+  await loop.advance(HEALED_MS);
+  for (const key of keys) {
+    const held = new Set<string>();
+    for (const index of NODES) held.add(await stage.held(index, key));
+    if (held.size > 1) wrong.push(`the owners of ${key} differ`);
+  }
+  const collisions = NODES.reduce((sum: number, index) => sum + countsOf(stage, index).collisions, 0);
+  return stage.violations[0] ?? wrong[0] ?? (collisions < 20 ? `only ${collisions} changes have collided` : undefined);
+}
+
+/** An owner has not got the last change yet: its own must not be built on what it has. */
+export async function staleProposer(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const [writer, , behind] = NODES;
+  cut(stage, writer, behind);
+  const first = await stage.ask(writer, 'INCR', 'n');
+  const { reply } = await beginDirect(stage, behind, 'INCR', 'n');
+  await stage.loop.advance(MOMENT_MS);
+  stage.network.mendAll();
+  const second = await stage.loop.settle(reply);
+  const isRight = first === ':1' && second === ':2';
+  return stage.violations[0] ?? (isRight ? undefined : `two INCR were answered ${first} and ${String(second)}`);
+}
+
+/** Both other owners take a change, and their connections break before they have said so: it must not be made again. */
+export async function lostDirectAnswers(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const { network, loop, machines } = stage;
+  const [writer, ...others] = NODES;
+  for (const other of others) cut(stage, other, writer);
+  const { reply } = await beginDirect(stage, writer, 'INCR', 'n');
+  await loop.advance(MOMENT_MS);
+  const hostOf = (index: number): Parameters<typeof network.resetBetween>[0] => must(machines[index], 'a machine').host;
+  for (const other of others) network.resetBetween(hostOf(writer), hostOf(other));
+  network.mendAll();
+  const told = String(await loop.settle(reply));
+  await loop.advance(HEALED_MS);
+  const after = await stage.ask(others[0], 'GET', 'n');
+  const isRight = after === '$1' && (told === ':1' || told.startsWith('-UNCERTAIN'));
+  return stage.violations[0] ?? (isRight ? undefined : `INCR was answered ${told}, and the number is ${after}`);
+}
+
+/**
+ * Two owners begin a change of one row. The earlier one reaches the other proposer, the later one the third owner: if that proposer took
+ * the earlier one in spite of its own ballot, both would be chosen, and built on the same state.
+ */
+export async function forgottenOwnPromise(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const { network, loop } = stage;
+  const [early, late, third] = NODES;
+  stage.isolate(early, 'out');
+  stage.isolate(late, 'out');
+  const one = await beginDirect(stage, early, 'INCR', 'n');
+  await loop.advance(MOMENT_MS);
+  const two = await beginDirect(stage, late, 'INCR', 'n');
+  for (const [from, to] of [
+    [early, late],
+    [late, early],
+    [late, third],
+  ] as const) {
+    await loop.advance(MOMENT_MS);
+    network.mend(machineName(from), machineName(to));
+  }
+  await loop.advance(MOMENT_MS);
+  network.mendAll();
+  const told = (await loop.settle(Promise.all([one.reply, two.reply]))).join(' ');
+  const isRight = told === ':1 :2' || told === ':2 :1';
+  return stage.violations[0] ?? (isRight ? undefined : `two INCR were answered ${told}`);
+}
