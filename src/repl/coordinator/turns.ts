@@ -269,14 +269,10 @@ export class Turns implements TurnListener {
 
   /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */
   private follow(sent: Sent, group: DurableGroup): boolean {
-    const { owner, view } = this.options;
     sent.builtOn = undefined;
     const isTaken = this.takeHere(sent, group);
-    if (!isTaken) {
-      this.leave(sent, this.options.nowMs());
-      this.askHere(sent, view.self);
-    }
-    owner.proposals.end(slotOfRow(sent.row));
+    if (isTaken) this.options.owner.proposals.end(slotOfRow(sent.row));
+    else this.askHere(sent);
     if ((sent.refused | sent.unable) === 0) return isTaken;
     const { tally } = sent.route;
     for (const member of tally.members)
@@ -284,11 +280,14 @@ export class Turns implements TurnListener {
     return isTaken;
   }
 
-  /** Under the epoch in which its owners were counted. */
-  private askHere(sent: Sent, self: MemberId): void {
-    this.options.owner.ask(sent, sent.route.turn.epoch, (answer) => {
-      if (answer.kind !== 'accepted') this.noteLack(sent, self);
-      this.options.tellCore(sent.attempt, self, answer);
+  /** This node's owner cannot take it at once. It is asked under the epoch in which the owners were counted. */
+  private askHere(sent: Sent): void {
+    const { owner, view } = this.options;
+    this.leave(sent, this.options.nowMs());
+    owner.ask(sent, sent.route.turn.epoch, (answer) => {
+      owner.proposals.end(slotOfRow(sent.row));
+      if (answer.kind !== 'accepted') this.noteLack(sent, view.self);
+      this.options.tellCore(sent.attempt, view.self, answer);
     });
   }
 
