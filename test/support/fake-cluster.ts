@@ -177,7 +177,6 @@ export class FakeNode {
       },
       held: (row: RowName) => owner.held(row),
       tell: () => undefined,
-      askPlain: () => false,
       tellPlain: () => undefined,
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,

@@ -40,8 +40,6 @@ export interface CoordinatorOwner {
   /** The whole state, made from a delta against this owner's copy (row-delta.ts). Throws `Miss`, `EngineError`. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
-  /** As `ask`, for an encoded request; false: it is not plain, and nothing was done. */
-  askPlain(request: Uint8Array, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): boolean;
   /** Answers at once, or does nothing; the answer must not leave before the group is durable. */
   tell(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
   /** As `Owner.tellPlain`. */

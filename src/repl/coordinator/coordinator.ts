@@ -151,7 +151,13 @@ export class Coordinator {
     this.notChosen = new NotChosen(hlc.newest);
     this.missed = new MissedWrites({
       keepHint: options.keepHint ?? (() => false),
-      read: (row, found, over) => this.readForHint(row, found, over),
+      read: (row, found, over) => {
+        const done = (outcome: ReadOutcome): void => {
+          if (outcome.kind === 'done') found(outcome.version, outcome.state);
+          over();
+        };
+        this.readRow(row, new NameOf(done), this.nowMs() + PHASE_TIMEOUT_MS);
+      },
       versionAt: (target, row, told) =>
         this.deliver(target, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) => {
           told(answer.kind === 'held' ? answer.version : undefined);
@@ -166,7 +172,8 @@ export class Coordinator {
       timers: env.timers,
       nowMs: () => this.nowMs(),
       isAtWork: (row) => this.turns.isAtWork(row) || this.register.isAtWork(row),
-      read: (row, deadlineMs, done) => this.read(row, deadlineMs, done),
+      isCopied: (state) => this.isCopied(state),
+      read: (row, task, deadlineMs) => this.readRow(row, task, deadlineMs),
       deliver: (to, request, answered) => this.deliver(to, request, priority.REPAIR, answered),
     });
     this.register = new RegisterCore<Uint8Array, RowTask, undefined>({
@@ -515,18 +522,6 @@ export class Coordinator {
     this.carryOut(this.register.step({ kind: 'answer', attempt, from, answer }, nowMs));
   }
 
-  private readForHint(
-    row: RowName,
-    found: (version: Version, state: Uint8Array | undefined) => void,
-    over: () => void,
-  ): void {
-    const done = (outcome: ReadOutcome): void => {
-      if (outcome.kind === 'done') found(outcome.version, outcome.state);
-      over();
-    };
-    this.readRow(row, new NameOf(done), this.nowMs() + PHASE_TIMEOUT_MS);
-  }
-
   /** Delivers a hint, after clients' work; the hint of a large collection is only its name (row-catch-up.ts). */
   deliverHint(
     to: MemberId,
@@ -535,21 +530,7 @@ export class Coordinator {
   ): void {
     if (!isDelta(request.value)) this.deliver(to, request, priority.REPAIR, answered);
     else if (this.isClosed) answered(REFUSED);
-    else if (this.copies?.isCopied(request.value) === true) this.deliverName(to, request.row, answered);
-    else this.catchUp.deliver(to, request.row, answered);
-  }
-
-  /** Has an owner that is behind copy a large collection; it takes the version once it has the elements. */
-  private deliverName(to: MemberId, row: RowName, answered: (answer: OwnerAnswer<Uint8Array>) => void): void {
-    const found = (outcome: ReadOutcome): void => {
-      if (outcome.kind !== 'done') answered(REFUSED);
-      else if (this.copies?.isCopied(outcome.state) !== true) this.catchUp.deliver(to, row, answered);
-      else {
-        const { version: ballot, state: value } = outcome;
-        this.deliver(to, { kind: 'accept', row, ballot, value, next: ballot }, priority.REPAIR, answered);
-      }
-    };
-    this.readRow(row, new NameOf(found), this.nowMs() + PHASE_TIMEOUT_MS);
+    else this.catchUp.deliver(to, request, answered);
   }
 
   /**

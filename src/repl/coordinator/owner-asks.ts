@@ -20,8 +20,9 @@ import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env } from '../../env.ts';
-import type { CoordinatorBus } from './coordinator-world.ts';
+import type { CoordinatorBus, CoordinatorOwner } from './coordinator-world.ts';
 import { decodeAnswer, encodeRequest, isAccepted } from '../register/owner-codec.ts';
 import { slotOfRow, type OwnerAnswer, type OwnerRequest, type RowName } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
@@ -51,10 +52,7 @@ export interface OwnerAsksOptions {
     isHealthy(id: MemberId): boolean;
   };
   readonly bus: CoordinatorBus;
-  readonly owner: {
-    ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void;
-    askPlain(request: Uint8Array, epoch: number, answer: Answered): boolean;
-  };
+  readonly owner: Pick<CoordinatorOwner, 'ask' | 'tellPlain' | 'whenDurable'>;
 }
 
 export class OwnerAsks {
@@ -83,14 +81,25 @@ export class OwnerAsks {
     const { view } = this;
     if (to === view.self) {
       // The same bytes are sent to the other owners.
-      const isTaken =
-        request.kind === 'accept' &&
-        this.owner.askPlain(this.outgoingFor(request, level).payload, this.epoch, answered);
+      const isTaken = request.kind === 'accept' && this.takePlain(this.outgoingFor(request, level).payload, answered);
       if (!isTaken) this.owner.ask(request, this.epoch, answered);
       return;
     }
     const outgoing = this.outgoingFor(request, level);
     this.bus.request(view.nameOf(to), outgoing, (outcome) => answered(this.answerOf(to, outcome)));
+  }
+
+  /** Whether this node's owner takes the ACCEPT from its bytes; else nothing was done. */
+  private takePlain(request: Uint8Array, answered: Answered): boolean {
+    const group = { sequence: 0 };
+    try {
+      if (this.owner.tellPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
+    } catch (thrown) {
+      if (!(thrown instanceof EngineError)) throw thrown;
+      return false;
+    }
+    this.owner.whenDurable(group.sequence, () => answered(ACCEPTED));
+    return true;
   }
 
   /** As `ask`, for an attempt at a change: by far the most frequent, so that it goes without closures. */

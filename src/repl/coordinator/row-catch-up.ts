@@ -13,7 +13,7 @@ import type { Env } from '../../env.ts';
 import type { AcceptRequest, OwnerAnswer, RowName } from '../register/owner-message.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { isSendable } from '../owner/row-delta.ts';
-import type { ReadOutcome, RowTask } from './row-tasks.ts';
+import { NameOf, ReadOf, type ReadOutcome, type ReadTask, type RowTask } from './row-tasks.ts';
 
 /** For changes under way, one read and the delivery. */
 const LONGEST_WAIT_MS = 3 * PHASE_TIMEOUT_MS + 500;
@@ -23,13 +23,17 @@ const IDLE_POLL_MS = 2;
 
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
+type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
+
 export interface CatchUpWorld {
   readonly timers: Pick<Env['timers'], 'after'>;
   nowMs(): number;
   /** Whether changes of the row are under way. */
   isAtWork(row: RowName): boolean;
-  read(row: RowName, deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
-  deliver(to: MemberId, request: AcceptRequest<Uint8Array>, answered: (answer: OwnerAnswer<Uint8Array>) => void): void;
+  /** As `RowCopies.isCopied`. */
+  isCopied(state: Uint8Array | undefined): boolean;
+  read(row: RowName, task: ReadTask, deadlineMs: number): void;
+  deliver(to: MemberId, request: AcceptRequest<Uint8Array>, answered: Answered): void;
 }
 
 export class RowCatchUp {
@@ -58,7 +62,23 @@ export class RowCatchUp {
   }
 
   /** `answered` is called once. */
-  deliver(to: MemberId, row: RowName, answered: (answer: OwnerAnswer<Uint8Array>) => void): void {
+  deliver(to: MemberId, { row, value }: AcceptRequest<Uint8Array>, answered: Answered): void {
+    if (this.world.isCopied(value)) this.deliverName(to, row, answered);
+    else this.deliverWhole(to, row, answered);
+  }
+
+  /** Has the owner copy a large collection; it takes the version once it has the elements. */
+  private deliverName(to: MemberId, row: RowName, answered: Answered): void {
+    const { world } = this;
+    const found = (outcome: ReadOutcome): void => {
+      if (outcome.kind !== 'done') answered(REFUSED);
+      else if (world.isCopied(outcome.state)) world.deliver(to, acceptOf(row, outcome), answered);
+      else this.deliverWhole(to, row, answered);
+    };
+    world.read(row, new NameOf(found), world.nowMs() + PHASE_TIMEOUT_MS);
+  }
+
+  private deliverWhole(to: MemberId, row: RowName, answered: Answered): void {
     const { world } = this;
     if (this.waiting.has(row)) {
       answered(REFUSED);
@@ -77,18 +97,18 @@ export class RowCatchUp {
     };
     const longest = world.timers.after(LONGEST_WAIT_MS, () => over(REFUSED));
     const untilMs = world.nowMs() + PHASE_TIMEOUT_MS;
-    const read = (): void =>
-      world.read(row, world.nowMs() + PHASE_TIMEOUT_MS, (outcome) => {
-        if (outcome.kind !== 'done' || !isSendable(outcome.state)) over(REFUSED);
-        else {
-          const { version: ballot, state: value } = outcome;
-          world.deliver(to, { kind: 'accept', row, ballot, value, next: ballot }, over);
-        }
-      });
+    const found = (outcome: ReadOutcome): void => {
+      if (outcome.kind !== 'done' || !isSendable(outcome.state)) over(REFUSED);
+      else world.deliver(to, acceptOf(row, outcome), over);
+    };
     const whenIdle = (): void => {
       if (world.isAtWork(row) && world.nowMs() < untilMs) world.timers.after(IDLE_POLL_MS, whenIdle);
-      else read();
+      else world.read(row, new ReadOf(found), world.nowMs() + PHASE_TIMEOUT_MS);
     };
     whenIdle();
   }
+}
+
+function acceptOf(row: RowName, { version, state }: Extract<ReadOutcome, { kind: 'done' }>): AcceptRequest<Uint8Array> {
+  return { kind: 'accept', row, ballot: version, value: state, next: version };
 }

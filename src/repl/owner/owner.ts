@@ -115,8 +115,6 @@ export class Owner {
   readonly source: CopySource;
   private readonly copies: RowCopies | undefined;
   private isClosed = false;
-  /** Used within `askPlain`. */
-  private readonly own: DurableGroup = { sequence: 0 };
   /** The answer that `tell` is waiting for. */
   private told: OwnerAnswer<Uint8Array> | undefined = undefined;
   private readonly noteTold = (told: OwnerAnswer<Uint8Array>): void => {
@@ -335,39 +333,16 @@ export class Owner {
     const { plain } = this;
     if (!this.speaksFor(slotOfRequest(bytes, start), epoch)) return undefined;
     const digest = plain.digest(bytes, start, end);
-    if (digest === undefined) return this.takePlain(bytes, start, end, group) ? ACCEPTED_BYTES : undefined;
-    this.counts.reads++;
+    if (digest !== undefined) this.counts.reads++;
+    else if (this.takesWrites && plain.accept(bytes, start, end)) this.counts.accepts++;
+    else return undefined;
     if (plain.sequence > group.sequence) group.sequence = plain.sequence;
-    return digest;
-  }
-
-  /** As `ask`, for an encoded request, if that is a plain ACCEPT; false: nothing was done. */
-  askPlain(request: Uint8Array, epoch: number, answer: Answered): boolean {
-    const { own } = this;
-    own.sequence = 0;
-    if (!this.speaksFor(slotOfRequest(request, 0), epoch)) return false;
-    try {
-      if (!this.takePlain(request, 0, request.length, own)) return false;
-    } catch (error) {
-      answer(this.unableFor(error));
-      return true;
-    }
-    this.give(own.sequence, ACCEPTED, answer);
-    return true;
+    return digest ?? ACCEPTED_BYTES;
   }
 
   /** Whether nothing holds up writes in general. */
   private get takesWrites(): boolean {
     return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= 0;
-  }
-
-  private takePlain(bytes: Uint8Array, start: number, end: number, group: DurableGroup): boolean {
-    if (!this.takesWrites) return false;
-    const sequence = this.plain.accept(bytes, start, end);
-    if (sequence === 0) return false;
-    this.counts.accepts++;
-    if (sequence > group.sequence) group.sequence = sequence;
-    return true;
   }
 
   /**

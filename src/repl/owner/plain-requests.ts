@@ -44,7 +44,7 @@ export class PlainRequests {
   private readonly next: VersionCell = { stamp: 0, actor: 0 };
   private readonly modified: VersionCell = { stamp: 0, actor: 0 };
   private readonly builtOn: VersionCell = { stamp: 0, actor: 0 };
-  /** Sequence that must be durable before the last digest may be told. */
+  /** Sequence that must be durable before the last answer may be told. */
   sequence = 0;
 
   constructor(options: {
@@ -89,18 +89,17 @@ export class PlainRequests {
   }
 
   /**
-   * Takes the request in bytes[start, end) if it is a plain ACCEPT; returns the sequence that must be durable before
-   * anybody may learn of it, or 0: it is not plain. Throws `EngineError` if the engine refuses the write; only the
-   * promise was raised then.
+   * Takes the request in bytes[start, end) if it is a plain ACCEPT; false: it is not. Throws `EngineError` if the engine
+   * refuses the write; only the promise was raised then.
    */
-  accept(bytes: Uint8Array, start: number, end: number): number {
+  accept(bytes: Uint8Array, start: number, end: number): boolean {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;
-    if (!findAccept(bytes, start, end, places) || !isPlainString(bytes, places.state, end)) return 0;
+    if (!findAccept(bytes, start, end, places) || !isPlainString(bytes, places.state, end)) return false;
     const { nameStart, nameEnd } = places;
     const valueStart = places.state + STATE_HEADER_BYTES;
-    if (end - valueStart > MAX_INLINE_BYTES) return 0;
+    if (end - valueStart > MAX_INLINE_BYTES) return false;
     const at = this.recall(bytes, nameStart, nameEnd);
-    if (at < 0) return 0;
+    if (at < 0) return false;
     const slot = ((bytes[nameStart] as number) << 8) | (bytes[nameStart + 1] as number);
     readVersionInto(ballot, bytes, places.ballot);
     readVersionInto(next, bytes, places.next);
@@ -112,12 +111,12 @@ export class PlainRequests {
       !Number.isSafeInteger(next.stamp) ||
       !Number.isSafeInteger(modified.stamp)
     )
-      return 0;
+      return false;
     if (places.builtOn >= 0) {
       readVersionInto(this.builtOn, bytes, places.builtOn);
-      if (!takesDirect(ballot, this.builtOn, before, promises.reservedAt(at, slot, before))) return 0;
-    } else if (this.proposals.mayHoldBack(slot, ballot)) return 0;
-    if (promises.isAboveAt(at, slot, ballot) || !this.clock.observe(next.stamp)) return 0;
+      if (!takesDirect(ballot, this.builtOn, before, promises.reservedAt(at, slot, before))) return false;
+    } else if (this.proposals.mayHoldBack(slot, ballot)) return false;
+    if (promises.isAboveAt(at, slot, ballot) || !this.clock.observe(next.stamp)) return false;
     promises.raiseAt(at, slot, next);
     head.stamp = ballot.stamp;
     head.actor = ballot.actor;
@@ -127,10 +126,10 @@ export class PlainRequests {
     if (!equalVersions(modified, ballot)) head.flags |= headFlag.MODIFIED;
     this.putHead(bytes, nameStart, nameEnd, valueStart, end);
     remembered.noteForeign();
-    const sequence = this.store.write(this.batch);
-    remembered.remember(at, head, sequence);
+    this.sequence = this.store.write(this.batch);
+    remembered.remember(at, head, this.sequence);
     state.wrote(bytes, nameStart, nameEnd, before, head);
-    return sequence;
+    return true;
   }
 
   private putHead(bytes: Uint8Array, nameStart: number, nameEnd: number, valueStart: number, valueEnd: number): void {
