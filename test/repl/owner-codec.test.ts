@@ -13,6 +13,9 @@ const row = fc.uint8Array({ minLength: 4, maxLength: 30 }).map((bytes) => Buffer
 const request: fc.Arbitrary<OwnerRequest<Uint8Array>> = fc.oneof(
   fc.record({ kind: fc.constant('prepare' as const), row, ballot: version, have: version }, plain),
   fc.record({ kind: fc.constant('accept' as const), row, ballot: version, value: state, next: version }, plain),
+  fc
+    .record({ kind: fc.constant('accept' as const), row, ballot: version, value: state, builtOn: version }, plain)
+    .map((direct) => ({ ...direct, next: direct.ballot })),
   fc.record({ kind: fc.constant('read' as const), row, digest: fc.boolean() }, plain),
 );
 const answer: fc.Arbitrary<Exclude<OwnerAnswer<Uint8Array>, { kind: 'unsent' }>> = fc.oneof(

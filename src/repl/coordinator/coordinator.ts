@@ -302,10 +302,7 @@ export class Coordinator {
     this.submit(row, new ChangeOf(change, done, false), deadlineMs);
   }
 
-  /**
-   * As `change`, for changes that leave the elements alone: a large collection may be given as a delta
-   * (row-delta.ts).
-   */
+  /** As `change`, for changes that leave the elements alone: a large collection may be given as a delta (row-delta.ts). */
   changeHead<R>(
     row: RowName,
     change: RowChange<R>,

@@ -4,12 +4,11 @@
  * (journal-writer.ts) do the rest.
  *
  * ```
- * open    all owners know how; no change of the span's rows is under way here, and none begins
- *         wide: nor at any other owner, since these coordinate some of the slots
+ * open    all owners know how; no change of the span's rows is under way at any of them, and none begins
  *           ─▶ the journal's register says that it is open: no other coordinator can change the rows from now on
  *           ─▶ a majority of the owners, this node among them, have the same rows, by their hash trees: so these are the
  *              newest that were chosen                                                            else it is closed again
- * lend    one slot: its writer offers it to another owner, which opens it as a wide one is opened, once the writer has closed its own
+ * lend    one slot: its writer offers it to another owner, which opens it once the writer has closed its own
  * close   somebody waits for a row (owner-journals.ts), a slot moves, nobody needs it any more, or this node stops
  *         wide: or most of its work are changes of single rows, which all owners could share
  * ```
@@ -312,8 +311,7 @@ export class Journals implements RowJournals {
     const kept = this.mayOpen(span, owners) ? this.keep(span, owners, { isHold: false, isBorrowed }) : undefined;
     if (kept === undefined) return;
     const opened = (await this.isStill(kept)) && this.mayOpen(span, owners) ? await this.propose(span) : undefined;
-    if (span.isWide || isBorrowed)
-      this.tellOthers(kept, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
+    this.tellOthers(kept, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
     if (opened === undefined) {
       kept.writer.end();
       return;
@@ -358,9 +356,12 @@ export class Journals implements RowJournals {
 
   /** Whether no change of the span's rows is under way, here and at the other owners, and none begins. */
   private async isStill(kept: Kept): Promise<boolean> {
-    const held = kept.span.isWide || kept.isBorrowed ? this.holdOthers(kept) : true;
+    const held = this.holdOthers(kept);
     const isDrained = await this.drained(kept.span);
-    return (await held) && isDrained;
+    if (kept.span.isWide || kept.isBorrowed) return (await held) && isDrained;
+    // The others coordinate none of the rows. At worst this node misses their direct changes, and has to try again.
+    await Promise.race([held, sleep(this.options.env.timers, DRAIN_MS)]);
+    return isDrained;
   }
 
   /** Whether what this node had begun has ended in time. */

@@ -11,7 +11,7 @@
  * row of the slot, and their promise is at least the highest of any of them.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { LOCAL_PREFIX } from '../rows/row-key.ts';
 import { speaksForSlot, slotOfRow, type RowName } from './owner-message.ts';
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import { compareVersions, maxVersion, type Version } from './version.ts';
@@ -33,8 +33,8 @@ const SLOT_FIELDS = 4;
 export class PromiseTable {
   /** Records in use are kept: one that is evicted raises the promise of its slot, and so of all its rows. */
   readonly rows: RowRecords;
-  /** Side by side, since every ACCEPT looks at both: see `slotField`. */
-  private readonly slots = new Float64Array(SLOT_COUNT * SLOT_FIELDS);
+  /** Side by side, since every ACCEPT looks at both: see `slotField`. The topology's register has the slot LOCAL_PREFIX. */
+  private readonly slots = new Float64Array((LOCAL_PREFIX + 1) * SLOT_FIELDS);
   private promisedBefore: Version;
   /** The highest stamp of a slot's floor. Nearly all ballots are newer, and need no look at their slot's. */
   private highestFloor = 0;

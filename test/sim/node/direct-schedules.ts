@@ -127,3 +127,22 @@ export async function forgottenOwnPromise(seed: number): Promise<string | undefi
   const isRight = told === ':1 :2' || told === ':2 :1';
   return stage.violations[0] ?? (isRight ? undefined : `two INCR were answered ${told}`);
 }
+
+/** Clients of all nodes write new keys of one slot all the time: transactions on that slot get their journal all the same, and soon. */
+export async function journalAmongDirect(seed: number): Promise<string | undefined> {
+  const stage = await open(seed, 'everysec');
+  const { loop, machines } = stage;
+  const untilUs = loop.nowUs + 3 * MOMENT_MS * 1000;
+  const wrong: string[] = [];
+  let last = 0;
+  const write = async (index: number, words: () => string[]): Promise<void> => {
+    while (loop.nowUs < untilUs) {
+      const reply = await stage.begin(index, ...words());
+      if (reply !== '+OK') wrong.push(`a write was answered ${reply}`);
+    }
+  };
+  const clients = Array.from({ length: 24 }, (_, i) => write(i % NODES.length, () => ['SET', `{t}${++last}`, 'v']));
+  await loop.settle(Promise.all([...clients, write(0, () => ['MSET', '{t}a', 'v', '{t}b', 'v'])]));
+  const isOpened = machines.some((machine) => clusterOf(machine).coordinator.journals?.metrics['journalsOpened'] === 1);
+  return stage.violations[0] ?? wrong[0] ?? (isOpened ? undefined : 'no journal was opened');
+}

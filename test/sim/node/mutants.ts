@@ -390,6 +390,16 @@ export const mutants = {
     schedule: 'collidingChanges',
     seed: 7,
   },
+  outbidsJournals: {
+    why: 'direct changes go on while a journal of their slot is being opened, whose writer then lacks rows',
+    file: 'repl/coordinator/coordinator.js',
+    find: 'this.journals?.keeps(slotOfRow(row)) === true',
+    replace: 'false',
+    nodes: 3,
+    swarm: {},
+    schedule: 'journalAmongDirect',
+    seed: 9,
+  },
   repairsAtAMajority: {
     why: 'a repair builds on the first owners that answer, and overwrites a write that only the last one has',
     file: 'repl/register/register-attempt.js',

@@ -6,7 +6,13 @@
 import { must } from '../../../src/assert.ts';
 import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
 import { noFaults } from '../disk.ts';
-import { collidingChanges, forgottenOwnPromise, lostDirectAnswers, staleProposer } from './direct-schedules.ts';
+import {
+  collidingChanges,
+  forgottenOwnPromise,
+  journalAmongDirect,
+  lostDirectAnswers,
+  staleProposer,
+} from './direct-schedules.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf } from './inside.ts';
 import { journalOfOldRows, lonelyJournal, restartedWriter, untoldEntry } from './journal-schedules.ts';
@@ -565,6 +571,7 @@ export const schedules = {
   staleProposer,
   lostDirectAnswers,
   forgottenOwnPromise,
+  journalAmongDirect,
 } as const satisfies Readonly<Record<string, Schedule>>;
 
 export type ScheduleName = keyof typeof schedules;
