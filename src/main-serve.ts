@@ -6,7 +6,6 @@
 
 import { messageOf } from './env.ts';
 import { isatty } from 'node:tty';
-import { setFlagsFromString } from 'node:v8';
 import { Config, ConfigError } from './config/config.ts';
 import { LmdbManifest } from './engine/manifest/lmdb.ts';
 import { followLoopDelay, servePage } from './env/http-page.ts';
@@ -14,6 +13,7 @@ import { createNodeEnv } from './env/node-env.ts';
 import { readFileLimit } from './env/boot.ts';
 import { type DirectoryLock, lockDirectory } from './env/lock.ts';
 import { notifySupervisor, removePidFile, type Supervisor, supervisorOf, Syslog, writePidFile } from './env/service.ts';
+import { tuneV8 } from './env/v8-flags.ts';
 import { createLog, type NodeLog } from './log.ts';
 import { syslogEntry } from './log-format.ts';
 import { isInBackground, startInBackground, tellForeground } from './main-daemon.ts';
@@ -120,12 +120,7 @@ class Service {
 
   async start(version: string): Promise<void> {
     const { config, log } = this;
-    // A node is a process for one core: parallel garbage collection takes time from its neighbours (8 % at P16).
-    setFlagsFromString('--no-parallel-scavenge');
-    // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
-    setFlagsFromString('--heap-growing-percent=200');
-    // What runs once a turn would be optimized only after tens of thousands of requests. Later versions of V8 have a tier for that.
-    if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
+    tuneV8();
     const env = createNodeEnv({ log });
     keepPrintsSecret(env.random);
     env.disk.makeDirectory(config.get('dir'));

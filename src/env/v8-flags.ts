@@ -1,0 +1,37 @@
+/** How V8 is set up for a node. */
+
+import { performance } from 'node:perf_hooks';
+import { setFlagsFromString } from 'node:v8';
+
+/** Bytecode that a function runs before V8 considers optimizing it: at first, and V8's own figure. */
+const EAGER_BUDGET = 12_000;
+const USUAL_BUDGET = 67_584;
+
+/** Seconds under load after which all that runs once a turn is optimized. */
+const WARM_SECONDS = 10;
+
+export function tuneV8(): void {
+  // A node is a process for one core: parallel garbage collection takes time from its neighbours (8 % at P16).
+  setFlagsFromString('--no-parallel-scavenge');
+  // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
+  setFlagsFromString('--heap-growing-percent=200');
+  // Later versions of V8 have a tier for that.
+  if (process.versions.node.startsWith('20.')) optimizeEarly();
+}
+
+/**
+ * What runs once a turn would be optimized only after tens of thousands of requests. Once it is, the same eagerness would go on to compile
+ * what hardly ever runs, with a tenth of the node's processor time.
+ */
+function optimizeEarly(): void {
+  setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);
+  let busySeconds = 0;
+  let before = performance.eventLoopUtilization();
+  const timer = setInterval(() => {
+    if (performance.eventLoopUtilization(before).utilization > 0.25) busySeconds++;
+    before = performance.eventLoopUtilization();
+    if (busySeconds < WARM_SECONDS) return;
+    setFlagsFromString(`--interrupt-budget=${USUAL_BUDGET}`);
+    clearInterval(timer);
+  }, 1_000).unref();
+}
