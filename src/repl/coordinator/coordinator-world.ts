@@ -10,7 +10,7 @@ import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
 import type { TransactionOutcome, TransactionRun } from '../transactions/transaction-run.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
-import type { OwnProposals } from '../owner/own-proposals.ts';
+import type { OwnProposals, Wanted } from '../owner/own-proposals.ts';
 import type { RowCopies } from '../owner/row-copies.ts';
 import type { OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
 import type { Held, RegisterLimits } from '../register/register-world.ts';
@@ -47,7 +47,7 @@ export interface CoordinatorOwner {
   whenDurable(sequence: number, run: () => void): void;
   held(row: RowName): Held<Uint8Array> | undefined;
   /** As `Owner.baseFor`. */
-  baseFor(row: RowName, ballot: Version, isReserved: boolean): Held<Uint8Array> | undefined;
+  baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
   readonly proposals: Pick<OwnProposals, 'begin' | 'end'>;
   /** Whether this owner has promised to refuse the ballot for all rows of the slot, and so probably the others too. */
   refusesAll(slot: number, ballot: Version): boolean;

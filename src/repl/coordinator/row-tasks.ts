@@ -46,6 +46,8 @@ export interface RowTask {
 
 /** A change that any owner may make (turns.ts). */
 export interface DirectTask extends RowTask {
+  /** `run` makes the same of any state that has no lock, and need not be given one. */
+  readonly isBlind?: boolean;
   /** In place of `done`: it has collided with another change, and nothing has happened. It is for the row's coordinator now. */
   collided(): void;
 }

@@ -101,7 +101,8 @@ export class Turns implements TurnListener {
     if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.underWay.has(row)) return false;
     const ballot = register.newBallot();
     // An owner that forwards a change could not make it itself: unless that is because of a reservation, the row needs one.
-    const held = ballot && owner.baseFor(row, ballot, learnersOf(task).length > 0);
+    const isReserved = learnersOf(task).length > 0;
+    const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
     const sent = new Sent(row, ballot, change, deadlineMs, route);
     sent.value = change.run(held.value, ballot, this.options.wholeOf(row));

@@ -21,6 +21,13 @@ import type { OwnerRows } from './owner-rows.ts';
  */
 const BUSY_ROW_MS = 50;
 
+export interface Wanted {
+  /** Only a row that is reserved for this node, which the change ends. */
+  readonly isReserved: boolean;
+  /** Its version without its state. */
+  readonly isBlind: boolean;
+}
+
 export class OwnProposals {
   private readonly rows: OwnerRows;
   private readonly promises: PromiseTable;
@@ -35,17 +42,15 @@ export class OwnProposals {
     this.promises = promises;
   }
 
-  /**
-   * A copy of the row, if it is small and a direct change of it may have this ballot. `isReserved`: only if it is reserved for this node,
-   * which that change ends. Throws `EngineError`.
-   */
-  baseFor(row: RowName, ballot: Version, isReserved: boolean): Held<Uint8Array> | undefined {
+  /** A copy of the row, if it is small and a direct change of it may have this ballot. Throws `EngineError`. */
+  baseFor(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
     if (rows.lookUpWhole(row) === lookup.MISS || rows.standsApart || rows.isLocked) return undefined;
     if (promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return undefined;
     const reservedFor = promises.reserved(row, rows.held);
     if (reservedFor === 0 ? isReserved : reservedFor !== ballot.actor || this.isBusy(row, ballot)) return undefined;
+    if (isBlind) return { version: rows.held, value: undefined };
     return rows.readState() ? { version: rows.held, value: rows.stateRead } : undefined;
   }
 

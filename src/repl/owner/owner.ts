@@ -50,7 +50,7 @@ import {
 import { ACCEPTED_BYTES, isDigestRequest, nameEndOf, nameStartOf, slotOfRequest } from '../register/owner-codec.ts';
 import { OwnerJournals } from '../journal/owner-journals.ts';
 import { MarkApply } from './mark-apply.ts';
-import { OwnProposals } from './own-proposals.ts';
+import { OwnProposals, type Wanted } from './own-proposals.ts';
 import { OwnerRecall } from './owner-recall.ts';
 import { OwnerRows } from './owner-rows.ts';
 import { OwnerSlots } from './owner-slots.ts';
@@ -398,12 +398,12 @@ export class Owner {
   }
 
   /** As `OwnProposals.baseFor`, if this node could take the change now. */
-  baseFor(row: RowName, ballot: Version, isReserved: boolean): Held<Uint8Array> | undefined {
+  baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
     if (!this.takesWrites || !this.owns(slot)) return undefined;
     try {
       const isFree = this.journals.learn(slot) && this.journals.isFree(slot);
-      return isFree ? this.proposals.baseFor(row, ballot, isReserved) : undefined;
+      return isFree ? this.proposals.baseFor(row, ballot, wanted) : undefined;
     } catch (error) {
       this.unableFor(error);
       return undefined;

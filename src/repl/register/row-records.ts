@@ -36,32 +36,25 @@ const MAX_EXPECTED = 512;
 
 /** The name that was hashed last: look-ups of one row come together, and in several tables. */
 let lastName: RowName = '';
-let lastHash = 0;
-/** The other 21 bits of its print. (Whole, it would be allocated anew for each name: it is no small integer.) */
-let lastRest = 0;
+/** Its print: 32 bits, and 21 more. (As one number it would be allocated anew for each name: it is no small integer.) */
+const last = new Int32Array(2);
 
-/** Secret parameters of the hash, so that clients cannot choose names that collide. */
-let firstA = 0x9e3779b9;
-let firstB = 0x85ebca6b;
-let factorA = 0x27d4eb2d;
-let factorB = 0x165667b1;
+/** Secret parameters of the hash, so that clients cannot choose names that collide: two first values, two odd factors. */
+const secret = Int32Array.of(0x9e3779b9, 0x85ebca6b, 0x27d4eb2d, 0x165667b1);
 
 /** Draws the secret parameters. Requires: no records yet. Simulations do without, since they must be reproducible. */
 export function keepPrintsSecret(random: Random): void {
   const drawn = new DataView(random.bytes(16).slice().buffer);
-  firstA = drawn.getInt32(0);
-  firstB = drawn.getInt32(4);
-  factorA = drawn.getInt32(8) | 1;
-  factorB = drawn.getInt32(12) | 1;
+  for (let i = 0; i < secret.length; i++) secret[i] = drawn.getInt32(4 * i) | Number(i >= 2);
 }
 
 /** Names are hashed two bytes a step; this stands for the second of a last step that has one. */
 const ODD = 0x1_0000;
 
-/** Sets `lastHash` (32 bits) and `lastRest` (21 bits) for the name. */
+/** Sets `last` for the name. */
 function hash(name: RowName): void {
-  let a = firstA;
-  let b = firstB;
+  let a = secret[0] as number;
+  let b = secret[1] as number;
   const end = name.length;
   for (let i = 0; i < end; i += 2) {
     const code = name.charCodeAt(i) | (i + 1 < end ? name.charCodeAt(i + 1) << 8 : ODD);
@@ -74,8 +67,8 @@ function hash(name: RowName): void {
 
 /** The same for the name in bytes[start, end). */
 function hashBytes(bytes: Uint8Array, start: number, end: number): void {
-  let a = firstA;
-  let b = firstB;
+  let a = secret[0] as number;
+  let b = secret[1] as number;
   for (let i = start; i < end; i += 2) {
     const code = (bytes[i] as number) | (i + 1 < end ? (bytes[i + 1] as number) << 8 : ODD);
     a = mixA(a, code);
@@ -86,11 +79,11 @@ function hashBytes(bytes: Uint8Array, start: number, end: number): void {
 }
 
 function mixA(a: number, code: number): number {
-  return Math.imul(((a << 5) | (a >>> 27)) ^ code, factorA);
+  return Math.imul(((a << 5) | (a >>> 27)) ^ code, secret[2] as number);
 }
 
 function mixB(b: number, code: number): number {
-  return Math.imul(((b << 13) | (b >>> 19)) ^ code, factorB);
+  return Math.imul(((b << 13) | (b >>> 19)) ^ code, secret[3] as number);
 }
 
 function finish(afterA: number, afterB: number): void {
@@ -101,12 +94,16 @@ function finish(afterA: number, afterB: number): void {
   a = Math.imul(a ^ (a >>> 13), 0xc2b2ae35);
   b = Math.imul(b ^ (b >>> 15), 0x2c1b3c6d);
   b = Math.imul(b ^ (b >>> 12), 0x297a2d39);
-  lastHash = a ^ (a >>> 16);
-  lastRest = (b ^ (b >>> 15)) >>> 11;
+  last[0] = a ^ (a >>> 16);
+  last[1] = (b ^ (b >>> 15)) >>> 11;
 }
 
-function printOf(hashed: number, rest: number): number {
-  return (hashed >>> 0) * 2 ** 21 + rest;
+function lastHash(): number {
+  return last[0] as number;
+}
+
+function lastPrint(): number {
+  return (lastHash() >>> 0) * 2 ** 21 + (last[1] as number);
 }
 
 export class RowRecords {
@@ -159,7 +156,7 @@ export class RowRecords {
   expect(bytes: Uint8Array, start: number, end: number): void {
     if (this.expectedCount === MAX_EXPECTED) return;
     hashBytes(bytes, start, end);
-    this.expected[this.expectedCount++] = lastHash;
+    this.expected[this.expectedCount++] = lastHash();
   }
 
   /** Touches the memory of all announced look-ups in parallel, where each look-up would wait for memory by itself. */
@@ -179,8 +176,8 @@ export class RowRecords {
   private findHashed(): number {
     const { index, numbers, width } = this;
     const mask = index.length - 1;
-    const print = printOf(lastHash, lastRest);
-    for (let i = lastHash & mask; index[i] !== 0; i = (i + 1) & mask) {
+    const print = lastPrint();
+    for (let i = lastHash() & mask; index[i] !== 0; i = (i + 1) & mask) {
       const candidate = ((index[i] as number) - 1) * width;
       if (numbers[candidate] === print) return candidate;
     }
@@ -204,9 +201,9 @@ export class RowRecords {
     }
     if (row !== lastName) hash(row);
     const at = place * this.width;
-    this.numbers[at] = printOf(lastHash, lastRest);
+    this.numbers[at] = lastPrint();
     this.numbers[at + SLOT_FIELD] = slotOfRow(row);
-    this.enter(place, lastHash);
+    this.enter(place, lastHash());
     this.lastFound = row;
     this.lastAt = at;
     return at;

@@ -318,6 +318,10 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     this.changeAtCoordinator();
   }
 
+  get isBlind(): boolean {
+    return this.host.handler.isPlainSet(this);
+  }
+
   collided(): void {
     this.changeAtCoordinator();
   }

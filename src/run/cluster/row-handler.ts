@@ -194,7 +194,7 @@ export class RowHandler {
   }
 
   /** Whether the new state depends on nothing but the words: neither on the row nor on policies, and nobody hears of it. */
-  private isPlainSet({ command, args }: RowCommand): boolean {
+  isPlainSet({ command, args }: RowCommand): boolean {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
     return this.ttlMsOf === undefined && this.dotOf === undefined && !this.server.notify.isActive;
   }
