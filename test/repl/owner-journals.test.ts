@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../src/assert.ts';
+import { latin1 } from '../../src/bytes.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import {
   decodeEntry,
@@ -16,8 +17,9 @@ import {
 import { Owner } from '../../src/repl/owner/owner.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
 import { type Version, ZERO_VERSION } from '../../src/repl/register/version.ts';
+import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { askNow, ballot, benchOwner, BenchView, rowOf, stringState, threeMembers } from './owner-bench.ts';
+import { ask, askNow, ballot, benchOwner, BenchView, rowOf, stringState, threeMembers } from './owner-bench.ts';
 
 const ROW = rowOf('key');
 const SLOT = slotOfRow(ROW);
@@ -95,3 +97,16 @@ for (const [what, closed, held] of [
     await owner.close();
   });
 }
+
+void test('all listeners hear of a journal that is got back from other owners, though requests have waited for it', async () => {
+  const state = new KeyspaceState();
+  const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()), state);
+  assert.equal(acceptJournal(owner, OPEN, ENTRY.version), 'accepted');
+  const waiting = ask(owner, { kind: 'prepare', row: ROW, ballot: ballot(9), have: ZERO_VERSION });
+  const heard: RowName[] = [];
+  state.listen({ isListening: true, wrote: (key, start, end) => void heard.push(latin1(key, start, end)) });
+  assert.ok(await owner.recall.restore(journalRowOf(SLOT), ballot(3), encodeJournal(CLOSED, ballot(3))));
+  assert.equal((await waiting).kind, 'promised');
+  assert.deepEqual(heard, [journalRowOf(SLOT)]);
+  await owner.close();
+});

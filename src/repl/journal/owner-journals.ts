@@ -404,7 +404,8 @@ export class OwnerJournals implements RowListener {
       this.homesKnown = Math.min(this.homesKnown, slot);
       this.states.fill(slotState.UNKNOWN);
     }
-    if (open !== undefined) takeUp(open);
+    // Others have yet to hear of the write that this is told of, and what waits would use its memory for other rows.
+    if (open !== undefined) this.parts.timers.atTurnEnd(() => takeUp(open));
   }
 
   close(): void {

@@ -64,7 +64,7 @@ export interface RowListener {
   /**
    * The row with the head key key[start, end) had the head `before`, and now has `after`; both are valid during the
    * call. undefined: it had none, or one under a flush mark. Rows that end by a mark, or leave this node with their
-   * slot, are not told one by one.
+   * slot, are not told one by one. It must not read or write rows, nor run what may: the next listener gets the same memory.
    */
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void;
   /** Rows of the slot have ended, or left, without being told one by one. */
