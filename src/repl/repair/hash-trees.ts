@@ -81,35 +81,43 @@ export class RowHasher {
   }
 
   /** Adds the row name[start, end) with this version to the slot whose words begin at `base`, or takes it away. */
-  toggle(key: Bytes, start: number, end: number, { stamp, actor }: Head, base: number): void {
+  toggle(key: Bytes, start: number, end: number, head: Head, base: number): void {
     const name = nameHash(key, start, end);
-    this.change(name, stamp, actor, base + 2 * (name >>> LEAF_SHIFT));
+    const hash = firstWord(name, head);
+    this.change(base + 2 * (name >>> LEAF_SHIFT), hash, secondWord(name, hash));
   }
 
   /** The row had the one version and now has the other. */
   replace(key: Bytes, start: number, end: number, before: Head, after: Head, base: number): void {
     const name = nameHash(key, start, end);
-    const at = base + 2 * (name >>> LEAF_SHIFT);
-    this.change(name, before.stamp, before.actor, at);
-    this.change(name, after.stamp, after.actor, at);
+    const was = firstWord(name, before);
+    const is = firstWord(name, after);
+    this.change(base + 2 * (name >>> LEAF_SHIFT), was ^ is, secondWord(name, was) ^ secondWord(name, is));
   }
 
-  private change(name: number, stamp: number, actor: number, at: number): void {
+  private change(at: number, first: number, second: number): void {
     const { changes, end } = this;
-    // Murmur3's mixing, with the name and the parts of the version as its blocks.
-    let hash = Math.imul(name ^ (stamp >>> 0), 0xcc9e2d51);
-    hash = (hash << 15) | (hash >>> 17);
-    hash = Math.imul(hash ^ Math.floor(stamp / 0x1_0000_0000), 0x85ebca6b);
-    hash ^= hash >>> 13;
-    hash = Math.imul(hash ^ actor, 0xc2b2ae35);
-    hash ^= hash >>> 16;
-    const other = Math.imul(hash ^ name, 0x1b873593);
     changes[end] = at;
-    changes[end + 1] = hash;
-    changes[end + 2] = other ^ (other >>> 15);
+    changes[end + 1] = first;
+    changes[end + 2] = second;
     this.end = end + 3;
     if (this.end === changes.length) this.applyChanges();
   }
+}
+
+/** Of the hash of a row: Murmur3's mixing, with its name and the parts of its version as the blocks. */
+function firstWord(name: number, { stamp, actor }: Head): number {
+  let hash = Math.imul(name ^ stamp, 0xcc9e2d51);
+  hash = (hash << 15) | (hash >>> 17);
+  hash = Math.imul(hash ^ (stamp * 2 ** -32), 0x85ebca6b);
+  hash ^= hash >>> 13;
+  hash = Math.imul(hash ^ actor, 0xc2b2ae35);
+  return hash ^ (hash >>> 16);
+}
+
+function secondWord(name: number, first: number): number {
+  const hash = Math.imul(first ^ name, 0x1b873593);
+  return hash ^ (hash >>> 15);
 }
 
 function nameHash(key: Bytes, start: number, end: number): number {
@@ -117,7 +125,7 @@ function nameHash(key: Bytes, start: number, end: number): number {
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
   hash ^= hash >>> 16;
   hash = Math.imul(hash, 0x85ebca6b);
-  return (hash ^ (hash >>> 13)) >>> 0;
+  return hash ^ (hash >>> 13);
 }
 
 export class HashTrees implements RowListener {

@@ -118,7 +118,7 @@ export const mutants = {
     find: 'if (sequence === undefined)',
     replace: 'if (sequence === null)',
     nodes: 3,
-    swarm: { ...cutting, ...busy },
+    swarm: { ...cutting, ...busy, isDirect: false },
     seed: 12,
   },
   takesUnknownForUnsent: {
