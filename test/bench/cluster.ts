@@ -1,7 +1,6 @@
 /**
  * Three nodes of Kvorum (N=3, quorum) on this machine beside one redis-server and beside three that know nothing of one
- * another, driven by redis-benchmark in turns. `spread`: a third of the clients at each node; `one`: all at one node,
- * which forwards what others coordinate.
+ * another, driven by redis-benchmark in turns. `spread`: a third of the clients at each node; `one`: all at one node.
  */
 
 import { writeFileSync } from 'node:fs';

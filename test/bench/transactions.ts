@@ -160,7 +160,7 @@ async function prepare([first]: readonly ServerProcess[], commands: readonly Wor
 }
 
 /**
- * Two hash tags whose changes the first server forwards, as it does most, and one that it coordinates. In one slot a SET would go
+ * Two hash tags that the first server does not coordinate, as it does not most, and one that it does. In one slot a SET would go
  * through the other's journal.
  */
 async function loneTags([first]: readonly ServerProcess[]): Promise<string[]> {

@@ -119,7 +119,7 @@ export const mutants = {
     replace: 'if (sequence === null)',
     nodes: 3,
     swarm: { ...cutting, ...busy, isDirect: false },
-    seed: 12,
+    seed: 7,
   },
   takesUnknownForUnsent: {
     why: 'a request whose connection broke counts as never sent, so that it is made again',
@@ -467,7 +467,7 @@ export const mutants = {
     replace: 'const hindrance = undefined;',
     nodes: 3,
     swarm: journaled,
-    seed: 8,
+    seed: 22,
   },
   writesPartOfEntry: {
     why: 'an owner writes only some of the rows that were changed together',
