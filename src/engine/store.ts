@@ -48,9 +48,9 @@ export interface Batch {
   readonly bytes: Uint8Array;
   /**
    * The last put added may overwrite the newest record of its key, if that is a put of the same size which is not
-   * being written to the log yet and which no snapshot or cursor sees. It then takes no more room, and `write` no new
-   * sequence. Cancelled by adding anything else. Requires: nothing else in the batch is about this key, and nobody
-   * still reads bytes of its old value that were found in this turn.
+   * being written to the log yet and which no snapshot or cursor sees. It then takes no more room, and no new
+   * sequence. Requires: no other put or delete in the batch has this key, and nobody still reads bytes of its old value
+   * that were found in this turn.
    */
   replaceLast(): void;
   delete(key: Uint8Array): void;

@@ -204,7 +204,7 @@ export class Dispatcher {
     try {
       this.forgetRun();
       reply = this.runHandler(view, command, args, context);
-      view.showsBytes = typeof reply !== 'number' && !(reply instanceof SimpleString);
+      view.showsBytes = mayShowRows(command, reply);
       this.commit(view, command);
       const parked = this.park(view, client, command, args, reply);
       if (parked !== undefined) return parked;
@@ -588,6 +588,12 @@ export class Dispatcher {
     }
     runs.length = 0;
   }
+}
+
+/** Whether a reply may refer to the bytes of rows. That of a script is made of Lua's strings. */
+function mayShowRows({ runs }: AnyCommand, reply: Reply | Promise<Reply>): boolean {
+  if (typeof reply === 'number' || reply instanceof SimpleString) return false;
+  return runs === undefined || runs === 'queue';
 }
 
 /** Whether the view changes rows: shared rows change only by their registers, never by this node alone. */

@@ -106,6 +106,8 @@ const rewriting = fc.array(
       { weight: 1, arbitrary: fc.constant([{ what: 'range', key: Uint8Array.of(0), to: Uint8Array.of(1) } as const]) },
       { weight: 1, arbitrary: fc.array(change, { maxLength: 2 }) },
     ),
+    /** A second put that may replace, which comes first in the batch. */
+    second: fc.option(fc.uint8Array({ minLength: 1, maxLength: 5 }), { nil: undefined, freq: 2 }),
     looksUp: fc.boolean(),
     staysApart: seldom,
     /** A snapshot is taken before it. */
@@ -115,8 +117,11 @@ const rewriting = fc.array(
   { maxLength: 30 },
 );
 
+const SECOND_KEY = Uint8Array.of(0, 0, 7, 0, 1, 2);
+
 test('a put over an older record changes nothing for who looks at an earlier state, nor for a replay', () => {
   let replaced = 0;
+  let replacedBoth = 0;
   fc.assert(
     fc.property(rewriting, (writes) => {
       const memtable = newMemtable();
@@ -126,12 +131,18 @@ test('a put over an older record changes nothing for who looks at an earlier sta
       const pins: { limit: number; state: Map<string, string> }[] = [];
       let last = FIRST_SEQUENCE - 1;
       let written = new Uint8Array(0);
-      for (const { key: own, value, others, looksUp, staysApart, isPinned, endsGroup } of writes) {
+      for (const { key: own, value, others, second, looksUp, staysApart, isPinned, endsGroup } of writes) {
         if (isPinned) pins.push({ limit: last, state: model.states.at(-1) as Map<string, string> });
         if (looksUp) memtable.get(own, own.length, found);
         batch.clear();
+        if (second !== undefined) {
+          const put = { what: 'put', key: SECOND_KEY, value: second } as const;
+          addTo(batch, put);
+          model.apply(put);
+          batch.replaceLast();
+        }
         for (const each of others) {
-          if (each.what !== 'range' && compareBytes(each.key, own) === 0) continue;
+          if (each.what !== 'range' && [own, SECOND_KEY].some((key) => compareBytes(each.key, key) === 0)) continue;
           addTo(batch, each);
           model.apply(each);
         }
@@ -140,6 +151,7 @@ test('a put over an older record changes nothing for who looks at an earlier sta
         if (!staysApart) batch.replaceLast();
         const appended = memtable.append(batch, pins.at(-1)?.limit ?? -1);
         replaced += batch.count - appended;
+        if (batch.count - appended === 2) replacedBoth++;
         last += appended;
         assert.equal(memtable.arena.lastSequence, last);
         if (endsGroup && memtable.arena.groupStart !== 0) {
@@ -160,6 +172,7 @@ test('a put over an older record changes nothing for who looks at an earlier sta
     { numRuns: 500 },
   );
   assert.ok(replaced > 100, `only ${replaced} records were written over`);
+  assert.ok(replacedBoth > 20, `only ${replacedBoth} batches wrote over two`);
 });
 
 test('an older record is not written over once a newer one has come, whichever key was looked up last', () => {

@@ -18,8 +18,9 @@ const KEPT_CAPACITY_BYTES = 1 << 20;
 export class WriteBatch implements Batch {
   count = 0;
   byteLength = 0;
-  /** Start of the last record if it may overwrite an older one; -1: it may not. */
-  replacing = -1;
+  /** Starts of the records that may overwrite older ones: replacing[0, replacingCount), ascending. */
+  readonly replacing: number[] = [];
+  replacingCount = 0;
   bytes: Uint8Array;
   /** The same memory as `bytes`. */
   words: Uint32Array;
@@ -45,7 +46,7 @@ export class WriteBatch implements Batch {
 
   replaceLast(): void {
     // A range delete in this batch is newer than the old record, and must not apply to the new one.
-    if (this.count > 0 && !this.#hasRange) this.replacing = this.#last;
+    if (this.count > 0 && !this.#hasRange) this.replacing[this.replacingCount++] = this.#last;
   }
 
   delete(key: Uint8Array): void {
@@ -69,7 +70,7 @@ export class WriteBatch implements Batch {
   clear(): void {
     this.count = 0;
     this.byteLength = 0;
-    this.replacing = -1;
+    this.replacingCount = 0;
     this.#hasRange = false;
     if (this.bytes.length > KEPT_CAPACITY_BYTES) this.#resize(FIRST_CAPACITY_BYTES);
   }
@@ -89,7 +90,6 @@ export class WriteBatch implements Batch {
     this.byteLength = end;
     this.count++;
     this.#last = start;
-    this.replacing = -1;
     return start + RECORD_HEADER_BYTES;
   }
 

@@ -9,7 +9,7 @@
  * Invariants:
  * - `sequence` of a record = `arena.firstSequence` + the number of records before it in the arena.
  * - Every key has exactly one hash slot; the chain behind it descends in sequence.
- * - `#lastOffset` is 0 or what slot `#lastSlot` holds; `#replaceable` is 0 or the newest record of its key.
+ * - `#lastOffset` is 0 or what slot `#lastSlot` holds.
  * - A record is overwritten only while its group is open, if it is the newest of its key, and if nobody sees it who
  *   would not see its replacement: so the new record may have the old one's sequence.
  * - Every key is either pending or in `SortedKeys`, never both.
@@ -17,7 +17,7 @@
  */
 
 import { assert } from '../../assert.ts';
-import { compareRanges } from '../../bytes.ts';
+import { compareRanges, copyInto } from '../../bytes.ts';
 import { Arena, FILE_HEADER_BYTES, GROUP_HEADER_BYTES } from '../log/arena.ts';
 import type { ExpectedHashes } from './expected-hashes.ts';
 import { type HashSecret, KeyHash } from './key-hash.ts';
@@ -119,8 +119,6 @@ export class Memtable {
   /** The last look-up: slot of the key, and offset of its newest record (0: not found). */
   #lastSlot = 0;
   #lastOffset = 0;
-  /** The record of the last `replaceLast`, if it is still the newest of its key; 0: unknown. */
-  #replaceable = 0;
   /** By prefix: the pending key added last (ordinal + 1; 0: none). */
   readonly #pendingHeads = new Uint32Array(PREFIXES);
   #pendingCount = 0;
@@ -164,70 +162,76 @@ export class Memtable {
   }
 
   /**
-   * Appends the records of the batch to the open group and indexes them. Returns their number, without the last one
-   * if it has replaced an older record. `pinned`: the newest sequence that a snapshot or cursor can see, -1: none.
+   * Appends the records of the batch to the open group and indexes them. Returns their number, without those that have
+   * replaced older records. `pinned`: the newest sequence that a snapshot or cursor can see, -1: none.
    */
   append(batch: WriteBatch, pinned = -1): number {
-    const arena = this.arena;
-    let { byteLength, count } = batch;
+    const { arena } = this;
+    const { byteLength, count, replacing } = batch;
     if (arena.end + GROUP_HEADER_BYTES + byteLength > arena.bytes.length || this.keyCount + count > this.#hardKeys) {
       this.#grow(byteLength, count);
     }
-    if (batch.replacing >= 0 && this.#replace(batch, pinned)) {
-      byteLength = batch.replacing;
-      if (--count === 0) return 0;
+    const before = arena.recordCount;
+    let from = 0;
+    for (let i = 0; i < batch.replacingCount; i++) {
+      const start = replacing[i] as number;
+      const length = this.#replace(batch, start, pinned);
+      if (length === 0) continue;
+      this.#appendPart(batch, from, start);
+      from = start + length;
     }
-    if (arena.groupStart === 0) arena.openGroup();
-    let at = arena.end;
-    const last = batch.replacing >= 0 && byteLength > batch.replacing ? at + batch.replacing : 0;
-    if (byteLength <= WORD_COPY_BYTES) {
-      const from = batch.words;
-      const to = arena.words;
-      const first = at >> 2;
-      for (let i = (byteLength >> 2) - 1; i >= 0; i--) to[first + i] = from[i] as number;
-    } else {
-      arena.bytes.set(batch.bytes.subarray(0, byteLength), at);
-    }
-    arena.end = at + byteLength;
-    for (let i = 0; i < count; i++) at = this.#index(at);
-    assert(at === arena.end, 'the records of a batch fill it');
-    if (last !== 0) this.#replaceable = last;
-    return count;
+    this.#appendPart(batch, from, byteLength);
+    return arena.recordCount - before;
   }
 
-  /** Overwrites the newest record of a key with the last record of the batch; false: that is not allowed. */
-  #replace(batch: WriteBatch, pinned: number): boolean {
+  #appendPart(batch: WriteBatch, start: number, end: number): void {
+    if (start === end) return;
     const { arena } = this;
-    const from = batch.words;
-    const fromWord = batch.replacing >> 2;
-    const keyLength = (from[fromWord] as number) & KEY_LENGTH_MASK;
-    const keyStart = batch.replacing + RECORD_HEADER_BYTES;
-    let offset = this.#replaceable;
-    if (offset === 0 || !this.#sameKey(offset, batch.bytes, keyStart, keyLength)) {
-      // A key that is written was usually just looked up.
-      offset = this.#lastOffset;
-      if (offset === 0 || !this.#sameKey(offset, batch.bytes, keyStart, keyLength)) return false;
+    if (arena.groupStart === 0) arena.openGroup();
+    let { end: at } = arena;
+    this.#copy(batch, start, end, at);
+    arena.end = at + end - start;
+    while (at < arena.end) at = this.#index(at);
+    assert(at === arena.end, 'the records of a batch fill it');
+  }
+
+  #copy({ bytes, words }: WriteBatch, start: number, end: number, at: number): void {
+    if (end - start > WORD_COPY_BYTES) {
+      copyInto(this.arena.bytes, at, bytes, start, end);
+      return;
     }
-    if (arena.groupStart === 0 || offset < arena.groupStart) return false;
+    const to = this.arena.words;
+    const shift = (at - start) >> 2;
+    for (let i = start >> 2; i < end >> 2; i++) to[shift + i] = words[i] as number;
+  }
+
+  /** Overwrites the newest record of its key with the record at `start` of the batch, and returns its length; 0: that is not allowed. */
+  #replace(batch: WriteBatch, start: number, pinned: number): number {
+    const { arena } = this;
+    if (arena.groupStart === 0) return 0;
+    const from = batch.words;
+    const fromWord = start >> 2;
+    const keyLength = (from[fromWord] as number) & KEY_LENGTH_MASK;
+    const keyStart = start + RECORD_HEADER_BYTES;
+    // A key that is written was usually just looked up.
+    let offset = this.#lastOffset;
+    if (offset === 0 || !this.#sameKeyWords(offset, from, fromWord)) {
+      offset = this.#newest(this.#hashes.ofWords(from, keyStart >> 2, keyLength), batch.bytes, keyStart, keyLength);
+    }
+    if (offset < arena.groupStart) return 0;
     const to = arena.words;
     const word = offset >> 2;
     const valueLength = from[fromWord + 1] as number;
     const length = recordBytes(keyLength, valueLength);
     // Both are puts with one key.
-    if (to[word] !== from[fromWord] || recordBytes(keyLength, to[word + 1] as number) !== length) return false;
+    if (to[word] !== from[fromWord] || recordBytes(keyLength, to[word + 1] as number) !== length) return 0;
     const sequence = this.firstSequence + (to[word + 2] as number);
-    if (sequence <= pinned) return false;
     const range = this.rangeDeletes.at(-1);
-    if (range !== undefined && range.sequence > sequence) return false;
+    if (sequence <= pinned || (range !== undefined && range.sequence > sequence)) return 0;
     to[word + 1] = valueLength;
-    if (length <= WORD_COPY_BYTES) {
-      for (let i = (length >> 2) - 1; i >= RECORD_HEADER_BYTES >> 2; i--) to[word + i] = from[fromWord + i] as number;
-    } else {
-      const end = batch.replacing + length;
-      arena.bytes.set(batch.bytes.subarray(keyStart, end), offset + RECORD_HEADER_BYTES);
-    }
-    this.#replaceable = offset;
-    return true;
+    const kept = (RECORD_HEADER_BYTES + keyLength) & ~3;
+    this.#copy(batch, start + kept, start + length, offset + kept);
+    return length;
   }
 
   /**
@@ -276,9 +280,8 @@ export class Memtable {
     }
     const last = this.#lastOffset;
     // A key that is written was usually just looked up.
-    if (last !== 0 && this.#sameKeys(last, at, keyLength)) {
+    if (last !== 0 && this.#sameKeyWords(last, words, word)) {
       words[word + 3] = last;
-      if (last === this.#replaceable) this.#replaceable = 0;
       this.#slots[this.#lastSlot + 1] = at;
       this.#lastOffset = at;
       return end;
@@ -289,9 +292,8 @@ export class Memtable {
     for (;;) {
       const offset = slots[slot + 1] as number;
       if (offset === 0) break;
-      if (slots[slot] === hash && this.#sameKeys(offset, at, keyLength)) {
+      if (slots[slot] === hash && this.#sameKeyWords(offset, words, word)) {
         words[word + 3] = offset;
-        if (offset === this.#replaceable) this.#replaceable = 0;
         slots[slot + 1] = at;
         return end;
       }
@@ -449,18 +451,17 @@ export class Memtable {
     return true;
   }
 
-  /** Whether the records at two offsets, of which the second has this key length, have the same key. */
-  #sameKeys(a: number, b: number, keyLength: number): boolean {
-    const { words, bytes } = this.arena;
-    if (((words[a >> 2] as number) & KEY_LENGTH_MASK) !== keyLength) return false;
-    const aWord = (a + RECORD_HEADER_BYTES) >> 2;
-    const bWord = (b + RECORD_HEADER_BYTES) >> 2;
+  /** Whether the record at `offset` has the key of the one that begins at words[word]. */
+  #sameKeyWords(offset: number, words: Uint32Array, word: number): boolean {
+    const own = this.arena.words;
+    const keyLength = (words[word] as number) & KEY_LENGTH_MASK;
+    if (((own[offset >> 2] as number) & KEY_LENGTH_MASK) !== keyLength) return false;
+    const a = (offset + RECORD_HEADER_BYTES) >> 2;
+    const b = word + (RECORD_HEADER_BYTES >> 2);
     const whole = keyLength >> 2;
-    for (let i = 0; i < whole; i++) if (words[aWord + i] !== words[bWord + i]) return false;
-    for (let i = keyLength & ~3; i < keyLength; i++) {
-      if (bytes[a + RECORD_HEADER_BYTES + i] !== bytes[b + RECORD_HEADER_BYTES + i]) return false;
-    }
-    return true;
+    for (let i = 0; i < whole; i++) if (own[a + i] !== words[b + i]) return false;
+    const restMask = (1 << ((keyLength & 3) * 8)) - 1;
+    return restMask === 0 || (((own[a + whole] as number) ^ (words[b + whole] as number)) & restMask) === 0;
   }
 
   /** The hash used by the slots: see key-hash.ts. */
