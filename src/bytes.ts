@@ -32,7 +32,13 @@ export function textOf(bytes: Uint8Array): string {
 /** Up to this length bytes are copied one by one, which is faster than creating a view. */
 const SHORT = 64;
 
-const short = Buffer.allocUnsafeSlow(SHORT);
+/** What `toString` and `write` call in the end, once they have made out the encoding: that takes as long again. */
+export interface Latin1Buffer extends Buffer {
+  latin1Slice(start: number, end: number): string;
+  latin1Write(text: string, at: number, length: number): number;
+}
+
+const short = Buffer.allocUnsafeSlow(SHORT) as Latin1Buffer;
 
 /** Up to this length V8 joins texts at once; a longer one would be a pair of texts, to be joined later. */
 export const JOINED_TEXT = 12;
@@ -43,7 +49,7 @@ export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string
   if (length <= JOINED_TEXT) return shortText(bytes, start, Math.max(length, 0));
   if (length <= SHORT) {
     for (let i = 0; i < length; i++) short[i] = bytes[start + i] as number;
-    return short.toString('latin1', 0, length);
+    return short.latin1Slice(0, length);
   }
   return bufferOf(bytes).toString('latin1', start, end);
 }

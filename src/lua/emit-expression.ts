@@ -394,8 +394,8 @@ export class ExpressionWriter {
     return constant instanceof LuaFunction && SINGLE.has(constant);
   }
 
-  /** All results of a call. `isTail`: it takes the place of the present one. */
-  protected call(expression: Call, isTail = false): string {
+  /** All results of a call. `as`: it takes the place of the present one, or nobody takes its results. */
+  protected call(expression: Call, as?: 'tail' | 'statement'): string {
     const { callee, method, args, line } = expression;
     return this.within(() => {
       const before: string[] = [];
@@ -422,10 +422,12 @@ export class ExpressionWriter {
       if (isKnown && CALLS_BACK.has(constant)) this.home.isBrief = false;
       const apply = (more: string): string => {
         const all = [...given, more].filter(Boolean).join();
-        if (isKnown && isAlwaysPlain) return `${target}.plain(${all})`;
+        if (isKnown && isAlwaysPlain) {
+          return `${target}.${as === 'statement' && constant.forEffect !== undefined ? 'forEffect' : 'plain'}(${all})`;
+        }
         if (!this.isPausable)
           return `(${target} instanceof LuaFunction?${target}:callable(${target},${site})).plain(${all})`;
-        const now = isTail ? `(run.tail=m.pausable(${all}),TAIL)` : `yield m.pausable(${all})`;
+        const now = as === 'tail' ? `(run.tail=m.pausable(${all}),TAIL)` : `yield m.pausable(${all})`;
         const found = isKnown ? target : `${target} instanceof LuaFunction?${target}:callable(${target},${site})`;
         return `((m=${found}).pausable===undefined?m.plain(${all}):${now})`;
       };

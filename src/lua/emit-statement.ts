@@ -89,7 +89,7 @@ class FunctionWriter extends ExpressionWriter {
       case 'assign':
         return this.assign(statement.targets, statement.values);
       case 'call':
-        return `${this.call(statement.call)};`;
+        return `${this.call(statement.call, 'statement')};`;
       case 'do':
         return `{${this.block(statement.block)}}`;
       case 'while': {
@@ -132,7 +132,7 @@ class FunctionWriter extends ExpressionWriter {
     const [only] = values;
     if (only === undefined) return 'return NONE;';
     if (values.length === 1) {
-      return `return ${only.kind === 'call' ? this.call(only, true) : this.values(only)};`;
+      return `return ${only.kind === 'call' ? this.call(only, 'tail') : this.values(only)};`;
     }
     return `return ${this.list(values)};`;
   }

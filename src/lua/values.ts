@@ -26,6 +26,8 @@ export class LuaFunction {
   readonly plain: Plain;
   /** Runs it so that it can pause; undefined: `plain` is short. Only functions in `CALLS_BACK` may change it. */
   pausable: Pausable | undefined;
+  /** As `plain`, for a call whose results nobody takes; of some functions of libraries. */
+  forEffect: Plain | undefined = undefined;
 
   constructor(plain: Plain, pausable?: Pausable) {
     this.plain = plain;
@@ -81,7 +83,7 @@ export function all(results: Results): readonly LuaValue[] {
 // --- tables ----------------------------------------------------------------------------------------------------------
 
 /** Up to this many keys are compared one by one. */
-export const FEW_KEYS = 8;
+export const FEW_KEYS = 16;
 
 /** Positions of a traversal from here on are those of `keys`. */
 const KEYS_AT = 2 ** 30;
@@ -137,7 +139,7 @@ export class LuaTable {
     if (keys.length === 0) return table;
     table.keys = keys;
     table.values = values;
-    table.room = keys.length > 4 ? FEW_KEYS : 4;
+    table.room = Math.max(keys.length, 4);
     return table;
   }
 

@@ -210,6 +210,22 @@ test('INFO counts what happens, and CONFIG RESETSTAT forgets it', async () => {
   await worker.close();
 });
 
+test('INFO counts each call of a loop in a script, and a call whose result nobody takes still fails', async () => {
+  await admin.call('CONFIG', 'RESETSTAT');
+  const loop = `for i = 1, 300 do
+    redis.call('set', KEYS[1], i % 3 == 0 and 'x' or i)
+    redis.pcall('incr', KEYS[1])
+    redis.pcall('get')
+  end
+  redis.call('incr', KEYS[1])`;
+  const reply = await admin.call('EVAL', loop, '1', 'looped');
+  assert.match(JSON.stringify(reply), /ERR value is not an integer.*user_script:6/);
+  const stats = text(await admin.call('INFO', 'commandstats'));
+  assert.match(stats, /^cmdstat_set:calls=300,.*rejected_calls=0,failed_calls=0\r$/m);
+  assert.match(stats, /^cmdstat_incr:calls=301,.*rejected_calls=0,failed_calls=101\r$/m);
+  assert.match(stats, /^cmdstat_get:calls=0,.*rejected_calls=300,failed_calls=0\r$/m);
+});
+
 test('SLOWLOG and LATENCY keep what took long', async () => {
   await set('slowlog-log-slower-than', '20000', 'latency-monitor-threshold', '20');
   await admin.call('DEBUG', 'SLEEP', '0.03');

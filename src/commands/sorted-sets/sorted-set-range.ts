@@ -165,10 +165,13 @@ function requestOf(args: Args, words: Form): Request {
   }
   const first = words.key + 1;
   const [min, max] = reverse && by !== 'rank' ? [first + 1, first] : [first, first + 1];
-  const rest = { reverse, withScores, offset, limit };
-  if (by === 'score') return { bounds: { by, range: scoreRangeAt(args, min, max) }, ...rest };
-  if (by === 'lex') return { bounds: { by, range: lexRangeAt(args, min, max) }, ...rest };
-  return { bounds: { by, start: clampedIntegerOf(args, min), stop: clampedIntegerOf(args, max) }, ...rest };
+  return { bounds: boundsAt(args, by, min, max), reverse, withScores, offset, limit };
+}
+
+function boundsAt(args: Args, by: By, min: number, max: number): Request['bounds'] {
+  if (by === 'score') return { by, range: scoreRangeAt(args, min, max) };
+  if (by === 'lex') return { by, range: lexRangeAt(args, min, max) };
+  return { by, start: clampedIntegerOf(args, min), stop: clampedIntegerOf(args, max) };
 }
 
 /** Members [skip, skip + most) of a walk over a range. */

@@ -344,7 +344,9 @@ export class Elements {
     const { sorted } = this;
     for (let i = sorted.length; i < staged.length; i++) {
       const change = staged[i] as StagedElement;
-      sorted.splice(placeIn(sorted, change.tag, change.key), 0, change);
+      const place = placeIn(sorted, change.tag, change.key);
+      for (let at = i; at > place; at--) sorted[at] = sorted[at - 1] as StagedElement;
+      sorted[place] = change;
     }
     return sorted;
   }

@@ -57,15 +57,16 @@ export class CommandStat {
     this.name = name;
   }
 
-  record(us: number, failed: boolean, tracked: boolean): void {
-    this.calls++;
-    this.totalUs += us;
-    if (failed) this.failed++;
+  /** `us`: of each of the calls. */
+  record(us: number, failed: boolean, tracked: boolean, calls = 1): void {
+    this.calls += calls;
+    this.totalUs += us * calls;
+    if (failed) this.failed += calls;
     if (!tracked) return;
     if (this.times === NO_TIMES) this.times = new Float64Array(BUCKETS);
     const bucket = bucketOf(us);
-    this.times[bucket] = (this.times[bucket] as number) + 1;
-    this.timed++;
+    this.times[bucket] = (this.times[bucket] as number) + calls;
+    this.timed += calls;
   }
 
   /** The time in µs that `percentile` percent of the calls did not exceed; 0 without calls. */

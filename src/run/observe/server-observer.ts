@@ -127,13 +127,13 @@ export class ServerObserver implements CommandObserver {
     const { server } = this;
     const { monitors } = server;
     if (line !== undefined) monitors.show(line.client, line.args, server.wallClockUs.now());
-    for (const { command, stat, args, database, tookUs, outcome } of calls) {
+    for (const { command, stat, args, database, tookUs, times, outcome } of calls) {
       if (outcome === 'rejected') {
-        stat.rejected++;
+        stat.rejected += times;
         continue;
       }
-      server.commandsRun++;
-      stat.record(tookUs, outcome === 'failed', this.isTracking);
+      server.commandsRun += times;
+      stat.record(tookUs, outcome === 'failed', this.isTracking, times);
       if (args === undefined || command.flags.includes('skip_monitor') || command.flags.includes('admin')) continue;
       monitors.show({ database, connection: SCRIPT }, args, server.wallClockUs.now());
     }

@@ -44,8 +44,8 @@ export const AGAIN: unique symbol = Symbol('again');
 export interface ScriptRun {
   /** The protocol version of the replies that the script gets. */
   resp: 2 | 3;
-  /** Runs a command, as the script's own words. `{err=}` if it fails. */
-  call(words: readonly LuaValue[]): LuaValue | typeof AGAIN;
+  /** Runs a command, as the script's own words. `{err=}` if it fails; otherwise nil unless the result `isTaken`. */
+  call(words: readonly LuaValue[], isTaken: boolean): LuaValue | typeof AGAIN;
   mayCall(words: readonly LuaValue[]): boolean | undefined;
   log(level: number, text: string): void;
 }
@@ -142,18 +142,20 @@ function commandFunction(script: () => ScriptRun, raises: boolean): LuaFunction 
       throw new LuaError(value, run.site);
     return value;
   };
-  return calling(
-    (...words) => settle(script().call(words) as LuaValue),
+  const made = calling(
+    (...words) => settle(script().call(words, true) as LuaValue),
     function* (...words): Steps {
       const { site } = run;
       for (;;) {
-        const value = script().call(words);
+        const value = script().call(words, true);
         if (value !== AGAIN) return settle(value);
         yield;
         run.site = site;
       }
     },
   );
+  made.forEffect = (...words) => settle(script().call(words, false) as LuaValue);
+  return made;
 }
 
 /** `version`: Redis's, as `7.0.15`. */

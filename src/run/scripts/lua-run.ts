@@ -12,7 +12,7 @@ import { run } from '../../lua/run-state.ts';
 import { siteAt, sitesOf } from '../../lua/sites.ts';
 import type { LuaTable, LuaValue } from '../../lua/values.ts';
 import { Miss } from '../../repl/rows/miss.ts';
-import type { Reply } from '../../commands/reply.ts';
+import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { Deeds } from './lua-deeds.ts';
 import { AGAIN, areWords, RetryableMiss, type ScriptRun, type ScriptWorld } from './lua-redis.ts';
 import { luaValueOf, marked } from './lua-values.ts';
@@ -105,7 +105,7 @@ export class LuaRunState implements ScriptRun {
     return this.isPausable && this.deeds.isRepeating;
   }
 
-  call(words: readonly LuaValue[]): LuaValue | typeof AGAIN {
+  call(words: readonly LuaValue[], isTaken: boolean): LuaValue | typeof AGAIN {
     const { world, resp } = this;
     if (this.isRepeating && words.length > 0 && areWords(words)) return this.repeat(words);
     if (words.length === 0) return marked('err', 'ERR Please specify at least one argument for this redis lib call');
@@ -120,7 +120,7 @@ export class LuaRunState implements ScriptRun {
     } catch (thrown) {
       return this.interrupted(thrown, world);
     }
-    const value = luaValueOf(reply, resp);
+    const value = isTaken || reply instanceof ErrorReply ? luaValueOf(reply, resp) : undefined;
     if (!this.isPausable) this.deeds.add(words, value, reply, resp);
     return value;
   }

@@ -1,15 +1,12 @@
 /** The words of a command that a script runs. */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY, JOINED_TEXT, type Latin1Buffer } from '../../bytes.ts';
 import { formatG } from '../../lua/number-text.ts';
 import type { LuaValue } from '../../lua/values.ts';
 import { Args } from '../../commands/args.ts';
 import { writeWhole } from '../../integer-text.ts';
 
 const CHUNK_BYTES = 64 * 1024;
-
-/** Up to this length a loop is faster than a call of the runtime. */
-const SHORT = 24;
 
 /** More than the word of any number. */
 const NUMBER_BYTES = 32;
@@ -35,6 +32,8 @@ class SiteWords {
   readonly args = new Args(EMPTY, 4);
   /** What `args` was made of. */
   values = NO_WORDS;
+  /** A bit for each word that has differed, until the chunk is full: comparing a text that was just joined takes as long as writing it. */
+  varying = 0;
 }
 
 /**
@@ -43,9 +42,9 @@ class SiteWords {
  * script, and are not written again: so the words of a command lie anywhere in the chunk, in any order.
  */
 export class WordWriter {
-  private chunk = Buffer.alloc(0);
+  private chunk = Buffer.alloc(0) as Latin1Buffer;
   /** The same memory. Views of it take half the time of those of a `Buffer`. */
-  private bytes = EMPTY;
+  private bytes: Uint8Array = EMPTY;
   private at = 0;
   private readonly sites: (SiteWords | undefined)[] = Array.from({ length: SITES }, () => undefined);
 
@@ -60,9 +59,12 @@ export class WordWriter {
     for (let i = 0; i < values.length; i++) {
       const value = values[i];
       // 0 and -0 are equal, but not the same word.
-      if (i < last.length && value === last[i] && value !== 0) {
-        args.count++;
-        continue;
+      if (i < last.length && (known.varying & (1 << i)) === 0) {
+        if (value === last[i] && value !== 0) {
+          args.count++;
+          continue;
+        }
+        known.varying |= 1 << i;
       }
       if (typeof value !== 'string' && typeof value !== 'number') return undefined;
       const start = this.at;
@@ -77,12 +79,13 @@ export class WordWriter {
   /** The chunk is full: all words go into the next one. */
   private writeAnew(values: readonly LuaValue[], site: number): Args | undefined {
     const length = values.reduce((sum: number, value) => sum + roomFor(value), 0);
-    this.chunk = Buffer.allocUnsafeSlow(Math.max(length, CHUNK_BYTES));
+    this.chunk = Buffer.allocUnsafeSlow(Math.max(length, CHUNK_BYTES)) as Latin1Buffer;
     this.bytes = new Uint8Array(this.chunk.buffer);
     this.at = 0;
     for (const known of this.sites) {
       if (known === undefined) continue;
       known.values = NO_WORDS;
+      known.varying = 0;
       known.args.bytes = EMPTY;
     }
     return this.write(values, site);
@@ -96,8 +99,9 @@ export class WordWriter {
   private text(word: string): number {
     const { bytes, at } = this;
     const { length } = word;
-    if (length <= SHORT) for (let i = 0; i < length; i++) bytes[at + i] = word.charCodeAt(i);
-    else this.chunk.write(word, at, 'latin1');
+    // A longer one may be a pair of texts, which `charCodeAt` would have joined first.
+    if (length <= JOINED_TEXT) for (let i = 0; i < length; i++) bytes[at + i] = word.charCodeAt(i);
+    else this.chunk.latin1Write(word, at, length);
     return at + length;
   }
 }

@@ -8,7 +8,6 @@ import { rowType } from '../../repl/rows/head.ts';
 import type { AnyCommand } from '../client.ts';
 import { type TopicKind, topicKind } from '../pubsub/pubsub-topics.ts';
 import { isWrite, mayReplicate } from '../../commands/command.ts';
-import type { TracedCall } from './script-trace.ts';
 import { readsWhole } from './script-wholes.ts';
 
 /** Spellings that are kept: there are some 300 commands. */
@@ -29,8 +28,8 @@ export class CallPace {
   private calls = 0;
   /** Of the last call that was timed. */
   tookUs = 0;
-  /** What was last noted of a call. */
-  noted: TracedCall | undefined = undefined;
+  /** Where in its script's trace the last call was noted. */
+  notedAt = 0;
 
   isNextTimed(): boolean {
     const { calls } = this;

@@ -214,22 +214,18 @@ class CallingScript implements ScriptWorld {
   }
 
   private note({ command, pace }: KnownCommand, args: Args, tookUs: number, outcome: TracedCall['outcome']): void {
+    const { monitors, commandStats } = this.context.server;
+    const { calls } = this.trace;
     // Its words are the script's, and may be gone when the script has ended.
-    const shown = this.context.server.monitors.active ? args.copy() : undefined;
-    const { database } = this.client;
-    let { noted } = pace;
-    // Most calls are alike: a note of its own for each would outlive the other objects of a loop.
-    const isAlike =
-      noted !== undefined &&
-      noted.tookUs === tookUs &&
-      noted.outcome === outcome &&
-      noted.database === database &&
-      noted.args === shown;
-    if (!isAlike) {
-      const stat = this.context.server.commandStats.of(command);
-      pace.noted = noted = { command, stat, args: shown, database, tookUs, outcome };
+    const shown = monitors.active ? args.copy() : undefined;
+    const noted = pace.notedAt < calls.length ? calls[pace.notedAt] : undefined;
+    if (noted?.command === command && noted.tookUs === tookUs && noted.outcome === outcome && noted.args === shown) {
+      noted.times++;
+      return;
     }
-    this.trace.calls.push(noted as TracedCall);
+    const { database } = this.client;
+    const stat = commandStats.of(command);
+    pace.notedAt = calls.push({ command, stat, args: shown, database, tookUs, times: 1, outcome }) - 1;
   }
 
   private answer({ command, publishes, readsWhole }: KnownCommand, args: Args): Reply {

@@ -21,7 +21,10 @@ export interface TracedCall {
   /** Copied; undefined: nobody is in MONITOR. */
   readonly args: Args | undefined;
   readonly database: number;
+  /** Of each. */
   readonly tookUs: number;
+  /** Calls that were alike; one, if MONITOR is to show it. */
+  times: number;
   /** `rejected`: it was refused before it ran. */
   readonly outcome: 'done' | 'failed' | 'rejected';
 }
