@@ -30,16 +30,11 @@ export class AbleMembers {
     return all.every((id) => this.knows(id));
   }
 
-  /** The connection to this member has ended, or there is one again: it may have come back in another release. */
-  forget(name: string): void {
+  /** The connection to this member has ended, or there is one again: it may have come back in another release. `asksNow`: else when it is needed. */
+  met(name: string, asksNow: boolean): void {
     this.able.delete(name);
-  }
-
-  /** As `forget`; if it is there, it is asked at once. */
-  met(name: string, isThere: boolean): void {
-    this.forget(name);
     const member = this.view.topology?.members.find(({ identity }) => identity === name)?.id;
-    if (isThere && member !== undefined) void this.greet(member);
+    if (asksNow && member !== undefined) void this.greet(member);
   }
 
   private greet(member: MemberId): Promise<void> {

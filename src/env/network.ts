@@ -55,6 +55,10 @@ interface HandleOwner {
   _handle: { readonly fd?: number } | null | undefined;
 }
 
+function withHandle(socket: Socket): HandleOwner {
+  return socket as unknown as HandleOwner;
+}
+
 type HandleSocketOptions = SocketConstructorOpts & { readonly handle: unknown; readonly onread: OnReadOpts };
 
 function plainAddress(address: string | undefined, port: number | undefined): string {
@@ -92,7 +96,7 @@ class NodeConnection implements Connection {
     const socket = this.#socket;
     this.peer = file === undefined ? plainAddress(socket.remoteAddress, socket.remotePort) : `${file}:0`;
     this.local = file === undefined ? plainAddress(socket.localAddress, socket.localPort) : this.peer;
-    if (!this.#copies) this.#descriptor = (socket as unknown as HandleOwner)._handle?.fd ?? -1;
+    if (!this.#copies) this.#descriptor = withHandle(socket)._handle?.fd ?? -1;
     socket.on('close', () => this.#events?.onClose());
     socket.on('end', () => this.#ended());
     this.#events = events(this);
@@ -304,7 +308,7 @@ export class NodeNetwork implements Network {
   }
 
   #accept(carrier: Socket, events: (connection: Connection) => ConnectionEvents, file?: string): void {
-    const owner = carrier as unknown as HandleOwner;
+    const owner = withHandle(carrier);
     const handle = owner._handle;
     // The peer may have gone already; then node:net has closed the handle.
     if (handle === null || handle === undefined) return;

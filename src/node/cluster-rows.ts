@@ -203,7 +203,7 @@ export class ClusterRows {
     const { bus, calls, config, env, identity, keeper } = this.options;
     const greeting = { method: busMethod.DIRECT, payload: EMPTY };
     const direct = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
-    bus.onHealth((name) => direct.forget(name));
+    bus.onHealth((name) => direct.met(name, false));
     calls.serve(busMethod.DIRECT, (_arrival, answer) => answer(EMPTY));
     return new Coordinator({
       env,

@@ -154,7 +154,7 @@ export class Node {
           const expected = this.cluster?.isShared === true ? this.cluster.expected : keyspace.expected;
           expected.expect(keyspace.physicalDatabase(client.database), keys);
         },
-        execute: (client, args, follows) => transfer.refusal(args) ?? dispatcher.execute(client, args, follows),
+        onRequest: (client, args, follows) => transfer.refusal(args) ?? dispatcher.execute(client, args, follows),
         sequenceToAwait: () => dispatcher.sequenceToAwait(),
         leaving: (client) => silence(server, client),
         closed: (client) => dismiss(server, client),

@@ -9,21 +9,21 @@ import type { ErrorReply, Reply } from '../commands/reply.ts';
 export interface CommandPort<Client> {
   /** A connection was accepted. An `ErrorReply` refuses it: the text is sent and the connection closed. */
   open(connection: ClientConnection): Client | ErrorReply;
-  /** `execute` will probably be called for these keys in a moment. The ranges are valid until the call returns. */
+  /** `onRequest` will probably be called for these keys in a moment. The ranges are valid until the call returns. */
   expect(client: Client, keys: Args): void;
   /**
    * Runs one command and replies now or later. Later commands of this client wait for a promise, but not for a
    * `PendingReply`. `AfterPending` asks to be called again with the same words once the replies under way are sent.
    *
-   * `args` and all views of it are valid only until `execute` returns, even if it returns a promise: the memory is
+   * `args` and all views of it are valid only until `onRequest` returns, even if it returns a promise: the memory is
    * the read buffer of all connections. Whoever needs them longer takes `args.copy()`.
    *
    * `follows`: the command arrived together with the previous one, and is run right after it.
    */
-  execute(client: Client, args: Args, follows: boolean): Reply | Promise<Reply> | PendingReply | AfterPending;
+  onRequest(client: Client, args: Args, follows: boolean): Reply | Promise<Reply> | PendingReply | AfterPending;
   /**
    * The highest sequence of the store that the last command has read or written; 0 for none. Called right after
-   * `execute`, and for a promised reply when it has settled. Other commands may have run by then, so the result must
+   * `onRequest`, and for a promised reply when it has settled. Other commands may have run by then, so the result must
    * cover all of them (the highest of all does).
    */
   sequenceToAwait(): number;

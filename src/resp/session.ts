@@ -127,7 +127,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private overSoftSinceSeconds = -1;
   /** Replies under way, and finished ones after them. */
   private readonly underWay = new ReplyQueue();
-  /** In `CommandPort.execute`: what is pushed now may belong to the command, and comes after its reply. */
+  /** In `CommandPort.onRequest`: what is pushed now may belong to the command, and comes after its reply. */
   private isExecuting = false;
   /** What is to be sent behind the one reply that is awaited. */
   private readonly behind: Reply[] = [];
@@ -348,7 +348,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.modeBefore = this.replyMode;
     this.isModeNew = false;
     this.isExecuting = true;
-    const reply = this.port.execute(this.client as Client, args, follows);
+    const reply = this.port.onRequest(this.client as Client, args, follows);
     this.isExecuting = false;
     if (reply instanceof Promise) {
       this.halted |= halt.AWAITING;

@@ -186,7 +186,7 @@ export class Dispatcher {
     try {
       const parked =
         command.blocks === undefined ? undefined : this.server.blocked.shared?.start(client, command, args);
-      const reply = parked ?? cluster.run(client, command, args, this.server.env.clock.monotonicUs());
+      const reply = parked ?? cluster.carryOut(client, command, args, this.server.env.clock.monotonicUs());
       // Whatever EXEC answers, the transaction is over.
       if (reply !== undefined && command.runs === 'queue') forgetTransaction(client);
       return reply instanceof Promise ? this.orError(reply) : reply;

@@ -110,7 +110,7 @@ class Scene {
     const { coordinator } = this.anyNode();
     const deadlineMs = this.cluster.kernel.nowMs + 500;
     if (operation.kind === 'get') {
-      coordinator.read(row, deadlineMs, (outcome) => {
+      coordinator.read(row, 'whole', deadlineMs, (outcome) => {
         if (outcome.kind !== 'done') return;
         done.reply = numberOf(outcome.state) ?? 0;
         observed.returnMs = this.cluster.kernel.nowMs;

@@ -13,6 +13,7 @@ import { Keyspace } from '../../src/repl/rows/keyspace.ts';
 import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
 import type { Owner } from '../../src/repl/owner/owner.ts';
+import { RowReader } from '../../src/repl/coordinator/row-reader.ts';
 import { Ledger } from '../../src/repl/coordinator/ledger.ts';
 import { type Level, levelNamed } from '../../src/repl/coordinator/level.ts';
 import { LevelRun } from '../../src/repl/coordinator/level-run.ts';
@@ -111,8 +112,8 @@ void test('a large collection stands in cells; whole it is the bytes that were s
   assert.deepEqual(held?.version, ballot(1));
   assert.ok(isDelta(held?.value) && held.value.length < 100);
   assert.deepEqual(owner.whole(ROW, held.value), state);
-  const light = askNow(owner, { kind: 'read', row: ROW, digest: false, light: true });
-  assert.deepEqual(light, { kind: 'held', version: ballot(1), value: held.value });
+  const byReference = askNow(owner, { kind: 'read', row: ROW, digest: false, byReference: true });
+  assert.deepEqual(byReference, { kind: 'held', version: ballot(1), value: held.value });
 });
 
 void test('a change against a version is taken by who holds that version; others change nothing and want it whole', () => {
@@ -171,7 +172,7 @@ void test('what a transaction told against one copy with its lock says the same 
     for (const { owner } of [a, b]) accept(owner, ballot(2), more);
     accept(c.owner, ballot(2), whole(a.owner));
     const lock = { id: ballot(3), slot: 1, lane: 1, deadlineMs: 1e9 };
-    const op = { kind: 'lock', lock, marks: [], waits: false, light: true } as const;
+    const op = { kind: 'lock', lock, marks: [], waits: false, byReference: true } as const;
     const locked = applyRowOp(op, a.owner.held(ROW)?.value, ballot(4), 0);
     assert.ok(isDelta(locked.state) && locked.result.kind === 'locked' && isDelta(locked.result.state));
     for (const { owner } of [a, b, c]) assert.equal(accept(owner, ballot(4), locked.state), 'accepted');
@@ -405,7 +406,7 @@ function threeOwning(): Topology {
 }
 
 class Editing implements RowTask {
-  readonly takesDelta = true;
+  readonly elements = 'here';
   outcome = '';
   private readonly store: Store;
   private readonly edit: Edit;
@@ -415,7 +416,7 @@ class Editing implements RowTask {
     this.edit = edit;
   }
 
-  run(state: Uint8Array | undefined, version: Version): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, version: Version): Uint8Array | undefined {
     return edited(this.store, state, version, this.edit);
   }
 
@@ -498,6 +499,8 @@ void test('while an owner is brought up to date owners may disagree: what settle
   cluster.close();
 });
 
+const NO_LOCKS = { readLocked: () => assert.fail('nothing is locked') };
+
 void test('at level all a quorum decides what a large collection is where its owners differ', async () => {
   const cluster = new TestCluster({ members: 3, topology: threeOwning(), random: new Prng(8) });
   const first = cluster.node(1);
@@ -509,15 +512,11 @@ void test('at level all a quorum decides what a large collection is where its ow
   const ledger = new Ledger();
   const levels = new LevelRun({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
   const holders: number[] = [];
-  const task = {
-    light: { again: () => assert.fail('it is in memory'), elsewhere: () => assert.fail('it is here') },
-    found: (version: Version) => {
-      const holding = cluster.nodes.filter(({ owner }) => isSame(owner.held(ROW)?.version, version));
-      holders.push(holding.length);
-    },
-    failed: () => assert.fail('a quorum is there'),
-  };
-  levels.read(ROW, levelNamed('all') as Level, task, 3_000);
+  const reader = new RowReader({ coordinator, levelRun: levels, transactions: NO_LOCKS });
+  reader.read(ROW, { level: levelNamed('all') as Level, elements: 'here', deadlineMs: 3_000 }, (read) => {
+    assert.equal(read.kind, 'done');
+    holders.push(cluster.nodes.filter(({ owner }) => isSame(owner.held(ROW)?.version, read.version)).length);
+  });
   await cluster.run(1_000);
   assert.equal(holders.length, 1);
   assert.ok((holders[0] as number) >= 2, 'what is shown is chosen');
@@ -535,12 +534,13 @@ void test('below quorum a collection that is too large to be sent is read where 
   const ledger = new Ledger();
   const levels = new LevelRun({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
   const ends: string[] = [];
-  const task = { found: () => ends.push('found'), failed: (reason: string) => ends.push(reason) };
-  const light = { again: () => assert.fail('it is not here'), elsewhere: () => ends.push('elsewhere') };
-  levels.read(ROW, levelNamed('one') as Level, { ...task, light }, 1_000);
-  levels.read(ROW, levelNamed('one') as Level, task, 1_000);
+  const reader = new RowReader({ coordinator, levelRun: levels, transactions: NO_LOCKS });
+  for (const elements of ['here', 'none', 'whole'] as const) {
+    const options = { level: levelNamed('one') as Level, elements, deadlineMs: 1_000 };
+    reader.read(ROW, options, ({ kind }) => ends.push(`${elements}: ${kind}`));
+  }
   await cluster.run(3_000);
-  assert.deepEqual(ends.sort(), ['elsewhere', 'too-large']);
+  assert.deepEqual(ends.sort(), ['here: elsewhere', 'none: done', 'whole: too-large']);
   levels.close();
   cluster.close();
 });

@@ -42,9 +42,9 @@ class Nodes {
 
   /** Node `at` coordinates a change that leaves this state. */
   change(at: number, state: Uint8Array | undefined, outcome = DONE): void {
-    const task: RowTask = { run: () => state, done: () => undefined };
+    const task: RowTask = { elements: 'whole', nextState: () => state, done: () => undefined };
     const watched = (this.tables[at - 1] as RowInterest).watched(ROW, task);
-    watched.run(undefined, ZERO_VERSION, (whole) => whole);
+    watched.nextState(undefined, ZERO_VERSION, (whole) => whole);
     watched.done(outcome);
   }
 }
@@ -67,10 +67,10 @@ void test('a change of such a row may be passed on as any other: its coordinator
   const [table] = new Nodes().tables as [RowInterest];
   table.want([ROW], 1000);
   let passed = 0;
-  const task = { run: () => undefined, done: () => undefined };
-  const watched = table.watched(ROW, { ...task, isHeadOnly: true, passOn: () => passed++ });
+  const task = { elements: 'whole' as const, nextState: () => undefined, done: () => undefined };
+  const watched = table.watched(ROW, { ...task, elements: 'none', passOn: () => passed++ });
   watched.passOn?.();
-  assert.deepEqual([watched.isHeadOnly, passed], [true, 1]);
+  assert.deepEqual([watched.elements, passed], ['none', 1]);
   assert.equal(table.watched(ROW, task).passOn, undefined);
 });
 

@@ -182,7 +182,7 @@ function byAccept(): string[] {
     const args = argsOf(words);
     const command = table.resolve(args);
     assert.ok(command !== undefined);
-    handler.run({ command, args, database: 0 }, context, row, held(row), ballot(count));
+    handler.runOnRow({ command, args, database: 0 }, context, row, held(row), ballot(count));
     accept(row, handler.state);
   }
 

@@ -111,7 +111,7 @@ void test('full slots arrive whole while they are written, and leavers keep noth
   for (const node of cluster.nodes) assert.equal(node.state.counts.total(0), rows.length);
   let sum = 0;
   for (const row of rows) {
-    cluster.node(2).coordinator.read(row, kernel.nowMs + 1_000, (outcome) => {
+    cluster.node(2).coordinator.read(row, 'whole', kernel.nowMs + 1_000, (outcome) => {
       assert.ok(outcome.kind === 'done' && outcome.state !== undefined);
       sum += Number(Buffer.from(decodeRowState(outcome.state).value).toString());
     });

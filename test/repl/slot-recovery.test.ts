@@ -182,8 +182,8 @@ void test('after a repair what stands apart from its head is brought anew: it ma
   const repaired = new Repaired(cluster);
   const { owner } = repaired;
   assert.equal(owner.held(gone), undefined, 'it runs no handler on its own copy');
-  const light = askNow(owner, { kind: 'read', row: gone, digest: false, light: true });
-  assert.deepEqual(light, { kind: 'unable', reason: 'amnesia' });
+  const byReference = askNow(owner, { kind: 'read', row: gone, digest: false, byReference: true });
+  assert.deepEqual(byReference, { kind: 'unable', reason: 'amnesia' });
   await repaired.run();
   for (const row of [gone, older, string]) {
     const told = askNow(owner, { kind: 'read', row, digest: false });

@@ -211,8 +211,8 @@ void test('a large collection is run over the copy of this node that has the loc
     world.change = async (row, op) => {
       const outcome = await change.call(world, row, op);
       if (op.kind !== 'lock') return outcome;
-      asked.push(op.light);
-      const isTold = outcome.kind === 'done' && outcome.reply.kind === 'locked' && op.light !== true;
+      asked.push(op.byReference);
+      const isTold = outcome.kind === 'done' && outcome.reply.kind === 'locked' && op.byReference !== true;
       return isTold ? { ...outcome, reply: { kind: 'locked', state: stateOf('whole') } } : outcome;
     };
     let [runs, loads] = [0, 0];
@@ -611,7 +611,7 @@ void test('ops and their results in bytes', () => {
   const mark = { live: true, stamp: 7, actor: 8 };
   const ops: RowOp[] = [
     { kind: 'lock', lock, marks: [mark, { ...mark, live: false }], waits: true },
-    { kind: 'lock', lock, marks: [], waits: false, light: true },
+    { kind: 'lock', lock, marks: [], waits: false, byReference: true },
     { kind: 'apply', lock, write: undefined },
     { kind: 'apply', lock, write: { state: undefined } },
     { kind: 'apply', lock, write: { state: Uint8Array.from(stateOf('x')) } },

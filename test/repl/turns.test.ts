@@ -58,7 +58,8 @@ function appendAt(
 ): void {
   const toCoordinator = (): void => append(cluster.node(1), row, word, ({ kind }) => said(kind));
   const task: DirectTask = {
-    run: (state, ballot) => stringState(`${textOf(state)}${word} `, ballot),
+    elements: 'whole',
+    nextState: (state, ballot) => stringState(`${textOf(state)}${word} `, ballot),
     done: ({ kind }) => said(kind),
     collided: toCoordinator,
   };

@@ -57,7 +57,7 @@ before(async () => {
         connection.authenticated = true;
         return {};
       },
-      execute,
+      onRequest: execute,
       expect() {},
       sequenceToAwait: () => 0,
       closed() {},

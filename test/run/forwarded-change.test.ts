@@ -55,7 +55,7 @@ void test('replies of a change that waits for its owners are in memory of their 
     return { command, args: argsOf(words), database: 0 };
   };
   const values = Array.from({ length: 200 }, (_, i) => `value number ${i}`);
-  handler.run(call('rpush', 'key', ...values), context, ROW, undefined, ballot(1));
+  handler.runOnRow(call('rpush', 'key', ...values), context, ROW, undefined, ballot(1));
   const state = handler.state as Uint8Array;
   askNow(owner, { kind: 'accept', row: ROW, ballot: ballot(1), value: state, next: ballot(1) });
   const here = owner.held(ROW)?.value as Uint8Array;
@@ -81,7 +81,7 @@ void test('replies of a change that waits for its owners are in memory of their 
       const outcome = decodeForwardAnswer(payload);
       answers.push(outcome.kind === 'done' ? show(outcome.reply) : outcome.kind);
     };
-    run.run(here, ballot(2));
+    run.nextState(here, ballot(2));
     return run;
   };
   const runs = [begin(false, call('lpop', 'key')), begin(true, call('lindex', 'key', '7'), call('rpop', 'key'))];

@@ -40,7 +40,7 @@ void test('the state of a SET is the same by both ways', () => {
       const call = { command, args: argsOf(['set', 'key', value]), database: 0 };
       const made = [undefined, () => 0].map((ttlMsOf) => {
         handler.ttlMsOf = ttlMsOf;
-        const reply = handler.run(call, client.context, ROW, state, ballot(7));
+        const reply = handler.runOnRow(call, client.context, ROW, state, ballot(7));
         assert.equal(reply, OK);
         return Buffer.from(handler.state as Uint8Array);
       });

@@ -108,7 +108,7 @@ export interface FakeClient {
   readonly peer: string;
 }
 
-type Execute = (client: FakeClient, args: Args) => ReturnType<CommandPort<FakeClient>['execute']>;
+type Execute = (client: FakeClient, args: Args) => ReturnType<CommandPort<FakeClient>['onRequest']>;
 
 export class FakeRespServer implements CommandPort<FakeClient>, Release, Network, Timers {
   readonly limits = defaultSessionLimits();
@@ -195,7 +195,7 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
     return { connection, peer: connection.peer };
   }
 
-  execute(client: FakeClient, args: Args): ReturnType<CommandPort<FakeClient>['execute']> {
+  onRequest(client: FakeClient, args: Args): ReturnType<CommandPort<FakeClient>['onRequest']> {
     return this.execution(client, args);
   }
 

@@ -82,7 +82,7 @@ export class ChangeRunner {
       const base = baseOf(value);
       const held = owner.held(row);
       if (held !== undefined && equalVersions(held.version, base)) return runTasks(tasks, held.value, modified, whole);
-      if (tasks.every(isHeadOnly)) return runTasks(tasks, value, modified, noElements);
+      if (tasks.every(needsNoElements)) return runTasks(tasks, value, modified, noElements);
       const copied = copies?.at(row, base);
       if (copied !== undefined) return runTasks(tasks, copied.state, modified, whole);
       const mayPassOn = (): boolean => hasStandIn(slotOfRow(row)) && tasks.every(canBePassedOn);
@@ -152,8 +152,8 @@ function canBePassedOn(task: RowTask): boolean {
   return task.passOn !== undefined;
 }
 
-function isHeadOnly(task: RowTask): boolean {
-  return task.isHeadOnly === true;
+function needsNoElements(task: RowTask): boolean {
+  return task.elements === 'none';
 }
 
 /** For tasks that leave the elements alone; if one of a batch needs them all the same, it runs again later. */

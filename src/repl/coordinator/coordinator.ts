@@ -42,11 +42,9 @@ import { isDelta } from '../owner/row-state.ts';
 import {
   ChangeOf,
   type DirectTask,
+  type ElementsSent,
   learnersOf,
-  NameOf,
-  ReadOf,
-  type ReadOutcome,
-  type ReadTask,
+  type ReadDone,
   type RowChange,
   type RowTask,
 } from './row-tasks.ts';
@@ -54,7 +52,7 @@ import { compareVersions, type Version } from '../register/version.ts';
 import type { RowLock } from '../transactions/row-lock.ts';
 import { Turns } from './turns.ts';
 
-export type { LightReader, ReadFailure, ReadOutcome, ReadTask, RowChange, RowTask, Whole } from './row-tasks.ts';
+export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';
 
 /** How often to check whether the clock is close to the wall clock after a restart. */
 const READY_POLL_MS = 10;
@@ -149,20 +147,19 @@ export class Coordinator {
     this.actor = options.actor;
     this.earlierStamp = hlc.newest;
     this.notChosen = new NotChosen(hlc.newest);
+    const giveUp = options.giveUp ?? ignored;
     this.missed = new MissedWrites({
       keepHint: options.keepHint ?? (() => false),
-      read: (row, found, over) => {
-        const done = (outcome: ReadOutcome): void => {
+      read: (row, found, over) =>
+        this.read(row, 'none', this.nowMs() + PHASE_TIMEOUT_MS, (outcome) => {
           if (outcome.kind === 'done') found(outcome.version, outcome.state);
           over();
-        };
-        this.readRow(row, new NameOf(done), this.nowMs() + PHASE_TIMEOUT_MS);
-      },
+        }),
       versionAt: (target, row, told) =>
         this.deliver(target, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) => {
           told(answer.kind === 'held' ? answer.version : undefined);
         }),
-      giveUp: (target, slot) => options.giveUp?.(target, slot),
+      giveUp,
       isLeaving: (target, slot) => {
         const { incoming } = view.owners(slot);
         return incoming.length > 0 && !incoming.includes(target) && !view.isHealthy(target);
@@ -173,7 +170,7 @@ export class Coordinator {
       nowMs: () => this.nowMs(),
       isAtWork: (row) => this.turns.isAtWork(row) || this.register.isAtWork(row),
       isCopied: (state) => this.isCopied(state),
-      read: (row, task, deadlineMs) => this.readRow(row, task, deadlineMs),
+      read: (row, elements, done) => this.read(row, elements, this.nowMs() + PHASE_TIMEOUT_MS, done),
       deliver: (to, request, answered) => this.deliver(to, request, priority.REPAIR, answered),
     });
     this.register = new RegisterCore<Uint8Array, RowTask, undefined>({
@@ -213,6 +210,7 @@ export class Coordinator {
       ballots: this.ballots,
       register: this.register,
       missed: this.missed,
+      giveUp,
       counts: this.counts,
       takesDirect: options.takesDirect ?? (() => false),
       answerOf: (from, outcome) => this.asks.answerOf(from, outcome),
@@ -227,7 +225,6 @@ export class Coordinator {
     this.reads = new RowReads({
       env,
       view,
-      owner,
       counts: this.counts,
       nowMs: () => this.nowMs(),
       ask: (to, request, answered) => this.deliver(to, request, priority.CLIENT, answered),
@@ -299,7 +296,7 @@ export class Coordinator {
 
   /** Runs `change` on the row, whoever owns it. `done` is called once, at the latest one phase after the deadline. */
   change<R>(row: RowName, change: RowChange<R>, deadlineMs: number, done: (outcome: ChangeOutcome<R>) => void): void {
-    this.submit(row, new ChangeOf(change, done, false), deadlineMs);
+    this.submit(row, new ChangeOf(change, done, 'whole'), deadlineMs);
   }
 
   /** As `change`, for changes that leave the elements alone: a large collection may be given as a delta (row-delta.ts). */
@@ -309,7 +306,7 @@ export class Coordinator {
     deadlineMs: number,
     done: (outcome: ChangeOutcome<R>) => void,
   ): void {
-    this.submit(row, new ChangeOf(change, done, true), deadlineMs);
+    this.submit(row, new ChangeOf(change, done, 'none'), deadlineMs);
   }
 
   /** As `change`, without closures. */
@@ -391,22 +388,12 @@ export class Coordinator {
    * it. `done` is called once, whatever became of it.
    */
   bringTogether(row: RowName, done: () => void = ignored): void {
-    this.reads.settle(row, new NameOf(done), this.nowMs() + PHASE_TIMEOUT_MS);
+    this.reads.settle(row, { elements: 'none', done }, this.nowMs() + PHASE_TIMEOUT_MS);
   }
 
-  /** Reads the row at level `quorum`. */
-  read(row: RowName, deadlineMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.readRow(row, new ReadOf(done), deadlineMs);
-  }
-
-  /** As `read`, without closures; `light` if the task is so. */
-  readRow(row: RowName, task: ReadTask, deadlineMs: number): void {
-    this.reads.start(row, task, deadlineMs);
-  }
-
-  /** As `RowReads.showCopy`. */
-  showCopy(row: RowName, version: Version, reader: ReadTask): boolean {
-    return this.reads.showCopy(row, version, reader);
+  /** Reads the row's register at a quorum, with its lock if it has one. Commands read by row-reader.ts. */
+  read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
+    this.reads.start(row, elements, deadlineMs, done);
   }
 
   /** Set by the layer that can forward. */

@@ -21,7 +21,7 @@ import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env, type Timer } from '../../env.ts';
-import type { Coordinator, ReadFailure, ReadTask } from './coordinator.ts';
+import type { Coordinator, ReadFailure } from './coordinator.ts';
 import type { CoordinatorView } from './coordinator-world.ts';
 import { modifiedOf } from './given-rows.ts';
 import type { Hlc } from '../register/hlc.ts';
@@ -30,7 +30,7 @@ import { centresOf, isEnoughToRead, isEnoughToWrite, type Level, levelText } fro
 import type { KeepHint } from './missed-writes.ts';
 import { slotOfRow, type AcceptRequest, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
 import { tallyOf, type Tally } from '../register/quorum.ts';
-import { isDelta } from '../owner/row-state.ts';
+import { type ElementsSent, type ReadDone, readOutcome } from './row-tasks.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 
 /** Reads, writes and confirmations under way; more are refused before anything is sent. */
@@ -115,13 +115,13 @@ export class LevelRun {
   }
 
   /** The highest version among the owners that the level needs. `all`: the same from all owners, else a quorum read. */
-  read(row: RowName, level: Level, task: ReadTask, deadlineMs: number): void {
+  read(row: RowName, level: Level, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
     if (this.runs.size >= MAX_LEVEL_RUNS) {
-      task.failed('overloaded');
+      done({ kind: 'overloaded' });
       return;
     }
     this.counts.levelReads++;
-    new ReadRun(this, row, level, task, deadlineMs).start();
+    new ReadRun(this, row, level, elements, deadlineMs, done).start();
   }
 
   /** Writes without a PREPARE. Requires: a level below quorum. */
@@ -228,7 +228,8 @@ class ReadRun implements Run {
   private readonly host: LevelRun;
   private readonly row: RowName;
   private readonly level: Level;
-  private readonly task: ReadTask;
+  private readonly elements: ElementsSent;
+  private readonly done: ReadDone;
   private tally!: Tally;
   private round = 0;
   private ranked: readonly MemberId[] = [];
@@ -242,11 +243,12 @@ class ReadRun implements Run {
   /** Owners that hold `best`. */
   private holders = 0;
 
-  constructor(host: LevelRun, row: RowName, level: Level, task: ReadTask, deadlineMs: number) {
+  constructor(host: LevelRun, row: RowName, level: Level, elements: ElementsSent, deadlineMs: number, done: ReadDone) {
     this.host = host;
     this.row = row;
     this.level = level;
-    this.task = task;
+    this.elements = elements;
+    this.done = done;
     this.deadlineMs = deadlineMs;
   }
 
@@ -297,7 +299,7 @@ class ReadRun implements Run {
     while (this.asked < count && !this.isOver && round === this.round) {
       const to = this.ranked[this.asked++] as MemberId;
       const isAlone = isEnoughToRead(this.level, this.tally, this.tally.bitOf(host.view.self), host.centres);
-      const request = { kind: 'read', row, digest: false, light: this.task.light !== undefined, isAlone } as const;
+      const request = { kind: 'read', row, digest: false, byReference: this.elements === 'none', isAlone } as const;
       host.coordinator.deliver(to, request, priority.CLIENT, (answer) => {
         if (!this.isOver && round === this.round) this.take(to, answer);
       });
@@ -343,19 +345,17 @@ class ReadRun implements Run {
   }
 
   private finish(): void {
-    const { host, tally, task, row } = this;
+    const { host, tally, elements, done, row } = this;
     host.end(this);
     // Level `all` must not miss anybody's version: where owners differ, a quorum decides.
     const decides = this.level.name === 'all' && !tally.isAll(this.holders);
-    if (decides) host.coordinator.readRow(row, task, this.deadlineMs);
-    else if (!isDelta(this.state)) task.found(this.best, this.state);
-    else if (task.light === undefined) task.failed('too-large');
-    else if (!host.coordinator.showCopy(row, this.best, task)) task.light.elsewhere();
+    if (decides) host.coordinator.read(row, elements, this.deadlineMs, done);
+    else done(readOutcome(this.best, this.state, elements));
   }
 
   private giveUp(): void {
     this.host.end(this);
-    this.task.failed('no-quorum');
+    this.done({ kind: 'no-quorum' });
   }
 }
 
@@ -582,7 +582,7 @@ class HolderRun implements Run {
   /** The row's version may be a ballot that is older than the change: then its state tells when it was changed. */
   private askWhenModified(to: MemberId, bit: number): void {
     const { host, row } = this;
-    host.coordinator.deliver(to, { kind: 'read', row, digest: false, light: true }, priority.CLIENT, (answer) => {
+    host.coordinator.deliver(to, { kind: 'read', row, digest: false, byReference: true }, priority.CLIENT, (answer) => {
       const holds = answer.kind === 'held' && compareVersions(modifiedOf(answer.value), this.version) >= 0;
       this.answered(holds ? bit : 0);
     });

@@ -83,6 +83,11 @@ export function isBelowQuorum(level: Level, owners: number): boolean {
   );
 }
 
+/** Whether a read shows what it finds, without asking what became of a transaction that has locked the row. */
+export function takesAnyCopy({ name }: Level): boolean {
+  return name === 'one' || name === 'available';
+}
+
 /** Whether more than a majority must have a write. */
 export function isAboveQuorum(level: Level, owners: number): boolean {
   if (level.name === 'counts') return level.w > 0 && 2 * (level.w - 1) > owners;

@@ -150,11 +150,6 @@ export class MissedWrites {
     else this.options.giveUp(target, slotOfRow(row));
   }
 
-  /** Nobody knows what the target has of a row of this slot. */
-  giveUp(target: MemberId, slot: number): void {
-    this.options.giveUp(target, slot);
-  }
-
   private isLeft(target: MemberId, row: RowName): boolean {
     const slot = slotOfRow(row);
     const isLeaving = this.options.isLeaving(target, slot);

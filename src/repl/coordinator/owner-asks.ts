@@ -20,7 +20,6 @@ import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env } from '../../env.ts';
 import type { CoordinatorBus, CoordinatorOwner } from './coordinator-world.ts';
 import { decodeAnswer, encodeRequest, isAccepted } from '../register/owner-codec.ts';
@@ -92,12 +91,7 @@ export class OwnerAsks {
   /** Whether this node's owner takes the ACCEPT from its bytes; else nothing was done. */
   private takePlain(request: Uint8Array, answered: Answered): boolean {
     const group = { sequence: 0 };
-    try {
-      if (this.owner.tellPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
-    } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
-      return false;
-    }
+    if (this.owner.tellPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
     this.owner.whenDurable(group.sequence, () => answered(ACCEPTED));
     return true;
   }

@@ -13,17 +13,14 @@ import type { Env } from '../../env.ts';
 import type { AcceptRequest, OwnerAnswer, RowName } from '../register/owner-message.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { isSendable } from '../owner/row-delta.ts';
-import { NameOf, ReadOf, type ReadOutcome, type ReadTask, type RowTask } from './row-tasks.ts';
+import { type Answered, REFUSED } from './owner-asks.ts';
+import type { ElementsSent, ReadDone, ReadOutcome, RowTask } from './row-tasks.ts';
 
 /** For changes under way, one read and the delivery. */
 const LONGEST_WAIT_MS = 3 * PHASE_TIMEOUT_MS + 500;
 
 /** How often to check whether the changes under way are done. */
 const IDLE_POLL_MS = 2;
-
-const REFUSED = { kind: 'unable', reason: 'refused' } as const;
-
-type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
 
 export interface CatchUpWorld {
   readonly timers: Pick<Env['timers'], 'after'>;
@@ -32,7 +29,7 @@ export interface CatchUpWorld {
   isAtWork(row: RowName): boolean;
   /** As `RowCopies.isCopied`. */
   isCopied(state: Uint8Array | undefined): boolean;
-  read(row: RowName, task: ReadTask, deadlineMs: number): void;
+  read(row: RowName, elements: ElementsSent, done: ReadDone): void;
   deliver(to: MemberId, request: AcceptRequest<Uint8Array>, answered: Answered): void;
 }
 
@@ -75,7 +72,7 @@ export class RowCatchUp {
       else if (world.isCopied(outcome.state)) world.deliver(to, acceptOf(row, outcome), answered);
       else this.deliverWhole(to, row, answered);
     };
-    world.read(row, new NameOf(found), world.nowMs() + PHASE_TIMEOUT_MS);
+    world.read(row, 'none', found);
   }
 
   private deliverWhole(to: MemberId, row: RowName, answered: Answered): void {
@@ -103,7 +100,7 @@ export class RowCatchUp {
     };
     const whenIdle = (): void => {
       if (world.isAtWork(row) && world.nowMs() < untilMs) world.timers.after(IDLE_POLL_MS, whenIdle);
-      else world.read(row, new ReadOf(found), world.nowMs() + PHASE_TIMEOUT_MS);
+      else world.read(row, 'whole', found);
     };
     whenIdle();
   }

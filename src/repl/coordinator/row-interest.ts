@@ -168,20 +168,16 @@ class WatchedTask implements RowTask {
     if (task.passOn !== undefined) this.passOn = () => task.passOn?.();
   }
 
-  get isHeadOnly(): boolean {
-    return this.task.isHeadOnly === true;
-  }
-
-  get takesDelta(): boolean {
-    return this.task.takesDelta === true;
+  get elements(): RowTask['elements'] {
+    return this.task.elements;
   }
 
   get looks(): boolean {
     return this.task.looks === true;
   }
 
-  run(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
-    const after = this.task.run(state, ballot, whole);
+  nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
+    const after = this.task.nextState(state, ballot, whole);
     this.hasChanged = after !== state;
     if (this.hasChanged) this.type = after === undefined ? rowType.DELETED : decodeRowState(after).type;
     return after;

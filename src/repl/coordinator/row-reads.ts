@@ -1,34 +1,28 @@
 /**
  * Quorum reads of rows: the shell of read-core over the bus and this node's own owner.
  *
- * A read that no majority agrees on is repeated as a no-op change, by whoever coordinates the row. Of a large collection
- * a quorum tells the version only; the reader gets this node's copy, if that has it (owner/row-delta.ts).
+ * A read that no majority agrees on is repeated as a no-op change, by whoever coordinates the row.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env.ts';
-import { isDelta } from '../owner/row-state.ts';
 import type { AcceptRequest, OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
 import { ReadCore, type ReadEffect } from '../register/read-core.ts';
-import { equalVersions, type Version } from '../register/version.ts';
-import { Miss } from '../rows/miss.ts';
-import type { CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
+import type { CoordinatorView } from './coordinator-world.ts';
 import { OwnerPace } from './owner-pace.ts';
-import { type ReadOutcome, type ReadTask, type RowTask, Settle } from './row-tasks.ts';
+import { type ElementsSent, type ReadDone, readOutcome, type RowTask, Settle } from './row-tasks.ts';
 
-type ReadDone = Extract<ReadEffect<Uint8Array>, { kind: 'done' }>;
+interface Reader {
+  readonly elements: ElementsSent;
+  readonly done: ReadDone;
+}
 
-/** Asks the node that coordinates a row for its state; false: this node does. `light`: as in `ReadRequest`. */
-export type LookElsewhere = (
-  row: RowName,
-  options: { readonly deadlineMs: number; readonly light: boolean },
-  found: (outcome: ReadOutcome) => void,
-) => boolean;
+/** Asks the node that coordinates a row for its state; false: this node does. */
+export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
 export interface RowReadsOptions {
   readonly env: Pick<Env, 'clock' | 'random'>;
   readonly view: CoordinatorView;
-  readonly owner: Pick<CoordinatorOwner, 'held'>;
   /** For INFO, since the start. */
   readonly counts: { reads: number; repairs: number; settles: number; noQuorum: number; overloaded: number };
   nowMs(): number;
@@ -48,7 +42,7 @@ export class RowReads {
   private readonly options: RowReadsOptions;
   private readonly core: ReadCore<Uint8Array>;
   /** Readers by number, and the free numbers. */
-  private readonly readers: (ReadTask | undefined)[] = [];
+  private readonly readers: (Reader | undefined)[] = [];
   private readonly freeReaders: number[] = [];
 
   constructor(options: RowReadsOptions) {
@@ -76,14 +70,15 @@ export class RowReads {
     if (this.core.wakeAtMs <= nowMs) this.carryOut(this.core.step({ kind: 'wake' }, nowMs), nowMs);
   }
 
-  start(row: RowName, task: ReadTask, deadlineMs: number): void {
+  start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
+    const reader = { elements, done };
     this.options.counts.reads++;
     let id = this.freeReaders.pop();
-    if (id === undefined) id = this.readers.push(task) - 1;
-    else this.readers[id] = task;
+    if (id === undefined) id = this.readers.push(reader) - 1;
+    else this.readers[id] = reader;
     const nowMs = this.options.nowMs();
-    const light = task.light !== undefined;
-    this.carryOut(this.core.step({ kind: 'start', id, row, deadlineMs, light }, nowMs), nowMs);
+    const byReference = elements === 'none';
+    this.carryOut(this.core.step({ kind: 'start', id, row, deadlineMs, byReference }, nowMs), nowMs);
   }
 
   private carryOut(effects: ReadEffect<Uint8Array>[], nowMs: number): void {
@@ -94,14 +89,15 @@ export class RowReads {
         case 'ask':
           this.ask(effect.attempt, effect.to, effect.request, nowMs);
           break;
-        case 'done':
-          if (isDelta(effect.value)) this.foundDelta(effect, this.readerOf(effect.id));
-          else this.readerOf(effect.id).found(effect.version, effect.value);
+        case 'done': {
+          const { elements, done } = this.readerOf(effect.id);
+          done(readOutcome(effect.version, effect.value, elements));
           break;
+        }
         case 'fail':
           if (effect.reason === 'overloaded') counts.overloaded++;
           else counts.noQuorum++;
-          this.readerOf(effect.id).failed(effect.reason);
+          this.readerOf(effect.id).done({ kind: effect.reason });
           break;
         case 'settle':
           counts.settles++;
@@ -132,49 +128,23 @@ export class RowReads {
    * ballot from a change under way there, which would then be uncertain. The change may fail where a read need not,
    * since a kept ballot may be out of date; a read is safe to repeat.
    */
-  settle(row: RowName, reader: ReadTask, deadlineMs: number): void {
+  settle(row: RowName, { elements, done }: Reader, deadlineMs: number): void {
     const again = (): boolean => {
       if (this.options.nowMs() >= deadlineMs) return false;
-      this.start(row, reader, deadlineMs);
+      this.start(row, elements, deadlineMs, done);
       return true;
     };
-    const light = reader.light !== undefined;
-    const isElsewhere = this.lookElsewhere?.(row, { deadlineMs, light }, (outcome) => {
-      if (outcome.kind === 'done' && isDelta(outcome.state) && reader.light?.anyCopy !== true) {
-        if (reader.light === undefined) reader.failed('too-large');
-        else reader.light.elsewhere();
-      } else if (outcome.kind === 'done') reader.found(outcome.version, outcome.state);
-      else if (outcome.kind === 'overloaded' || !again()) reader.failed(outcome.kind);
+    const isElsewhere = this.lookElsewhere?.(row, elements, deadlineMs, (outcome) => {
+      if (outcome.kind === 'done') done(readOutcome(outcome.version, outcome.state, elements));
+      else if (outcome.kind === 'overloaded' || !again()) done(outcome);
     });
-    if (isElsewhere !== true) this.options.change(row, new Settle(reader, again), deadlineMs);
+    if (isElsewhere !== true) this.options.change(row, new Settle(done, again), deadlineMs);
   }
 
-  private readerOf(id: number): ReadTask {
-    const reader = this.readers[id] as ReadTask;
+  private readerOf(id: number): Reader {
+    const reader = this.readers[id] as Reader;
     this.readers[id] = undefined;
     this.freeReaders.push(id);
     return reader;
-  }
-
-  private foundDelta({ row, version, value }: ReadDone, reader: ReadTask): void {
-    if (reader.light === undefined) reader.failed('too-large');
-    else if (reader.light.anyCopy === true) reader.found(version, value);
-    else if (!this.showCopy(row, version, reader)) reader.light.elsewhere();
-  }
-
-  /**
-   * Gives the reader this node's copy of a large collection; false: it is another version. Requires: a light reader.
-   */
-  showCopy(row: RowName, version: Version, reader: ReadTask): boolean {
-    const held = this.options.owner.held(row);
-    if (held === undefined || !equalVersions(held.version, version)) return false;
-    try {
-      reader.found(version, held.value);
-    } catch (thrown) {
-      if (!(thrown instanceof Miss)) throw thrown;
-      const again = (): void => reader.light?.again();
-      thrown.load().then(again, again);
-    }
-    return true;
   }
 }

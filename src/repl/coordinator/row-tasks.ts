@@ -9,12 +9,25 @@ import type { Version } from '../register/version.ts';
 export type Whole = (state: Uint8Array) => Uint8Array;
 
 /**
- * A change of one row. `run` may be called several times, on whatever state is found; the task keeps its reply
+ * What a reader or a change needs of a collection whose elements are cells.
+ *
+ * ```
+ * none    its head: the state may be a reference, an empty delta (owner/row-delta.ts), to any owner's copy
+ * here    a reference to this node's copy; looking at elements may throw `Miss`
+ * whole   all elements, in the state
+ * ```
+ */
+export type ElementsNeeded = 'none' | 'here' | 'whole';
+
+/** The same as far as owners can tell. */
+export type ElementsSent = Exclude<ElementsNeeded, 'here'>;
+
+/**
+ * A change of one row. `nextState` may be called several times, on whatever state is found; the task keeps its reply
  * itself. `ballot` is the version of this change: that of the result, or a later one if its ballot is old.
  */
 export interface RowTask {
-  /** `run` accepts a large collection as a delta against this node's copy (row-delta.ts); else states are whole. */
-  readonly takesDelta?: boolean;
+  readonly elements: ElementsNeeded;
   /**
    * It changes nothing and wants the state that belongs to the outcome's version, so it runs after all others in its
    * batch. (Otherwise a hint could pair the version with the state from before another change of the same batch, and
@@ -22,23 +35,21 @@ export interface RowTask {
    */
   readonly looks?: boolean;
   /**
-   * The new state; the same bytes: nothing changes. `whole`: turns a delta into the whole state. May throw `Miss` if
-   * the task takes deltas: it is then run again.
+   * The new state; the same bytes: nothing changes. `whole`: turns a delta into the whole state. May throw `Miss` unless
+   * it is given whole states: it is then run again.
    */
-  run(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined;
-  /** `run` needs no elements of a large collection: any delta will do, whether this node has the base or not. */
-  readonly isHeadOnly?: boolean;
+  nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined;
   /** Has another owner run it, in place of `done`: this node does not have the row's elements yet. */
   passOn?(): void;
   /** The nodes of its clients that may be told the outcome as learners (learner-reply.ts). */
   readonly learners?: readonly MemberId[];
   /**
-   * If the learner accepts this version, the outcome is `done` with the reply of the last `run`. `home`: it is a version not of the
+   * If the learner accepts this version, the outcome is `done` with the reply of the last `nextState`. `home`: it is a version not of the
    * row, but of the journal in this slot (journal/). May be called again.
    */
   tellLearner?(version: Version, learner: MemberId, home?: number): void;
   /**
-   * Called once. If the outcome is `done`, the reply is that of the last `run`, and `version` is the row's version
+   * Called once. If the outcome is `done`, the reply is that of the last `nextState`, and `version` is the row's version
    * now.
    */
   done(outcome: ChangeOutcome<undefined>): void;
@@ -46,28 +57,10 @@ export interface RowTask {
 
 /** A change that any owner may make (turns.ts). */
 export interface DirectTask extends RowTask {
-  /** `run` makes the same of any state that has no lock, and need not be given one. */
+  /** `nextState` makes the same of any state that has no lock, and need not be given one. */
   readonly isBlind?: boolean;
   /** In place of `done`: it has collided with another change, and nothing has happened. It is for the row's coordinator now. */
   collided(): void;
-}
-
-export interface LightReader {
-  readonly anyCopy?: boolean;
-  again(): void;
-  elsewhere(): void;
-}
-
-/** A read of one row. One of `found` and `failed` is called, once. */
-export interface ReadTask {
-  /**
-   * Set if the task accepts a large collection as this node's copy (row-delta.ts): `found` may then throw `Miss`, and
-   * `again` is called once the data is loaded. `elsewhere` is called instead if this node does not have that version;
-   * `anyCopy`: the task only wants to know that the collection is large.
-   */
-  readonly light?: LightReader;
-  found(version: Version, state: Uint8Array | undefined): void;
-  failed(reason: ReadFailure): void;
 }
 
 /** `too-large`: the collection is too large to be sent whole, which this reader wants. */
@@ -81,6 +74,14 @@ export type RowChange<R> = (
 export type ReadOutcome =
   | { readonly kind: 'done'; readonly version: Version; readonly state: Uint8Array | undefined }
   | { readonly kind: ReadFailure };
+
+/** Called once. */
+export type ReadDone = (outcome: ReadOutcome) => void;
+
+/** The outcome of a read that has found this state. Owners send a reference in place of what is too large for a message. */
+export function readOutcome(version: Version, state: Uint8Array | undefined, elements: ElementsSent): ReadOutcome {
+  return elements === 'whole' && isDelta(state) ? { kind: 'too-large' } : { kind: 'done', version, state };
+}
 
 const NOBODY: readonly MemberId[] = [];
 
@@ -111,28 +112,27 @@ export function runTasks(
 }
 
 function runTask(task: RowTask, state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
-  if (task.takesDelta === true || !isDelta(state)) return task.run(state, ballot, whole);
+  if (task.elements !== 'whole' || !isDelta(state)) return task.nextState(state, ballot, whole);
   const given = whole(state);
-  const after = task.run(given, ballot, whole);
+  const after = task.nextState(given, ballot, whole);
   return after === given ? state : after;
 }
 
 /** A no-op change by which a read learns what the row is. */
 export class Settle implements RowTask {
-  readonly takesDelta = true;
-  readonly isHeadOnly = true;
+  readonly elements = 'none';
   readonly looks = true;
-  private readonly reader: ReadTask;
+  private readonly reader: ReadDone;
   /** Reads again; false: it is too late. */
   private readonly again: () => boolean;
   private state: Uint8Array | undefined = undefined;
 
-  constructor(reader: ReadTask, again: () => boolean) {
+  constructor(reader: ReadDone, again: () => boolean) {
     this.reader = reader;
     this.again = again;
   }
 
-  run(state: Uint8Array | undefined): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined): Uint8Array | undefined {
     this.state = state;
     return state;
   }
@@ -140,27 +140,25 @@ export class Settle implements RowTask {
   done(outcome: ChangeOutcome<undefined>): void {
     // This node's copy of a large collection may have changed by now; but the owners agree on it again.
     const isTold = outcome.kind === 'done' && !isDelta(this.state);
-    if (isTold) this.reader.found(outcome.version, this.state);
+    if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
     else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())
-      this.reader.failed(outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum');
+      this.reader({ kind: outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum' });
   }
 }
 
 export class ChangeOf<R> implements RowTask {
-  readonly takesDelta: boolean;
-  readonly isHeadOnly: boolean;
+  readonly elements: ElementsSent;
   private readonly change: RowChange<R>;
   private readonly answer: (outcome: ChangeOutcome<R>) => void;
   private reply: R | undefined = undefined;
 
-  constructor(change: RowChange<R>, answer: (outcome: ChangeOutcome<R>) => void, takesDelta: boolean) {
-    this.takesDelta = takesDelta;
-    this.isHeadOnly = takesDelta;
+  constructor(change: RowChange<R>, answer: (outcome: ChangeOutcome<R>) => void, elements: ElementsSent) {
+    this.elements = elements;
     this.change = change;
     this.answer = answer;
   }
 
-  run(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const result = this.change(state, ballot);
     this.reply = result.reply;
     return result.state;
@@ -169,32 +167,5 @@ export class ChangeOf<R> implements RowTask {
   done(outcome: ChangeOutcome<undefined>): void {
     if (outcome.kind !== 'done') this.answer(outcome);
     else this.answer({ kind: 'done', reply: this.reply as R, version: outcome.version });
-  }
-}
-
-export class ReadOf implements ReadTask {
-  private readonly answer: (outcome: ReadOutcome) => void;
-
-  constructor(answer: (outcome: ReadOutcome) => void) {
-    this.answer = answer;
-  }
-
-  found(version: Version, state: Uint8Array | undefined): void {
-    this.answer({ kind: 'done', version, state });
-  }
-
-  failed(reason: ReadFailure): void {
-    this.answer({ kind: reason });
-  }
-}
-
-/** As `ReadOf`, but a large collection comes without its elements. */
-export class NameOf extends ReadOf {
-  readonly light: LightReader;
-
-  constructor(answer: (outcome: ReadOutcome) => void) {
-    super(answer);
-    const elsewhere = (): void => this.failed('no-quorum');
-    this.light = { anyCopy: true, again: elsewhere, elsewhere };
   }
 }

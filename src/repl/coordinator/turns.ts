@@ -24,7 +24,6 @@ import { BATCH_BYTES } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import { EngineError } from '../../engine/engine-error.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
 import { isDelta } from '../owner/row-state.ts';
 import { EXPECTED_MIN } from '../register/row-records.ts';
@@ -52,7 +51,9 @@ export interface TurnsOptions {
   readonly owner: CoordinatorOwner;
   readonly ballots: BallotCache;
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
-  readonly missed: Pick<MissedWrites, 'refused' | 'giveUp'>;
+  readonly missed: Pick<MissedWrites, 'refused'>;
+  /** Nobody knows what the target has of a row of this slot. */
+  readonly giveUp: (target: MemberId, slot: number) => void;
   /** For INFO. */
   readonly counts: { collisions: number };
   takesDirect(member: MemberId): boolean;
@@ -105,7 +106,7 @@ export class Turns implements TurnListener {
     const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
     const sent = new Sent(row, ballot, change, deadlineMs, route);
-    sent.value = change.run(held.value, ballot, this.options.wholeOf(row));
+    sent.value = change.nextState(held.value, ballot, this.options.wholeOf(row));
     if (!sent.isShort || !register.reserve()) return false;
     sent.direct = task;
     sent.builtOn = held.version;
@@ -148,10 +149,11 @@ export class Turns implements TurnListener {
     }
     const sent = new Sent(row, ballot, change, deadlineMs, route);
     sent.next = next;
-    sent.value = change.run(held.value, modified, this.options.wholeOf(row));
+    sent.value = change.nextState(held.value, modified, this.options.wholeOf(row));
     const { turn, tally } = route;
-    if (sent.isShort) turn.write(sent);
-    if (sent.isShort && this.takeHere(sent, turn)) {
+    const { isShort } = sent;
+    if (isShort) turn.write(sent);
+    if (isShort && this.takeHere(sent, turn)) {
       turn.taken.push(sent);
       this.addToGroup(sent);
     } else {
@@ -165,13 +167,8 @@ export class Turns implements TurnListener {
   private takeHere(sent: Sent, group: DurableGroup): boolean {
     const { owner } = this.options;
     const { bytes, epoch } = sent.route.turn;
-    try {
-      if (owner.tellPlain(bytes, sent.start, sent.end, epoch, group) === ACCEPTED_BYTES) return true;
-      return owner.tell(sent, epoch, group)?.kind === 'accepted';
-    } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
-      return false;
-    }
+    if (owner.tellPlain(bytes, sent.start, sent.end, epoch, group) === ACCEPTED_BYTES) return true;
+    return owner.tell(sent, epoch, group)?.kind === 'accepted';
   }
 
   private addToGroup(sent: Sent): void {
@@ -311,7 +308,7 @@ export class Turns implements TurnListener {
 
   /** No other owner is known to have taken a direct change, and so this node does not. */
   private withdraw(sent: Sent): void {
-    const { owner, view, missed, counts } = this.options;
+    const { owner, view, giveUp, counts } = this.options;
     const { tally } = sent.route;
     const slot = slotOfRow(sent.row);
     const isVoid = sent.unable === 0 && sent.attempt === NO_ATTEMPT;
@@ -319,7 +316,7 @@ export class Turns implements TurnListener {
     else this.leave(sent, this.options.nowMs());
     owner.proposals.end(slot);
     if (sent.unable === 0) counts.collisions++;
-    for (const member of tally.members) if ((tally.bitOf(member) & sent.unable) !== 0) missed.giveUp(member, slot);
+    for (const member of tally.members) if ((tally.bitOf(member) & sent.unable) !== 0) giveUp(member, slot);
     if (isVoid) sent.direct?.collided();
     else this.options.tellCore(sent.attempt, view.self, UNSENT);
   }

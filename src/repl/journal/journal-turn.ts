@@ -68,7 +68,7 @@ export const NO_WRITES: Writes = new Map();
 const MOST_TOLD = 4;
 
 export class JournalTurn implements RowTask {
-  readonly takesDelta = true;
+  readonly elements = 'here';
   readonly transactions: readonly JournaledTransaction[];
   readonly changes: readonly JournaledChange[];
   readonly batch: TransactionBatch | undefined;
@@ -100,7 +100,7 @@ export class JournalTurn implements RowTask {
     }
   }
 
-  run(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     this.takeBack();
     return this.writer.run(this, state, ballot);
   }

@@ -573,7 +573,7 @@ export class Journals implements RowJournals {
     // Only those that know journals are asked.
     await this.members.allKnow(view.owners(home));
     return await new Promise((done) => {
-      const task = { takesDelta: true, run: change, done };
+      const task = { elements: 'here', nextState: change, done } as const;
       coordinator.submit(journalRowOf(home), task, this.nowMs() + PHASE_MS);
     });
   }

@@ -18,6 +18,7 @@ import { sleep, type Env } from '../../env.ts';
 import type { OwnerJournals } from '../journal/owner-journals.ts';
 import {
   isJournalRow,
+  isDirect,
   isMarkRow,
   isSystemRow,
   slotOfRow,
@@ -134,8 +135,7 @@ export class DeferredRequests {
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
     if (group !== undefined) return true;
     // A direct change is no reason to close the journal: it goes to its writer instead.
-    const isDirect = request.kind === 'accept' && request.builtOn !== undefined;
-    const kept = isDirect ? undefined : this.room.enter(request);
+    const kept = isDirect(request) ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);
       return true;

@@ -9,7 +9,7 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup } from '../../engine/store.ts';
 import { STAMPS_PER_MS } from '../register/hlc.ts';
-import { type OwnerRequest, type RowName, slotOfRow, speaksForSlot } from '../register/owner-message.ts';
+import { isDirect, type OwnerRequest, type RowName, slotOfRow, speaksForSlot } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-world.ts';
 import { compareVersions, type Version } from '../register/version.ts';
@@ -43,7 +43,7 @@ export class OwnProposals {
   }
 
   /** A copy of the row, if it is small and a direct change of it may have this ballot. Throws `EngineError`. */
-  baseFor(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
+  smallCopy(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
     if (rows.lookUpWhole(row) === lookup.MISS || rows.standsApart || rows.isLocked) return undefined;
@@ -58,7 +58,7 @@ export class OwnProposals {
     return stamp - this.promises.of(row).stamp < BUSY_ROW_MS * STAMPS_PER_MS;
   }
 
-  /** Promises the ballot. Requires: `baseFor` it, and nothing was promised or written since. */
+  /** Promises the ballot. Requires: `smallCopy` gave it, and nothing was promised or written since. */
   begin(row: RowName, ballot: Version): void {
     const slot = slotOfRow(row);
     this.promises.raise(row, ballot);
@@ -86,7 +86,7 @@ export class OwnProposals {
     const { row } = request;
     const slot = slotOfRow(row);
     if (this.open[slot] === 0 || request.kind === 'read') return false;
-    if (request.kind === 'accept' && request.builtOn !== undefined) return false;
+    if (isDirect(request)) return false;
     if (this.promises.isAbove(row, request.ballot)) return false;
     if (speaksForSlot(row)) return true;
     return this.mayHoldBack(slot, request.ballot) && this.promises.reserved(row, this.rows.held) === this.actor;

@@ -327,7 +327,7 @@ export class Owner {
 
   /**
    * As `tell`, for the request in bytes[start, end), if it is plain (plain-requests.ts): returns the encoded answer.
-   * undefined: it is for `tell`, and nothing was done. Throws `EngineError` as the store does.
+   * undefined: it is for `tell`, and no row was changed.
    */
   tellPlain(bytes: Uint8Array, start: number, end: number, epoch: number, group: DurableGroup): Uint8Array | undefined {
     const { plain } = this;
@@ -397,13 +397,13 @@ export class Owner {
     return { version: rows.held, value: rows.stateRead };
   }
 
-  /** As `OwnProposals.baseFor`, if this node could take the change now. */
+  /** As `OwnProposals.smallCopy`, if this node could take the change now. */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
     if (!this.takesWrites || !this.owns(slot)) return undefined;
     try {
       const isFree = this.journals.learn(slot) && this.journals.isFree(slot);
-      return isFree ? this.proposals.baseFor(row, ballot, wanted) : undefined;
+      return isFree ? this.proposals.smallCopy(row, ballot, wanted) : undefined;
     } catch (error) {
       this.unableFor(error);
       return undefined;
@@ -554,7 +554,7 @@ export class Owner {
 
   private read(request: ReadRequest, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { rows } = this;
-    if (!request.digest && !(request.light === true ? rows.readHere() : rows.readToSend(MAX_STATE_BYTES))) {
+    if (!request.digest && !(request.byReference === true ? rows.readHere() : rows.readToSend(MAX_STATE_BYTES))) {
       if (group === undefined) this.deferred.fetch(request, epoch, answer);
       return;
     }

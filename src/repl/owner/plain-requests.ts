@@ -10,6 +10,7 @@
  */
 
 import { copyInto } from '../../bytes.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
 import { Head, headFlag, headLength, MAX_INLINE_BYTES, rowType, writeHead } from '../rows/head.ts';
@@ -89,8 +90,8 @@ export class PlainRequests {
   }
 
   /**
-   * Takes the request in bytes[start, end) if it is a plain ACCEPT; false: it is not. Throws `EngineError` if the engine
-   * refuses the write; only the promise was raised then.
+   * Takes the request in bytes[start, end) if it is a plain ACCEPT; false: it is not, or the engine refuses the write,
+   * and only the promise was raised.
    */
   accept(bytes: Uint8Array, start: number, end: number): boolean {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;
@@ -126,7 +127,12 @@ export class PlainRequests {
     if (!equalVersions(modified, ballot)) head.flags |= headFlag.MODIFIED;
     this.putHead(bytes, nameStart, nameEnd, valueStart, end);
     remembered.noteForeign();
-    this.sequence = this.store.write(this.batch);
+    try {
+      this.sequence = this.store.write(this.batch);
+    } catch (thrown) {
+      if (!(thrown instanceof EngineError)) throw thrown;
+      return false;
+    }
     remembered.remember(at, head, this.sequence);
     state.wrote(bytes, nameStart, nameEnd, before, head);
     return true;

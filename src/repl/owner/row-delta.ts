@@ -12,8 +12,8 @@
  * sent state(B) whole, or brought up to date later. Promises, ballots, unknown outcomes, marks and epochs are not
  * affected.
  *
- * The coordinator runs handlers over the cells of its own owner, which must hold the base in that very turn. There an
- * empty delta stands for the copy itself. Encoded as in row-state.ts with flag CELLS; the value is, big-endian:
+ * The coordinator runs handlers over the cells of its own owner, which must hold the base in that very turn. An empty
+ * delta is a *reference*: it stands for the elements at its base version, wherever they are. Encoded as in row-state.ts with flag CELLS; the value is, big-endian:
  *
  * ```
  * number of elements and meta bytes after the changes (element-pack.ts), then nothing: no changes; or

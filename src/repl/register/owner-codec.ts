@@ -5,7 +5,7 @@
  * request   u8 kind | u32 length of the row's name | name | …
  *   1 prepare   version ballot | version have
  *   2 accept    version ballot | version next | u8 has a state | state
- *   3 read      u8: 0 whole, 1 digest, 2 light
+ *   3 read      u8: 0 whole, 1 digest, 2 by reference
  *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method DIRECT)
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted
@@ -58,7 +58,7 @@ export function encodeRequest(request: OwnerRequest<Uint8Array>): Uint8Array {
     }
     case 'read': {
       const bytes = begin(requestKind.READ, request.row, 1);
-      bytes[at] = request.digest ? 1 : request.light === true ? 2 : 0;
+      bytes[at] = request.digest ? 1 : request.byReference === true ? 2 : 0;
       return bytes;
     }
     default:
@@ -119,7 +119,7 @@ export function decodeRequest(payload: Uint8Array, start = 0, end = payload.leng
     case requestKind.READ:
       expect(left === 1 && (payload[at] as number) <= 2);
       return payload[at] === 2
-        ? { kind: 'read', row, digest: false, light: true }
+        ? { kind: 'read', row, digest: false, byReference: true }
         : { kind: 'read', row, digest: payload[at] === 1 };
     default:
       throw new DamagedError('a request of no known kind');

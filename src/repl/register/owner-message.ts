@@ -93,11 +93,15 @@ export interface ReadRequest extends OwnRequest {
   readonly row: RowName;
   /** Only the version is wanted: a version has only one state. */
   readonly digest: boolean;
-  /** A large collection may be answered as an empty delta, without its elements (row-delta.ts). */
-  readonly light?: boolean;
+  /** A collection in cells is answered as a reference, without its elements (row-delta.ts). */
+  readonly byReference?: boolean;
 }
 
 export type OwnerRequest<V> = PrepareRequest | AcceptRequest<V> | ReadRequest;
+
+export function isDirect(request: OwnerRequest<unknown>): boolean {
+  return request.kind === 'accept' && request.builtOn !== undefined;
+}
 
 /** A refusal for good: this very request will never be taken, however often it arrives. */
 export type FinalRefusal =

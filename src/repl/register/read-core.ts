@@ -51,7 +51,7 @@ export type ReadEvent<V> =
       readonly row: RowName;
       readonly deadlineMs: number;
       /** As in `ReadRequest`. */
-      readonly light?: boolean;
+      readonly byReference?: boolean;
     }
   | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: OwnerAnswer<V> }
   | { readonly kind: 'wake' };
@@ -79,7 +79,7 @@ export class ReadWork<V> {
   readonly id: number;
   readonly row: RowName;
   readonly deadlineMs: number;
-  readonly light: boolean;
+  readonly byReference: boolean;
   /**
    * `quorum`: as many as needed were asked; `all`: all were; `others`: a quorum has answered without agreement;
    * `rest`: waiting to try again.
@@ -101,12 +101,12 @@ export class ReadWork<V> {
   /** Members that could not answer (mask). */
   failed = 0;
 
-  constructor(options: { id: number; row: RowName; deadlineMs: number; light: boolean; tally: Tally }) {
-    const { id, row, deadlineMs, light, tally } = options;
+  constructor(options: { id: number; row: RowName; deadlineMs: number; byReference: boolean; tally: Tally }) {
+    const { id, row, deadlineMs, byReference, tally } = options;
     this.id = id;
     this.row = row;
     this.deadlineMs = deadlineMs;
-    this.light = light;
+    this.byReference = byReference;
     this.tally = tally;
   }
 }
@@ -189,14 +189,14 @@ export class ReadCore<V> {
   // --- events ------------------------------------------------------------------------------------------------------
 
   private start(event: Extract<ReadEvent<V>, { kind: 'start' }>, nowMs: number): void {
-    const { id, row, deadlineMs, light = false } = event;
+    const { id, row, deadlineMs, byReference = false } = event;
     if (this.attempts.size >= this.maxReads) {
       this.emit({ kind: 'fail', id, reason: 'overloaded' });
       return;
     }
     if (this.nextTickMs === Number.POSITIVE_INFINITY) this.nextTickMs = nowMs + this.tickMs;
     const tally = tallyOf(this.world.owners(slotOfRow(row)));
-    this.begin(new ReadWork({ id, row, deadlineMs, light, tally }), nowMs);
+    this.begin(new ReadWork({ id, row, deadlineMs, byReference, tally }), nowMs);
   }
 
   private take(work: ReadWork<V>, from: MemberId, answer: OwnerAnswer<V>, nowMs: number): void {
@@ -322,9 +322,11 @@ export class ReadCore<V> {
   private askNext(work: ReadWork<V>): void {
     const to = work.ranked[work.asked++] as MemberId;
     const digest = (work.digests & work.tally.bitOf(to)) !== 0;
-    const { row, light } = work;
+    const { row, byReference } = work;
     const request =
-      light && !digest ? ({ kind: 'read', row, digest, light } as const) : ({ kind: 'read', row, digest } as const);
+      byReference && !digest
+        ? ({ kind: 'read', row, digest, byReference } as const)
+        : ({ kind: 'read', row, digest } as const);
     this.emit({ kind: 'ask', attempt: work.attempt, to, request });
   }
 

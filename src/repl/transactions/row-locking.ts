@@ -280,7 +280,7 @@ export class RowLocking {
   }
 
   private lockOp(row: RowName, lock: RowLock, marks: readonly RowMark[], waits: boolean): RowOp {
-    return { kind: 'lock', lock, marks, waits, light: this.world.hasCopy(row) };
+    return { kind: 'lock', lock, marks, waits, byReference: this.world.hasCopy(row) };
   }
 
   private failureOf(kind: 'no-quorum' | 'uncertain' | 'overloaded', deadlineMs: number): LockFailure {

@@ -14,13 +14,13 @@
  *
  * ```
  * request   u8 format (2) | u32 ms left | u32 the asker, as in FORWARD | u32 length, row
- *           u8 op: 1 lock, 2 apply, 3 decide, 4 look, 5 look lightly | 24 bytes lock, then by op:
- *           lock     u8 flags: 1 waits, 2 lightly, 4 whole | u8 marks, each u8 live | u64 stamp | u32 actor
+ *           u8 op: 1 lock, 2 apply, 3 decide, 4 look, 5 look by reference | 24 bytes lock, then by op:
+ *           lock     u8 flags: 1 waits, 2 by reference, 4 whole | u8 marks, each u8 live | u64 stamp | u32 actor
  *           apply    u8 writes [the state, to the end]
  *           decide   u8 1 committed, 2 aborted | writes, to the end
  * answer    as FORWARD's (run/cluster/forward-codec.ts); done: u8 1 | u64 stamp | u32 actor | result
  * result    u8 1 locked [u8 1 | state]   2 busy | 24 bytes lock   3 stale   4 applied   5 decided | decision   6 over
- *           asked for lightly, a collection in cells comes as an empty delta; a large one does too, unless it is asked for
+ *           asked for by reference, a collection in cells comes as an empty delta; a large one does too, unless it is asked for
  *           whole; all other states are whole
  * decision  u8 1 committed, 2 aborted | u64 stamp | u32 actor
  *           u32 writes, each: u32 length, row | u8 has a state | u32 length, state
@@ -65,7 +65,7 @@ export const ABORTED: Decision = { kind: 'aborted' };
 
 export type RowOp =
   /**
-   * `waits`: if the row is busy, its coordinator may wait a moment. `light`: a collection in cells is returned as an
+   * `waits`: if the row is busy, its coordinator may wait a moment. `byReference`: a collection in cells is returned as an
    * empty delta against the coordinator's copy, without its elements. `whole`: also a collection that is too large to be
    * sent without need (`cluster-copy-threshold`).
    */
@@ -74,12 +74,12 @@ export type RowOp =
       readonly lock: RowLock;
       readonly marks: readonly RowMark[];
       readonly waits: boolean;
-      readonly light?: boolean;
+      readonly byReference?: boolean;
       readonly whole?: boolean;
     }
   | { readonly kind: 'apply'; readonly lock: RowLock; readonly write: RowWrite | undefined }
   | { readonly kind: 'decide'; readonly lock: RowLock; readonly decision: Decision }
-  | { readonly kind: 'look'; readonly lock: RowLock; readonly light?: boolean };
+  | { readonly kind: 'look'; readonly lock: RowLock; readonly byReference?: boolean };
 
 /** What a row becomes. */
 export interface RowWrite {
@@ -99,7 +99,7 @@ export type RowOpResult =
 const NO_LOCK: RowLock = { id: { stamp: 0, actor: 0 }, slot: 0, lane: 0, deadlineMs: 0 };
 
 export const LOOK: RowOp = { kind: 'look', lock: NO_LOCK };
-export const LOOK_LIGHTLY: RowOp = { kind: 'look', lock: NO_LOCK, light: true };
+export const LOOK_BY_REFERENCE: RowOp = { kind: 'look', lock: NO_LOCK, byReference: true };
 
 const STALE: RowOpResult = { kind: 'stale' };
 const APPLIED: RowOpResult = { kind: 'applied' };
@@ -178,10 +178,10 @@ export function decisionAt(state: Uint8Array | undefined, { id }: RowLock): Deci
 
 // --- bytes -----------------------------------------------------------------------------------------------------------
 
-const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookLightly: 5 } as const;
+const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookByReference: 5 } as const;
 const resultTag = { locked: 1, busy: 2, stale: 3, applied: 4, decided: 5, over: 6 } as const;
 const WAITS = 1;
-const LIGHT = 2;
+const BY_REFERENCE = 2;
 const WHOLE = 4;
 const decisionTag = { committed: 1, aborted: 2 } as const;
 
@@ -225,11 +225,11 @@ export function encodeRowOp(row: RowName, op: RowOp, leftMs: number, asker: Memb
   writeU32(bytes, 5, asker);
   writeU32(bytes, BEFORE_NAME - 4, row.length);
   writeLatin1(bytes, BEFORE_NAME, row);
-  bytes[nameEnd] = op.kind === 'look' && op.light === true ? opTag.lookLightly : opTag[op.kind];
+  bytes[nameEnd] = op.kind === 'look' && op.byReference === true ? opTag.lookByReference : opTag[op.kind];
   writeLock(bytes, nameEnd + 1, op.lock);
   if (op.kind === 'lock') {
     assert(op.marks.length <= 0xff, 'few marks of one row');
-    bytes[at] = Number(op.waits) | (op.light === true ? LIGHT : 0) | (op.whole === true ? WHOLE : 0);
+    bytes[at] = Number(op.waits) | (op.byReference === true ? BY_REFERENCE : 0) | (op.whole === true ? WHOLE : 0);
     bytes[at + 1] = op.marks.length;
     at += 2;
     for (const mark of op.marks) {
@@ -266,7 +266,7 @@ function readOp(reader: ByteReader, tag: number, held: RowLock): RowOp {
       for (let left = reader.u8(); left > 0; left--) marks.push({ live: reader.u8() !== 0, ...takeVersion(reader) });
       reader.finish();
       const op = { kind: 'lock', lock: held, marks, waits: (flags & WAITS) !== 0 } as const;
-      if ((flags & LIGHT) !== 0) return { ...op, light: true };
+      if ((flags & BY_REFERENCE) !== 0) return { ...op, byReference: true };
       return (flags & WHOLE) === 0 ? op : { ...op, whole: true };
     }
     case opTag.apply: {
@@ -281,9 +281,9 @@ function readOp(reader: ByteReader, tag: number, held: RowLock): RowOp {
     case opTag.decide:
       return { kind: 'decide', lock: held, decision: decodeDecision(reader.raw(reader.left)).decision };
     case opTag.look:
-    case opTag.lookLightly:
+    case opTag.lookByReference:
       reader.finish();
-      return { kind: 'look', lock: held, light: tag === opTag.lookLightly };
+      return { kind: 'look', lock: held, byReference: tag === opTag.lookByReference };
     default:
       throw new DamagedError('an op of no known kind');
   }

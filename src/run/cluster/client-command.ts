@@ -2,13 +2,12 @@
  * One command of a client of this node on one row, while it is under way in the cluster.
  *
  * ```
- * read       quorum read here → handler → reply          (a row past its deadline: as a change)
+ * read       row-reader.ts → handler → reply             (a row past its deadline: as a change)
  * change     directly, here; else at the row's coordinator: here, or forwarded → reply
  * overwrite  below quorum: handler → to the owners at once → reply
  * ```
  *
- * At levels other than `quorum`, reads go through level-run.ts, and a change at a level above it is confirmed
- * afterwards.
+ * A change at a level above `quorum` is confirmed afterwards (level-run.ts).
  *
  * Invariant: it ends once, by `finish`, and is then its own reply.
  */
@@ -16,7 +15,8 @@
 import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import type { DirectTask, LightReader, ReadTask } from '../../repl/coordinator/row-tasks.ts';
+import type { RowRead, RowReader } from '../../repl/coordinator/row-reader.ts';
+import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import { type Level, levelOfCounts, levelText, QUORUM } from '../../repl/coordinator/level.ts';
@@ -24,12 +24,14 @@ import type { LevelRun, WriteTask } from '../../repl/coordinator/level-run.ts';
 import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import { deletedRowState, isDelta, isLockedState } from '../../repl/owner/row-state.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isStandIn } from '../no-connection.ts';
+import type { CommandObserver } from '../observe/observer.ts';
+import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
 import { failureText, notEverywhere, readFailureText, type Failure } from '../../commands/errors-cluster.ts';
 import { encodeForward, outcomeOf } from './forward-codec.ts';
@@ -47,23 +49,26 @@ export interface RunHost {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly handler: RowHandler;
+  readonly reader: RowReader;
   readonly levelRun: LevelRun;
   readonly transactions: ClusterTransactions;
+  readonly levels: ClusterLevels;
+  readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
+  /** Writes of this node's clients, until they are answered. */
+  readonly writes: { underWay: number };
   readonly self: number;
   /** Counts the rows that the handler, or a long read, has looked up as hits or misses. */
   countHits(view?: View): void;
   /** A change of the client was acknowledged with this version. `isWeak`: perhaps by fewer owners than a majority. */
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void;
-  /** Whether the command's level requires more owners than a majority to have the change. */
-  waitsForMore(run: ClientCommand): boolean;
   /** Number of owners of the row. */
   ownerCount(row: RowName): number;
   /** Runs the read at another node's copy; undefined: no other node coordinates the row. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
-  observe(run: ClientCommand, startUs: number, reply: Reply): void;
 }
 
-export class ClientCommand extends PendingReply implements ReadTask, LightReader, DirectTask, ForwardTask, WriteTask {
+export class ClientCommand extends PendingReply implements DirectTask, ForwardTask, WriteTask {
+  readonly elements = 'here';
   readonly client: Client;
   readonly command: AnyCommand;
   /** A copy. */
@@ -73,9 +78,9 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
   readonly deadlineMs: number;
   level: Level = QUORUM;
   /** When it began; undefined: it is part of another command, which is counted as a whole. */
-  startUs: number | undefined = undefined;
+  private startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
-  workUs = 0;
+  private workUs = 0;
   /** Whether whoever awaits the reply takes one that was made in slices (long-read.ts). */
   mayBeLong = false;
   private readonly host: RunHost;
@@ -104,38 +109,43 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     this.deadlineMs = deadlineMs;
   }
 
-  /** It runs on this node's copy of a large collection, whether it reads or changes it. */
-  get takesDelta(): boolean {
-    return true;
-  }
-
-  get light(): LightReader {
-    return this;
+  /** Begins at the level that its client, or a policy, asks for. `startUs`: it is all of a client's command, which began then. */
+  start(startUs?: number): void {
+    const { host, client, command, row } = this;
+    const { levels } = host;
+    const isRead = command.access === 'read';
+    if (startUs !== undefined) {
+      this.startUs = startUs;
+      this.mayBeLong = true;
+      client.cluster.begin(row);
+      if (!isRead) host.writes.underWay++;
+    }
+    const level = (this.level = levels.levelOf(client, row, isRead));
+    levels.follow(host.handler);
+    const mistake = levels.mistakeIn(level, row);
+    if (mistake !== undefined) this.finish(new ErrorReply(mistake));
+    else if (isRead) this.read();
+    else if (level !== QUORUM && levels.mayOverwrite(level, row, command, this.args)) this.overwrite();
+    else this.change();
   }
 
   read(): void {
     const { host, level } = this;
     if (level.name === 'session') this.isOfSession = true;
-    if (level === QUORUM) host.coordinator.readRow(this.row, this, this.deadlineMs);
-    else host.levelRun.read(this.row, level, this, this.deadlineMs);
+    host.reader.read(this.row, this, (read) => this.found(read));
   }
 
   /** Runs a command that ignores the old value, at a level below quorum. */
-  overwrite(): void {
+  private overwrite(): void {
     const { host } = this;
     // Errors in its words show before anything is sent.
-    const reply = host.handler.run(this, this.client.context, this.row, undefined, ZERO_VERSION);
+    const reply = host.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION);
     const { level, client } = this;
     if (reply instanceof ErrorReply) this.finish(reply);
     // The session may have seen a newer stamp from a node whose clock is ahead: this write must come after it.
     else if (level.name === 'session' && !host.levelRun.follow(client.cluster.session.highest))
       this.failed('no-quorum');
     else host.levelRun.write(this.row, this.level, this, this.deadlineMs);
-  }
-
-  /** Ends the run before anything was sent. */
-  refuse(error: ErrorReply): void {
-    this.finish(error);
   }
 
   /** Runs the command as a change. */
@@ -164,26 +174,13 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     host.forwarder.forward(target, this.row, payload, this, this.deadlineMs);
   }
 
-  // --- ReadTask ----------------------------------------------------------------------------------------------------
+  // --- reading -----------------------------------------------------------------------------------------------------
 
-  found(version: Version, state: Uint8Array | undefined): void {
-    const { name } = this.level;
-    // Levels `one` and `available` show the value from before a transaction that is under way.
-    if (!isLockedState(state) || name === 'one' || name === 'available') this.show(version, state);
-    else {
-      const { transactions } = this.host;
-      void transactions.readLocked(this.row, version, state, this.deadlineMs).then((outcome) => {
-        const isThere = outcome.kind === 'done' && transactions.isHere(this.row, outcome.state);
-        if (isThere) this.showLoaded(outcome.version, outcome.state);
-        else if (outcome.kind === 'done' || outcome.kind === 'too-large') this.elsewhere();
-        else this.failed(outcome.kind);
-      });
-    }
-  }
-
-  private showLoaded(version: Version, state: Uint8Array | undefined): void {
+  private found(read: RowRead): void {
     try {
-      this.show(version, state);
+      if (read.kind === 'done') this.show(read.state);
+      else if (read.kind === 'elsewhere') this.elsewhere();
+      else this.failed(read.kind);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       const again = (): void => this.read();
@@ -191,7 +188,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     }
   }
 
-  private show(version: Version, state: Uint8Array | undefined): void {
+  private show(state: Uint8Array | undefined): void {
     const { host } = this;
     const { handler } = host;
     const modified = modifiedOf(state);
@@ -208,9 +205,9 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
       return;
     }
     if (this.startUs !== undefined && !isLong) host.countHits();
-    this.publish(handler.notes);
+    handler.publish(handler.notes);
     this.client.cluster.noteRead(this.row, modified, name === 'counts' || reach === 'few');
-    if (isLong) void this.showInSlices(version, state);
+    if (isLong) void this.showInSlices(state);
     else this.finish(this.own(reply));
   }
 
@@ -220,7 +217,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     return this.host.handler.isLong(this, new Map([[this.row, state]]));
   }
 
-  private async showInSlices(version: Version, state: Uint8Array | undefined): Promise<void> {
+  private async showInSlices(state: Uint8Array | undefined): Promise<void> {
     const { coordinator } = this.host;
     const startMs = coordinator.nowMs();
     let reply: Reply | undefined;
@@ -231,7 +228,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
         this.client.context,
         new Map([[this.row, state]]),
       );
-      if (read.isOfOneMoment || this.isHere(version)) {
+      if (read.isOfOneMoment || this.host.reader.isHere(this.row, state)) {
         ({ reply } = read);
         if (this.startUs !== undefined) this.host.countHits(read.view);
       }
@@ -247,19 +244,8 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     else this.finish(reply);
   }
 
-  /** What its copy of a large collection lacked is in memory. */
-  again(): void {
-    this.read();
-  }
-
-  /** Whether this node's copy has this version. */
-  private isHere(version: Version): boolean {
-    const held = this.host.coordinator.held(this.row);
-    return held !== undefined && equalVersions(held.version, version);
-  }
-
   /** This node's copy of a large collection has another version: it is being changed, or this node is no owner. */
-  elsewhere(): void {
+  private elsewhere(): void {
     const { transactions, coordinator } = this.host;
     const mayRetry = ++this.tries <= MAX_TRIES && transactions.hasCopy(this.row);
     if (mayRetry && coordinator.nowMs() < this.deadlineMs) this.read();
@@ -273,15 +259,11 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     else this.finish(reply);
   }
 
-  private publish(notes: readonly Note[]): void {
-    if (notes.length > 0) this.host.handler.publish(notes);
-  }
-
   /** Runs the handler. */
   private timed(state: Uint8Array | undefined, ballot?: Version): Reply {
     const { coordinator, handler } = this.host;
     const startMs = coordinator.nowMs();
-    const reply = handler.run(this, this.client.context, this.row, state, ballot);
+    const reply = handler.runOnRow(this, this.client.context, this.row, state, ballot);
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
     // Elements of a large collection belong to the engine and are valid until the turn ends.
     this.isOwned = isDelta(state);
@@ -304,7 +286,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
 
   // --- DirectTask --------------------------------------------------------------------------------------------------
 
-  run(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { handler } = this.host;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
@@ -330,7 +312,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
     const { locked } = this;
     if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
-      this.publish(this.notes);
+      this.host.handler.publish(this.notes);
       this.acknowledge(this.modified, this.own(this.result));
     } else if (this.tries > MAX_TRIES && this.host.coordinator.nowMs() < this.deadlineMs) {
       // Reads see through locks: if they waited, the next transaction might be there first, again and again.
@@ -344,9 +326,10 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
 
   /** A majority has accepted the change. */
   private acknowledge(version: Version, reply: Reply): void {
-    const { host, client, row, level } = this;
-    host.noteChange(client, row, version, false);
-    if (reply instanceof ErrorReply || !host.waitsForMore(this)) {
+    const { host, row, level } = this;
+    host.noteChange(this.client, row, version, false);
+    const isEnough = level === QUORUM || this.command.access === 'read' || !host.levels.isAbove(level, row);
+    if (isEnough || reply instanceof ErrorReply) {
       this.finish(reply);
       return;
     }
@@ -359,7 +342,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
 
   stateFor(version: Version): Uint8Array | undefined {
     const { handler } = this.host;
-    this.result = handler.run(this, this.client.context, this.row, undefined, version);
+    this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version);
     // A row that expires at once is deleted.
     this.notes = handler.notes;
     return handler.state ?? deletedRowState(version);
@@ -367,7 +350,7 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
 
   written(version: Version): void {
     this.host.noteChange(this.client, this.row, version, true);
-    this.publish(this.notes);
+    this.host.handler.publish(this.notes);
     this.finish(this.own(this.result));
   }
 
@@ -399,7 +382,12 @@ export class ClientCommand extends PendingReply implements ReadTask, LightReader
   // --- the end -----------------------------------------------------------------------------------------------------
 
   private finish(reply: Reply): void {
-    if (this.startUs !== undefined) this.host.observe(this, this.startUs, reply);
+    const { host, client, command, startUs } = this;
+    if (startUs !== undefined) {
+      client.cluster.end(this.row);
+      if (command.access !== 'read') host.writes.underWay--;
+      host.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
+    }
     this.settle(reply);
   }
 

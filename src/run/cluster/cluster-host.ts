@@ -5,7 +5,6 @@ import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client
 import type { ErrorReply, Reply } from '../../commands/reply.ts';
 import type { Server } from '../server-state.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
-import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClientCommand, RunHost } from './client-command.ts';
 import type { SystemRows } from './system-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';
@@ -23,10 +22,9 @@ export interface ClusterHost {
 
 export interface SeveralRowsHost extends RunHost {
   readonly systemRows: SystemRows;
-  readonly levels: ClusterLevels;
   /** Counts transactions, and what is under way. */
   readonly writes: { underWay: number; transactions: number };
-  part(client: Client, command: AnyCommand, args: Args, keyAt: number, startUs: number, row?: RowName): ClientCommand;
+  part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand;
   rowAt(database: number, args: Args, i: number): RowName;
   deadlineMs(): number;
   runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Reply>;

@@ -15,6 +15,7 @@ import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { raiseMarks } from '../../repl/owner/flush-core.ts';
 import { markRowOf, type RowName } from '../../repl/register/owner-message.ts';
 import type { RowLists } from '../../repl/coordinator/row-lists.ts';
+import type { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
 import { EVERY_DATABASE } from '../../repl/owner/slot-marks.ts';
 import type { Version } from '../../repl/register/version.ts';
@@ -44,12 +45,20 @@ const FLUSH_WIDTH = 256;
 export class ClusterKeyspace {
   private readonly server: Server;
   private readonly coordinator: Coordinator;
+  private readonly reader: RowReader;
   private readonly lists: RowLists;
   private readonly requestTimeoutMs: () => number;
 
-  constructor(options: { server: Server; coordinator: Coordinator; lists: RowLists; requestTimeoutMs(): number }) {
+  constructor(options: {
+    server: Server;
+    coordinator: Coordinator;
+    reader: RowReader;
+    lists: RowLists;
+    requestTimeoutMs(): number;
+  }) {
     this.server = options.server;
     this.coordinator = options.coordinator;
+    this.reader = options.reader;
     this.lists = options.lists;
     this.requestTimeoutMs = () => options.requestTimeoutMs();
   }
@@ -68,7 +77,7 @@ export class ClusterKeyspace {
   private async reply(client: Client, command: AnyCommand, args: Args, logical: number): Promise<Reply> {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster } = this.server;
-    const { lists, coordinator } = this;
+    const { lists, reader } = this;
     // Clients of Redis Cluster ask every node if the command says so.
     const isOfShard = command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
     const covers = (): SpeaksFor | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
@@ -76,7 +85,7 @@ export class ClusterKeyspace {
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
     const count = (): Promise<Uint32Array> => this.counts(database, covers);
-    const rows = new WholeRows({ lists, coordinator, database, covers, count, wallMs, deadlineMs });
+    const rows = new WholeRows({ lists, reader, database, covers, count, wallMs, deadlineMs });
     const view = new View(keyspace, keyspace.store, rows);
     view.waitsForHeld = false;
     const reply = await this.runHandler(view, command, args, client.context, logical);

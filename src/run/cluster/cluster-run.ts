@@ -25,8 +25,9 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../../repl/coordinator/forward.ts';
 import type { Ledger } from '../../repl/coordinator/ledger.ts';
-import { levelText, QUORUM } from '../../repl/coordinator/level.ts';
+import { levelText, QUORUM, takesAnyCopy } from '../../repl/coordinator/level.ts';
 import type { LevelRun } from '../../repl/coordinator/level-run.ts';
+import { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
 import type { RowLists } from '../../repl/coordinator/row-lists.ts';
 import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
@@ -70,11 +71,12 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly handler: RowHandler;
+  readonly reader: RowReader;
   readonly levelRun: LevelRun;
   readonly transactions: ClusterTransactions;
   readonly systemRows: SystemRows;
   private readonly systemChanges: SystemChanges;
-  private readonly server: Server;
+  readonly server: Server;
   private readonly host: ClusterHost;
   private readonly view: ClusterView;
   private readonly requestTimeoutMs: () => number;
@@ -112,13 +114,15 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     this.forwarder = options.forwarder;
     this.requestTimeoutMs = () => options.requestTimeoutMs();
     const { lists, coordinator, requestTimeoutMs } = options;
-    this.keyspace = new ClusterKeyspace({ server, coordinator, lists, requestTimeoutMs });
     this.levelRun = options.levelRun;
     const { view, levelRun: runs, changePolicies } = options;
     const { forwarder } = options;
     const transactions = new ClusterTransactions({ env: server.env, coordinator, forwarder, view });
     this.transactions = transactions;
-    this.systemRows = new SystemRows({ server, coordinator, transactions, deadlineMs: () => this.deadlineMs() });
+    const reader = new RowReader({ coordinator, levelRun: runs, transactions: transactions.protocol });
+    this.reader = reader;
+    this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
+    this.systemRows = new SystemRows({ server, coordinator, reader, deadlineMs: () => this.deadlineMs() });
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({
       nowMs: () => coordinator.nowMs(),
@@ -186,7 +190,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   }
 
   /** Runs the command. Requires: `takes` it, and it need not wait. `undefined`: the node must run it on its own. */
-  run(
+  carryOut(
     client: Client,
     command: AnyCommand,
     args: Args,
@@ -202,8 +206,9 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     if (mistake !== undefined) return this.refuse(client, command, args, startUs, mistake);
     switch (planned.kind) {
       case plan.ROW: {
-        const run = this.newRun(client, command, args, planned.keyAt, startUs);
-        this.startRun(run);
+        const row = this.namedFor === args ? this.named : this.rowAt(client.database, args, planned.keyAt);
+        const run = new ClientCommand(this, client, command, args, row, startUs / 1_000 + this.requestTimeoutMs());
+        run.start(startUs);
         return run;
       }
       case plan.READ:
@@ -246,25 +251,14 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     client.cluster.noteWrite(row, version, isWeak);
   }
 
-  waitsForMore(run: ClientCommand): boolean {
-    if (run.level === QUORUM || run.command.access === 'read') return false;
-    return this.levels.isAbove(run.level, run.row);
-  }
-
   ownerCount(row: RowName): number {
     return this.view.owners(slotOfRow(row)).current.length;
   }
 
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined> {
     const { client, row, level, deadlineMs } = run;
-    const takesAnyCopy = level.name === 'one' || level.name === 'available';
-    return this.several.forwardedReads.forward(client, run, { row, isAlone: true, takesAnyCopy }, deadlineMs);
-  }
-
-  observe(run: ClientCommand, startUs: number, reply: Reply): void {
-    run.client.cluster.end(run.row);
-    if (run.command.access !== 'read') this.writes.underWay--;
-    this.server.observer.after(run.client, run.command, run.args, startUs, reply, run.workUs);
+    const lacked = { row, isAlone: true, takesAnyCopy: takesAnyCopy(level) };
+    return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
   }
 
   /** Sends a client at a shard port on, by its first key as it has chosen this node; undefined: the command runs. */
@@ -293,19 +287,6 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     return this.view.isShared && this.levels.keepsSiblings(latin1(name));
   }
 
-  private startRun(run: ClientCommand): void {
-    const { levels } = this;
-    const { command, client, row } = run;
-    const isRead = command.access === 'read';
-    run.level = levels.levelOf(client, row, isRead);
-    levels.follow(this.handler);
-    const mistake = levels.mistakeIn(run.level, row);
-    if (mistake !== undefined) run.refuse(new ErrorReply(mistake));
-    else if (isRead) run.read();
-    else if (run.level !== QUORUM && levels.mayOverwrite(run.level, row, command, run.args)) run.overwrite();
-    else run.change();
-  }
-
   /** Whether it may be split into one write per key, since the last write wins anyway. */
   private isWeak(client: Client, args: Args): boolean {
     const row = this.rowAt(client.database, args, 1);
@@ -316,8 +297,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const command = this.host.table.get(name) as AnyCommand;
     const parts: Promise<Reply>[] = [];
     for (let i = 1; i < args.count; i += 2) {
-      const run = this.part(client, command, Args.of(name, args.at(i), args.at(i + 1)), 1, 0);
-      this.startRun(run);
+      const run = this.part(client, command, Args.of(name, args.at(i), args.at(i + 1)), 1);
+      run.start();
       parts.push(whenSettled(run));
     }
     return Promise.all(parts).then((replies) => replies.find((reply) => reply !== OK) ?? OK);
@@ -376,11 +357,11 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const { levels, view, coordinator } = this;
     const { clock } = this.server.env;
     const startUs = clock.monotonicUs();
-    const run = this.part(client, command, args, planned.keyAt, startUs);
+    const run = this.part(client, command, args, planned.keyAt);
     const { row } = run;
     const isRead = command.access === 'read';
     const coordinatedBy = isRead ? this.self : this.forwarder.coordinatorOf(slotOfRow(row));
-    this.startRun(run);
+    run.start();
     const { level } = run;
     const isWeak = !isRead && levels.mayOverwrite(level, row, command, args);
     const reply = await whenSettled(run);
@@ -420,27 +401,10 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
 
   // --- one row -----------------------------------------------------------------------------------------------------
 
-  private newRun(client: Client, command: AnyCommand, args: Args, keyAt: number, startUs: number): ClientCommand {
-    const row = this.namedFor === args ? this.named : this.rowAt(client.database, args, keyAt);
-    const run = this.part(client, command, args, keyAt, startUs, row);
-    run.startUs = startUs;
-    run.mayBeLong = true;
-    client.cluster.begin(run.row);
-    if (command.access !== 'read') this.writes.underWay++;
-    return run;
-  }
-
-  /** A run on one row, for all or a part of a command. `keyAt`: index of the key's word. */
-  part(
-    client: Client,
-    command: AnyCommand,
-    args: Args,
-    keyAt: number,
-    startUs: number,
-    row = this.rowAt(client.database, args, keyAt),
-  ): ClientCommand {
-    const deadlineMs = startUs > 0 ? startUs / 1_000 + this.requestTimeoutMs() : this.deadlineMs();
-    return new ClientCommand(this, client, command, args, row, deadlineMs);
+  /** A part of another command, which is counted as a whole. `key`: its row, or the index of its key's word. */
+  part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand {
+    const row = typeof key === 'string' ? key : this.rowAt(client.database, args, key);
+    return new ClientCommand(this, client, command, args, row, this.deadlineMs());
   }
 
   rowAt(database: number, args: Args, i: number): RowName {
@@ -467,7 +431,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const { planned } = this;
     planOf(command, words, planned);
     if (planned.kind === plan.ROWS) return this.several.change(client, command, words, beyond);
-    const run = this.part(client, command, words, planned.keyAt, 0);
+    const run = this.part(client, command, words, planned.keyAt);
     this.levels.follow(this.handler);
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
@@ -519,7 +483,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   /** Runs a command on a row of the system database, as on any other row. */
   private async runOnSystemRow(client: Client, command: AnyCommand, key: Uint8Array, words: Args): Promise<Reply> {
     const attempt = (): Promise<Reply> => {
-      const run = this.part(client, command, words, 0, 0, rowNameOf(SYSTEM_DATABASE, key, 0, key.length));
+      const run = this.part(client, command, words, rowNameOf(SYSTEM_DATABASE, key, 0, key.length));
       if (command.access === 'read') run.read();
       else run.change();
       return whenSettled(run);

@@ -14,7 +14,8 @@ import { sleep, turnEnd, type Env } from '../../env.ts';
 import type { Coordinator, ReadOutcome, RowTask, Whole } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
-import { NameOf, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
+import { type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
+import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
 import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import {
@@ -24,18 +25,18 @@ import {
   encodeRowOp,
   encodeRowOpResult,
   LOOK,
-  LOOK_LIGHTLY,
+  LOOK_BY_REFERENCE,
   type RowOp,
   type RowOpResult,
 } from '../../repl/transactions/row-op.ts';
 import type { RowLock } from '../../repl/transactions/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { wholeLength } from '../../repl/owner/row-delta.ts';
-import { baseOf, isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../repl/owner/row-state.ts';
+import { isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../repl/owner/row-state.ts';
 import { MeetingPlaces } from '../../repl/transactions/meeting-places.ts';
 import { Transactions, type TransactionWorld } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
-import { equalVersions, type Version } from '../../repl/register/version.ts';
+import type { Version } from '../../repl/register/version.ts';
 import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './forward-codec.ts';
 import { LockHolders } from './lock-holders.ts';
 
@@ -129,7 +130,7 @@ export class ClusterTransactions implements TransactionWorld {
   }
 
   read(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    return new Promise((resolve) => this.coordinator.read(row, deadlineMs, resolve));
+    return new Promise((resolve) => this.coordinator.read(row, 'whole', deadlineMs, resolve));
   }
 
   nowMs(): number {
@@ -242,13 +243,9 @@ export class ClusterTransactions implements TransactionWorld {
    * Asks the row's coordinator for its state, for a read that has met a change half way; false: this node is the
    * coordinator. If another node settled the change, its outcome would be uncertain.
    */
-  readonly look = (
-    row: RowName,
-    { deadlineMs, light }: { readonly deadlineMs: number; readonly light: boolean },
-    found: (outcome: ReadOutcome) => void,
-  ): boolean => {
+  private readonly look: LookElsewhere = (row, elements, deadlineMs, found) => {
     if (this.forwarder.coordinatorOf(slotOfRow(row)) === this.view.self) return false;
-    void this.change(row, light ? LOOK_LIGHTLY : LOOK, deadlineMs).then((outcome) => {
+    void this.change(row, elements === 'none' ? LOOK_BY_REFERENCE : LOOK, deadlineMs).then((outcome) => {
       if (outcome.kind === 'done' && outcome.reply.kind === 'locked') {
         found({ kind: 'done', version: outcome.version, state: outcome.reply.state });
       } else found({ kind: outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum' });
@@ -262,7 +259,7 @@ export class ClusterTransactions implements TransactionWorld {
    */
   async appliedVersion(row: RowName, deadlineMs: number): Promise<Version | undefined> {
     while (this.nowMs() < deadlineMs) {
-      const outcome = await this.change(row, LOOK_LIGHTLY, deadlineMs);
+      const outcome = await this.change(row, LOOK_BY_REFERENCE, deadlineMs);
       if (outcome.kind === 'done' && outcome.reply.kind === 'locked') {
         const { state } = outcome.reply;
         if (!isLockedState(state)) return outcome.version;
@@ -275,55 +272,6 @@ export class ClusterTransactions implements TransactionWorld {
     }
     return undefined;
   }
-
-  /** A quorum read that looks behind the locks of transactions. */
-  readThrough(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    return this.seeThrough(row, deadlineMs, () => this.read(row, deadlineMs));
-  }
-
-  /**
-   * As `readThrough`, but a collection in cells is a delta against this node's copy (row-delta.ts) if that has the version
-   * found. Later it may have another one: see `isHere`. Without such a copy a large collection is `too-large`.
-   */
-  readCopy(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    return this.seeThrough(row, deadlineMs, () => this.readOwn(row, deadlineMs));
-  }
-
-  /** What a reader sees of a row that was locked when it was read; collections as in `readCopy`. */
-  readLocked(row: RowName, version: Version, state: Uint8Array, deadlineMs: number): Promise<ReadOutcome> {
-    return this.protocol.readLocked(row, version, state, deadlineMs, () => this.readOwn(row, deadlineMs));
-  }
-
-  /** As `readThrough`, for readers that need only a row's mark: a collection in cells is a delta against any copy. */
-  readHead(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    return this.seeThrough(row, deadlineMs, () => this.readName(row, deadlineMs));
-  }
-
-  private async seeThrough(row: RowName, deadlineMs: number, read: () => Promise<ReadOutcome>): Promise<ReadOutcome> {
-    const outcome = await read();
-    if (outcome.kind !== 'done' || !isLockedState(outcome.state)) return outcome;
-    return this.protocol.readLocked(row, outcome.version, outcome.state, deadlineMs, read);
-  }
-
-  private readName(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    return new Promise((resolve) => this.coordinator.readRow(row, new NameOf(resolve), deadlineMs));
-  }
-
-  /** A quorum read; collections as in `readCopy`. */
-  private async readOwn(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    const outcome = await this.readName(row, deadlineMs);
-    if (outcome.kind !== 'done' || !isDelta(outcome.state)) return outcome;
-    const held = this.coordinator.held(row);
-    if (held !== undefined && equalVersions(held.version, outcome.version)) return { ...outcome, state: held.value };
-    return this.coordinator.isCopied(outcome.state) ? { kind: 'too-large' } : this.read(row, deadlineMs);
-  }
-
-  /** Whether this state can be read here: it is whole, or this node's copy has the version that it is told against. */
-  isHere(row: RowName, state: Uint8Array | undefined): boolean {
-    if (!isDelta(state)) return true;
-    const held = this.coordinator.held(row);
-    return held !== undefined && equalVersions(held.version, baseOf(state));
-  }
 }
 
 function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
@@ -334,8 +282,7 @@ function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
 
 /** One operation under way. `ended` is called once. */
 class OpTask implements RowTask, ForwardTask {
-  readonly takesDelta = true;
-  readonly isHeadOnly: boolean;
+  readonly elements: ElementsNeeded;
   readonly looks: boolean;
   private readonly op: RowOp;
   private readonly row: RowName;
@@ -363,7 +310,8 @@ class OpTask implements RowTask, ForwardTask {
   }) {
     this.op = options.op;
     this.looks = options.op.kind === 'look';
-    this.isHeadOnly = (options.op.kind !== 'look' && options.op.kind !== 'lock') || options.op.light === true;
+    const tellsElements = (options.op.kind === 'look' || options.op.kind === 'lock') && options.op.byReference !== true;
+    this.elements = tellsElements ? 'here' : 'none';
     this.row = options.row;
     this.deadlineMs = options.deadlineMs;
     this.coordinator = options.coordinator;
@@ -373,14 +321,13 @@ class OpTask implements RowTask, ForwardTask {
     this.passOn = () => options.passOn();
   }
 
-  run(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
     const { op } = this;
     this.asked?.noteRun();
     const after = applyRowOp(op, state, ballot, this.clock.wallMs(), whole);
     const { result } = after;
     // A lock changes only the head of a large collection; the elements are needed only if they were asked for.
-    const isLight = (op.kind === 'look' || op.kind === 'lock') && op.light === true;
-    const isTold = result.kind === 'locked' && isDelta(result.state) && !isLight;
+    const isTold = result.kind === 'locked' && isDelta(result.state) && this.elements !== 'none';
     const mayBeLarge = op.kind !== 'lock' || op.whole === true;
     // What would not fit into a message stays as it is: whoever asked cannot have it.
     const isWhole =

@@ -101,7 +101,7 @@ function databaseAfter(args: QueuedCommand['args'], before: number, databases: n
 
 /** The change of one EXEC under way. `ended` is called once, with the replies of `calls` or an error. */
 export class ExecRun implements RowTask, ForwardTask {
-  readonly takesDelta = true;
+  readonly elements = 'here';
   private readonly host: RunHost;
   private readonly client: Client;
   private readonly plan: ExecPart;
@@ -152,7 +152,7 @@ export class ExecRun implements RowTask, ForwardTask {
     host.forwarder.forward(target, row, payload, this, this.deadlineMs);
   }
 
-  run(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { handler } = this.host;
     const { calls } = this.plan;
     this.locked = isLockedState(state) ? state : undefined;

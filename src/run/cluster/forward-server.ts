@@ -1,6 +1,13 @@
 /**
- * Serves changes that other nodes forward (FORWARD): commands and EXEC on one row, transactions on several rows of
- * one slot, and operations of other nodes' transactions on a row.
+ * Serves what other nodes forward (FORWARD). The first byte of a request says what it is:
+ *
+ * ```
+ * 1  a command or an EXEC on one row           forward-codec.ts, which has the answers too
+ * 2  a transaction's operation on one row      repl/transactions/row-op.ts
+ * 3  a whole transaction                       forward-several.ts
+ * 4  what became of a version                  repl/coordinator/learner-reply.ts
+ * 5  a read of a collection that is here       forwarded-reads.ts
+ * ```
  *
  * Requests that another node forwarded in one turn come as a batch, and the memory of their rows is fetched in
  * parallel.

@@ -44,7 +44,7 @@ export interface ServedExec {
 }
 
 export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
-  readonly takesDelta = true;
+  readonly elements = 'here';
   row: RowName = '';
   isResp3 = false;
   leftMs = 0;
@@ -78,7 +78,7 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
     return onlyLearner(this.learner);
   }
 
-  run(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { host, row, exec } = this;
     const { handler, standIn } = host;
     this.asked.noteRun();
@@ -89,7 +89,7 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
     if (this.long !== undefined) return state;
     const reply =
       exec === undefined
-        ? handler.run(this, standIn.context, row, state, ballot)
+        ? handler.runOnRow(this, standIn.context, row, state, ballot)
         : handler.runAll(exec.calls, exec.marks, standIn, row, state, ballot);
     // Elements of a large collection belong to the engine and are valid until the turn ends.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;

@@ -135,7 +135,7 @@ export class ForwardedReads {
   }
 
   private readAlone(client: Client, call: RowCommand, row: RowName, takesAnyCopy: boolean): Promise<Reply> {
-    const run = this.runs.part(client, call.command, call.args, 0, 0, row);
+    const run = this.runs.part(client, call.command, call.args, row);
     run.level = takesAnyCopy ? ONE : QUORUM;
     run.mayBeLong = true;
     run.read();

@@ -183,7 +183,13 @@ export class RowHandler {
    * (repl/owner/row-delta.ts): the run may then throw `Miss`, and must be repeated. With a ballot, `state` becomes the
    * row's new state.
    */
-  run(call: RowCommand, context: ClientContext, row: RowName, state: Uint8Array | undefined, ballot?: Version): Reply {
+  runOnRow(
+    call: RowCommand,
+    context: ClientContext,
+    row: RowName,
+    state: Uint8Array | undefined,
+    ballot?: Version,
+  ): Reply {
     if (ballot !== undefined && this.isPlainSet(call)) return this.runPlainSet(call.args, ballot);
     this.begin(call.database);
     this.given.give(row, state);

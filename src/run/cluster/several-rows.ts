@@ -56,7 +56,7 @@ import { ForwardedReads } from './forwarded-reads.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
-import { RowsReader } from './rows-reader.ts';
+import { SeveralReads } from './several-reads.ts';
 import { areTraces } from '../scripts/script-trace.ts';
 import { RoamingScripts } from '../scripts/roaming-scripts.ts';
 import { SentScripts } from './sent-scripts.ts';
@@ -99,7 +99,7 @@ export class SeveralRows {
   private readonly host: ClusterHost;
   private readonly server: Server;
   private readonly keyspace: ClusterKeyspace;
-  private readonly reader: RowsReader;
+  private readonly reader: SeveralReads;
   private readonly roaming: RoamingScripts;
   private readonly sent: SentScripts;
   /** Reads that other nodes run for this one, and the other way round. */
@@ -110,7 +110,7 @@ export class SeveralRows {
     this.host = host;
     this.server = host.server;
     this.keyspace = keyspace;
-    this.reader = new RowsReader(runs, host);
+    this.reader = new SeveralReads(runs, host);
     this.roaming = new RoamingScripts(this.server.scripts);
     this.sent = new SentScripts(this.server.scripts, host.table);
     this.forwardedReads = new ForwardedReads(runs, host.server, (client, { command, args }) =>
@@ -194,7 +194,7 @@ export class SeveralRows {
     const readOnly = command.readOnlyForm?.(args);
     if (readOnly !== undefined && row !== undefined && beyond(row) === undefined) {
       const words = Args.of(readOnly, ...args.from(1).words());
-      const run = this.runs.part(client, this.host.table.get(readOnly) as Command, words, 1, 0);
+      const run = this.runs.part(client, this.host.table.get(readOnly) as Command, words, 1);
       run.mayBeLong = true;
       run.read();
       return whenSettled(run);
@@ -230,7 +230,7 @@ export class SeveralRows {
   private changeOneRow(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
     const known = this.sent.whole({ command, args, database: client.database });
     const keyAt = keyIndexes(known.command, known.args)[0] as number;
-    const run = this.runs.part(client, known.command, known.args, keyAt, 0);
+    const run = this.runs.part(client, known.command, known.args, keyAt);
     run.level = beyond(run.row) ?? QUORUM;
     run.change();
     return whenSettled(run);

@@ -15,11 +15,12 @@
 import { EMPTY } from '../../bytes.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
+import { QUORUM } from '../../repl/coordinator/level.ts';
+import type { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
 import { decodeRowState } from '../../repl/owner/row-state.ts';
 import { USERS_KEY } from '../acl/acl-users.ts';
 import type { Known, Libraries } from './system-change.ts';
-import type { ClusterTransactions } from './cluster-transactions.ts';
 import { decodeCodes, FUNCTIONS_KEY } from '../scripts/function-libraries.ts';
 import type { Server } from '../server-state.ts';
 
@@ -33,19 +34,19 @@ export class SystemRows {
   known: Known | undefined = undefined;
   private readonly server: Server;
   private readonly coordinator: Coordinator;
-  private readonly transactions: ClusterTransactions;
+  private readonly reader: RowReader;
   private readonly deadlineMs: () => number;
 
   constructor(options: {
     server: Server;
     coordinator: Coordinator;
-    transactions: ClusterTransactions;
+    reader: RowReader;
     /** Deadline of a read that begins now. */
     deadlineMs(): number;
   }) {
     this.server = options.server;
     this.coordinator = options.coordinator;
-    this.transactions = options.transactions;
+    this.reader = options.reader;
     this.deadlineMs = () => options.deadlineMs();
   }
 
@@ -64,11 +65,8 @@ export class SystemRows {
 
   /** The libraries as a quorum has them now; undefined: it cannot be read. */
   async libraries(): Promise<Libraries | undefined> {
-    const row = rowNameOf(SYSTEM_DATABASE, FUNCTIONS_KEY, 0, FUNCTIONS_KEY.length);
-    const outcome = await this.transactions.readThrough(row, this.deadlineMs());
-    if (outcome.kind !== 'done') return undefined;
-    const state = outcome.state === undefined ? undefined : decodeRowState(outcome.state);
-    return { codes: decodeCodes(state?.value ?? EMPTY), stamp: state?.modified.stamp ?? 0 };
+    const found = await this.valueOf(FUNCTIONS_KEY);
+    return found && { codes: decodeCodes(found.value), stamp: found.stamp };
   }
 
   /** The libraries, at most a second old; unchanged if they cannot be read. */
@@ -94,10 +92,16 @@ export class SystemRows {
     const nowMs = this.coordinator.nowMs();
     if (nowMs - follower.readAtMs < FOLLOW_MS) return;
     follower.readAtMs = nowMs;
+    const found = await this.valueOf(key);
+    if (found !== undefined && follower.readAtMs <= nowMs) follow(found.value, found.stamp);
+  }
+
+  /** With the stamp of its last change; undefined: it cannot be read. */
+  private async valueOf(key: Uint8Array): Promise<{ value: Uint8Array; stamp: number } | undefined> {
     const row = rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
-    const outcome = await this.transactions.readThrough(row, this.deadlineMs());
-    if (outcome.kind !== 'done' || follower.readAtMs > nowMs) return;
-    const state = outcome.state === undefined ? undefined : decodeRowState(outcome.state);
-    follow(state === undefined ? new Uint8Array(0) : state.value, state?.modified.stamp ?? 0);
+    const read = await this.reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: this.deadlineMs() });
+    if (read.kind !== 'done') return undefined;
+    const state = read.state === undefined ? undefined : decodeRowState(read.state);
+    return { value: state?.value ?? EMPTY, stamp: state?.modified.stamp ?? 0 };
   }
 }

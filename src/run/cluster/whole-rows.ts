@@ -3,9 +3,10 @@
  * on one node, and only wait for other nodes where they would wait for the disk.
  */
 
-import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { GivenRows } from '../../repl/coordinator/given-rows.ts';
+import { QUORUM } from '../../repl/coordinator/level.ts';
 import type { RowLists } from '../../repl/coordinator/row-lists.ts';
+import type { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { type ListedRow, MAX_LISTED } from '../../repl/owner/slot-list.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
 import { type Head, type RowType, rowType } from '../../repl/rows/head.ts';
@@ -28,7 +29,7 @@ const FIRST_ROWS = 32;
 
 interface WholeRowsOptions {
   readonly lists: RowLists;
-  readonly coordinator: Coordinator;
+  readonly reader: RowReader;
   /** Physical. */
   readonly database: number;
   /** The slots that are shown; undefined: all. */
@@ -66,28 +67,21 @@ export class WholeRows implements RowSource {
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       const row = latin1(head, 0, headLength);
-      throw new Miss(() => this.read(row));
+      throw new Miss(() => this.bringOne(row));
     }
   }
 
   /** Reads these rows side by side, in place of those read before. */
   async bring(rows: readonly RowName[]): Promise<void> {
     this.given.clear();
-    await Promise.all(rows.map((row) => this.read(row)));
+    await Promise.all(rows.map((row) => this.bringOne(row)));
   }
 
-  private read(row: RowName): Promise<void> {
-    const { coordinator, deadlineMs } = this.options;
-    return new Promise((resolve, reject) => {
-      coordinator.read(row, deadlineMs(), (outcome) => {
-        if (outcome.kind !== 'done') {
-          reject(new CommandError(readFailureText(outcome.kind)));
-          return;
-        }
-        this.given.give(row, outcome.state);
-        resolve();
-      });
-    });
+  private async bringOne(row: RowName): Promise<void> {
+    const { reader, deadlineMs } = this.options;
+    const read = await reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: deadlineMs() });
+    if (read.kind !== 'done') throw new CommandError(readFailureText(read.kind));
+    this.given.give(row, read.state);
   }
 }
 

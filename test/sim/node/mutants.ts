@@ -155,10 +155,10 @@ export const mutants = {
   readsOwnCopy: {
     why: 'a node that owns the row answers reads from its own copy',
     file: 'repl/coordinator/coordinator.js',
-    find: 'readRow(row, task, deadlineMs) {\n',
+    find: 'read(row, elements, deadlineMs, done) {\n',
     replace:
-      'readRow(row, task, deadlineMs) {\n        const own = this.owner.held(row);\n' +
-      '        if (own !== undefined) { task.found(own.version, own.value); return; }\n',
+      'read(row, elements, deadlineMs, done) {\n        const own = this.owner.held(row);\n' +
+      "        if (own !== undefined) { done({ kind: 'done', version: own.version, state: own.value }); return; }\n",
     nodes: 3,
     swarm: { ...cutting, ...busy },
     seed: 1,

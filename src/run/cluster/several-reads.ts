@@ -11,6 +11,8 @@ import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
 import type { ReadOutcome } from '../../repl/coordinator/coordinator.ts';
 import { isPast, modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import { QUORUM } from '../../repl/coordinator/level.ts';
+import type { RowRead } from '../../repl/coordinator/row-reader.ts';
 import { isDelta } from '../../repl/owner/row-state.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
 import { Miss } from '../../repl/rows/miss.ts';
@@ -44,7 +46,7 @@ type Ran =
   | { readonly missed: ReadonlySet<RowName> }
   | { readonly missed: undefined; readonly wanted: WholeWanted };
 
-export class RowsReader {
+export class SeveralReads {
   private readonly runs: SeveralRowsHost;
   private readonly host: ClusterHost;
 
@@ -55,8 +57,8 @@ export class RowsReader {
 
   /** WATCH only notes the versions of rows, for this client: it needs no elements, and is not forwarded. */
   private async watch(client: Client, call: RowCommand, bringing: Bringing): Promise<Ran> {
-    const { transactions } = this.runs;
-    const failure = await this.bring(client, bringing, (row) => transactions.readHead(row, bringing.deadlineMs));
+    const heads = { level: QUORUM, elements: 'none', deadlineMs: bringing.deadlineMs } as const;
+    const failure = await this.bring(client, bringing, (row) => this.runs.reader.readLater(row, heads));
     if (failure === undefined) return this.run(client, call, bringing.states);
     client.watchFailed = true;
     return { reply: failure };
@@ -64,18 +66,19 @@ export class RowsReader {
 
   async read(client: Client, call: RowCommand, bringing: Bringing): Promise<Ran> {
     if (call.command.marksClient === true) return this.watch(client, call, bringing);
-    const { transactions } = this.runs;
+    const { reader } = this.runs;
     const { states, deadlineMs, mayForward } = bringing;
+    const whole = { level: QUORUM, elements: 'whole', deadlineMs } as const;
     let next = bringing.wanted;
     for (let tries = 0; ;) {
       let lacked: RowName | undefined;
       const failure = await this.bring(client, { ...bringing, wanted: next }, async (row) => {
-        if (tries >= MAX_TRIES) return transactions.readThrough(row, deadlineMs);
-        const outcome = await this.readCopy(row, deadlineMs);
-        if (outcome.kind !== 'too-large') return outcome;
-        if (!mayForward) return transactions.readThrough(row, deadlineMs);
+        if (tries >= MAX_TRIES) return reader.readLater(row, whole);
+        const read = await this.awaitCopy(row, deadlineMs);
+        if (read.kind !== 'elsewhere') return read;
+        if (!read.isLarge || !mayForward) return reader.readLater(row, whole);
         lacked = row;
-        return outcome;
+        return { kind: 'too-large' };
       });
       if (lacked !== undefined) return { lacked };
       if (failure !== undefined) return { reply: failure };
@@ -108,7 +111,7 @@ export class RowsReader {
   /** Collections of which this node's copy has another version than was found. */
   private changed(states: States): RowName[] {
     const changed: RowName[] = [];
-    for (const [row, state] of states) if (!this.runs.transactions.isHere(row, state)) changed.push(row);
+    for (const [row, state] of states) if (!this.runs.reader.isHere(row, state)) changed.push(row);
     return changed;
   }
 
@@ -147,12 +150,12 @@ export class RowsReader {
     return ended.find((reply) => reply instanceof ErrorReply);
   }
 
-  private async readCopy(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    const { transactions } = this.runs;
+  /** This node's copy of a large collection usually has the newest version a moment after the majority. */
+  private async awaitCopy(row: RowName, deadlineMs: number): Promise<RowRead> {
+    const { reader, transactions } = this.runs;
     for (let tries = 0; ; tries++) {
-      const outcome = await transactions.readCopy(row, deadlineMs);
-      // This node's copy usually has the newest version a moment after the majority.
-      if (outcome.kind !== 'too-large' || !transactions.hasCopy(row) || tries >= MAX_TRIES) return outcome;
+      const read = await reader.readLater(row, { level: QUORUM, elements: 'here', deadlineMs });
+      if (read.kind !== 'elsewhere' || !read.isLarge || !transactions.hasCopy(row) || tries >= MAX_TRIES) return read;
     }
   }
 
@@ -160,7 +163,7 @@ export class RowsReader {
   private endPast(client: Client, row: RowName): Promise<Reply> {
     const exists = this.host.table.get('exists') as AnyCommand;
     const words = Args.of('exists', keyOfHead(Buffer.from(row, 'latin1')));
-    const run = this.runs.part(client, exists, words, 1, 0, row);
+    const run = this.runs.part(client, exists, words, row);
     run.change();
     return whenSettled(run);
   }
