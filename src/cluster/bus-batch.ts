@@ -18,6 +18,7 @@
  */
 
 import { assert } from '../assert.ts';
+import { compareRanges } from '../bytes.ts';
 import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 import { UNKNOWN, type BusOutcome, type Outgoing } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from './bus-method.ts';
@@ -87,10 +88,8 @@ export abstract class Bundle implements PayloadWriter {
   /** It is about to leave. */
   abstract seal(): void;
   abstract write(into: Uint8Array, start: number): void;
-  /** A request has ended; called once for each, unless `endAll` is. */
-  protected abstract end(place: number, outcome: BusOutcome): void;
-  /** All requests have ended alike. */
-  protected abstract endAll(outcome: BusOutcome): void;
+  /** The requests [from, to) have ended alike; each does so once. */
+  protected abstract end(from: number, to: number, outcome: BusOutcome): void;
 
   /** Takes answers of the peer to some of the requests. Throws `DamagedError`. */
   parts(message: Message): void {
@@ -108,12 +107,16 @@ export abstract class Bundle implements PayloadWriter {
       const start = at + ANSWER_HEADER;
       const end = start + readU32(payload, at + 4);
       if (end > length || place >= ended.length) throw new DamagedError('an answer beyond its batch');
-      if (!this.isOver && ended[place] === 0) {
-        ended[place] = 1;
-        const part = new PartMessage(message, readU16(payload, at + 2), payload, start, end);
-        this.end(place, { kind: 'answered', message: part });
-      }
-      at = end;
+      const method = readU16(payload, at + 2);
+      let to = place + 1;
+      let next = end;
+      // An owner mostly says the same to all but a few.
+      for (; ended[to] === 0 && isRepeated(payload, at, end, next, to); to++) next += end - at;
+      at = next;
+      const from = ended[place] === 0 ? place : place + 1;
+      if (this.isOver || from === to) continue;
+      ended.fill(1, from, to);
+      this.end(from, to, { kind: 'answered', message: new PartMessage(message, method, payload, start, end) });
     }
   }
 
@@ -134,9 +137,16 @@ export abstract class Bundle implements PayloadWriter {
     if (this.isOver) return;
     this.isOver = true;
     const { endedPlaces } = this;
-    if (endedPlaces === undefined) this.endAll(outcome);
-    else endedPlaces.forEach((ended, place) => ended === 0 && this.end(place, outcome));
+    if (endedPlaces === undefined) this.end(0, this.count, outcome);
+    else endedPlaces.forEach((ended, place) => ended === 0 && this.end(place, place + 1, outcome));
   }
+}
+
+/** Whether the answer in list[start, end) stands at `next` again, for the request at `place`. */
+function isRepeated(list: Uint8Array, start: number, end: number, next: number, place: number): boolean {
+  const nextEnd = next + end - start;
+  if (nextEnd > list.length || readU16(list, next) !== place) return false;
+  return compareRanges(list, start + 2, end, list, next + 2, nextEnd) === 0;
 }
 
 /** Requests of anybody. */
@@ -201,14 +211,12 @@ export class Batch extends Bundle {
     this.payloads = [];
   }
 
-  protected end(place: number, outcome: BusOutcome): void {
-    const asker = this.waiting[place];
-    this.waiting[place] = undefined;
-    asker?.ended(outcome, this.abouts[place]);
-  }
-
-  protected endAll(outcome: BusOutcome): void {
-    for (let place = 0; place < this.waiting.length; place++) this.end(place, outcome);
+  protected end(from: number, to: number, outcome: BusOutcome): void {
+    for (let place = from; place < to; place++) {
+      const asker = this.waiting[place];
+      this.waiting[place] = undefined;
+      asker?.ended(outcome, this.abouts[place]);
+    }
   }
 }
 

@@ -89,10 +89,7 @@ export class ClusterRows {
     this.options = options;
     this.copies = this.newCopies();
     this.owner = this.newOwner();
-    this.expected = new ExpectedRows({
-      expect: (head, length) => this.owner.expectRow(head, 0, length),
-      touchExpected: () => this.owner.touchExpected(),
-    });
+    this.expected = new ExpectedRows(this.owner.ahead);
     this.rollCall = newRollCall({ ...options, owner: this.owner }, () => options.outdated());
     this.recovery = this.newRecovery();
     this.hints = this.newHints();

@@ -182,8 +182,7 @@ export class FakeNode {
       baseFor: () => undefined,
       proposals: { begin: () => undefined, end: () => undefined },
       refusesAll: () => false,
-      expectRow: () => undefined,
-      touchExpected: () => undefined,
+      ahead: { expect: () => undefined, touchExpected: () => undefined },
       whole: (_row: RowName, state: Uint8Array) => state,
     };
     const bus = { request: this.request.bind(this), ask: this.ask.bind(this), sendTogether: () => false };

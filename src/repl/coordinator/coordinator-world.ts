@@ -5,6 +5,7 @@ import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { Env } from '../../env.ts';
+import type { RowsAhead } from '../owner/rows-ahead.ts';
 import type { Hlc } from '../register/hlc.ts';
 import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
@@ -51,9 +52,7 @@ export interface CoordinatorOwner {
   readonly proposals: Pick<OwnProposals, 'begin' | 'end'>;
   /** Whether this owner has promised to refuse the ballot for all rows of the slot, and so probably the others too. */
   refusesAll(slot: number, ballot: Version): boolean;
-  /** Announces a change of the row whose name is bytes[start, end); see `Owner.touchExpected`. */
-  expectRow(bytes: Uint8Array, start: number, end: number): void;
-  touchExpected(): void;
+  readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
 }
 
 /** Rows that change together with others (journal/journals.ts). */

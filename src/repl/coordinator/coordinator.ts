@@ -350,15 +350,15 @@ export class Coordinator {
     return this.hlc.observe(stamp);
   }
 
-  /** Announces a change of the row whose name is bytes[start, end); see `Owner.touchExpected`. */
+  /** Announces a change of the row whose name is bytes[start, end); see owner/rows-ahead.ts. */
   expect(bytes: Uint8Array, start: number, end: number): void {
     this.ballots.expect(bytes, start, end);
-    this.owner.expectRow(bytes, start, end);
+    this.owner.ahead.expect(bytes, end - start, start);
   }
 
   touchExpected(): void {
     this.ballots.touchExpected();
-    this.owner.touchExpected();
+    this.owner.ahead.touchExpected();
   }
 
   private coordinate(row: RowName, task: RowTask, deadlineMs: number): void {

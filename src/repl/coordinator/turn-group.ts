@@ -189,7 +189,7 @@ export class TurnBundle extends Bundle {
     const { start, end } = this.sent[0] as Sent;
     const { method, priority, deadlineMs, epoch } = this;
     const outgoing = { method, priority, deadlineMs, epoch, payload: this.turn.bytes.subarray(start, end) };
-    return { outgoing, ended: (outcome) => this.endAll(outcome) };
+    return { outgoing, ended: (outcome) => this.end(0, 1, outcome) };
   }
 
   /** Adds the request in bytes[start, end) of the turn. */
@@ -216,11 +216,7 @@ export class TurnBundle extends Bundle {
     }
   }
 
-  protected end(place: number, outcome: BusOutcome): void {
-    this.listener.answered([this.sent[place] as Sent], this.owner, outcome);
-  }
-
-  protected endAll(outcome: BusOutcome): void {
-    this.listener.answered(this.sent, this.owner, outcome);
+  protected end(from: number, to: number, outcome: BusOutcome): void {
+    this.listener.answered(this.sent.slice(from, to), this.owner, outcome);
   }
 }

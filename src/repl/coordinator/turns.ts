@@ -258,11 +258,11 @@ export class Turns implements TurnListener {
 
   /** Fetches the memory of the rows that this node is about to take, in parallel. */
   private expect(changes: readonly Sent[]): void {
-    const { owner } = this.options;
+    const { ahead } = this.options.owner;
     for (const { builtOn, route, start, row } of changes) {
-      if (builtOn !== undefined) owner.expectRow(route.turn.bytes, nameStartOf(start), nameStartOf(start) + row.length);
+      if (builtOn !== undefined) ahead.expect(route.turn.bytes, row.length, nameStartOf(start));
     }
-    owner.touchExpected();
+    ahead.touchExpected();
   }
 
   /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */

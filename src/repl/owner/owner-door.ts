@@ -128,8 +128,9 @@ export class OwnerDoor {
     this.hear(arrival);
     const { count } = batch;
     if (count >= EXPECTED_MIN) {
-      for (let place = 0; place < count; place++) owner.expect(payload, batch.start(place), batch.end(place));
-      owner.touchExpected();
+      for (let place = 0; place < count; place++)
+        owner.ahead.expectRequest(payload, batch.start(place), batch.end(place));
+      owner.ahead.touchExpected();
     }
     const group = { sequence: 0 };
     const told: (Uint8Array | undefined)[] = [];

@@ -26,6 +26,7 @@
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { isCurrent } from '../../cluster/topology.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { lookup, type Lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env.ts';
@@ -47,7 +48,7 @@ import {
   type ReadRequest,
   type RowName,
 } from '../register/owner-message.ts';
-import { ACCEPTED_BYTES, isDigestRequest, nameEndOf, nameStartOf, slotOfRequest } from '../register/owner-codec.ts';
+import { ACCEPTED_BYTES, slotOfRequest } from '../register/owner-codec.ts';
 import { OwnerJournals } from '../journal/owner-journals.ts';
 import { MarkApply } from './mark-apply.ts';
 import { OwnProposals, type Wanted } from './own-proposals.ts';
@@ -60,6 +61,7 @@ import type { Held } from '../register/register-world.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
 import { MAX_STATE_BYTES } from './row-state.ts';
+import { RowsAhead } from './rows-ahead.ts';
 import { wholeState } from './row-whole.ts';
 import type { SlotRange } from './slot-list.ts';
 import { ceilingVersion, equalVersions, maxVersion, ZERO_VERSION, type Version } from '../register/version.ts';
@@ -109,6 +111,7 @@ export class Owner {
   readonly recall: OwnerRecall;
   readonly proposals: OwnProposals;
   readonly remembered: HeldRows;
+  readonly ahead: RowsAhead;
   /** Rows that change together (journal/). */
   readonly journals: OwnerJournals;
   /** Shows large collections to other nodes. */
@@ -132,6 +135,7 @@ export class Owner {
     this.hlc = hlc;
     this.view = view;
     this.promises = new PromiseTable({ promisedBefore: options.promisedBefore });
+    this.ahead = new RowsAhead(store, this.promises);
     const newGeneration = (): number => hlc.next();
     const remembered = (this.remembered = new HeldRows(store, this.promises.rows));
     const { cells: memory } = options;
@@ -345,28 +349,6 @@ export class Owner {
     return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= 0;
   }
 
-  /**
-   * Announces the request in bytes[start, end). `touchExpected` fetches the memory of all announced rows in parallel.
-   */
-  expect(bytes: Uint8Array, start: number, end: number): void {
-    const nameStart = nameStartOf(start);
-    const nameEnd = nameEndOf(bytes, start, end);
-    // Digests are mostly answered from memory.
-    if (isDigestRequest(bytes, start, end)) this.promises.rows.expect(bytes, nameStart, nameEnd);
-    else this.expectRow(bytes, nameStart, nameEnd);
-  }
-
-  /** As `expect`, for a request about the row with this name. */
-  expectRow(bytes: Uint8Array, start: number, end: number): void {
-    this.promises.rows.expect(bytes, start, end);
-    this.store.expect(bytes, end - start, start);
-  }
-
-  touchExpected(): void {
-    this.promises.rows.touchExpected();
-    this.store.touchExpected();
-  }
-
   /** Whether this node may answer a request of this epoch about the slot, as far as the documents say. */
   private speaksFor(slot: number, epoch: number): boolean {
     const { topology } = this.view;
@@ -375,8 +357,10 @@ export class Owner {
   }
 
   private votesOn(slot: number, epoch: number): boolean {
-    const entry = this.view.topology?.slots[slot];
-    return entry !== undefined && epoch >= entry.since && this.slots.isReady(slot) && this.recall.votes(slot);
+    const { topology } = this.view;
+    if (topology === undefined || !this.slots.isReady(slot) || !this.recall.votes(slot)) return false;
+    // Nearly always the first: the slot's entry would have to be fetched from memory.
+    return epoch >= topology.epoch || isCurrent(topology, slot, epoch);
   }
 
   /**

@@ -107,6 +107,11 @@ export class PromiseTable {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
+  /** Reads what `raiseAt` will write of the slot; the result means nothing. */
+  touch(slot: number): number {
+    return this.slots[slot * SLOT_FIELDS + slotField.HIGHEST] as number;
+  }
+
   private ownOf(at: number): Version | undefined {
     return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }

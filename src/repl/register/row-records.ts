@@ -11,6 +11,7 @@
  * added while an old one is free. At the limit the oldest is evicted, but records in use (`use`) get a second chance.
  */
 
+import { assert } from '../../assert.ts';
 import type { Random } from '../../env.ts';
 import { slotOfRow, type RowName } from './owner-message.ts';
 
@@ -33,6 +34,9 @@ export const EXPECTED_MIN = 4;
 
 /** Rows announced at a time; more are looked up as if they had not been. */
 const MAX_EXPECTED = 512;
+
+/** Bits of an entry of the index that say which record it is. The others are those of its hash, so that few wrong ones are fetched. */
+const PLACE_MASK = 0x1f_ffff;
 
 /** The name that was hashed last: look-ups of one row come together, and in several tables. */
 let lastName: RowName = '';
@@ -106,6 +110,15 @@ function lastPrint(): number {
   return (lastHash() >>> 0) * 2 ** 21 + (last[1] as number);
 }
 
+function placeOf(entry: number): number {
+  return (entry & PLACE_MASK) - 1;
+}
+
+/** Whether an entry of the index may be that of a name with this hash. */
+function mayBe(entry: number, hashed: number): boolean {
+  return ((entry ^ hashed) & ~PLACE_MASK) === 0;
+}
+
 export class RowRecords {
   /** All records. The array is replaced when it grows. */
   numbers: Float64Array;
@@ -113,7 +126,7 @@ export class RowRecords {
   evictedSlot = -1;
   private readonly width: number;
   private readonly limit: number;
-  /** Open addressing by the hash: index of a record plus 1; 0: free. At least twice as many entries as records. */
+  /** Open addressing by the hash: number of a record plus 1, see PLACE_MASK; 0: free. At least twice as many entries as records. */
   private index = new Int32Array(2 * FIRST_RECORDS);
   private count = 0;
   /** At the limit: the next record to consider for eviction. */
@@ -127,6 +140,7 @@ export class RowRecords {
 
   /** `fields`: numbers in a record, not counting hash and slot. */
   constructor(options: { limit: number; fields: number }) {
+    assert(options.limit < PLACE_MASK, 'the index has room for the number of each record');
     this.limit = options.limit;
     this.width = FIRST_FIELD + options.fields;
     this.numbers = new Float64Array(Math.min(FIRST_RECORDS, this.limit) * this.width);
@@ -163,7 +177,12 @@ export class RowRecords {
   touchExpected(): void {
     const { expected, expectedCount, index, numbers, width } = this;
     const mask = index.length - 1;
-    for (let i = 0; i < expectedCount; i++) expected[i] = index[(expected[i] as number) & mask] as number;
+    for (let i = 0; i < expectedCount; i++) {
+      const wanted = expected[i] as number;
+      let at = wanted & mask;
+      while (index[at] !== 0 && !mayBe(index[at] as number, wanted)) at = (at + 1) & mask;
+      expected[i] = (index[at] as number) & PLACE_MASK;
+    }
     let sum = 0;
     for (let i = 0; i < expectedCount; i++) {
       const place = expected[i] as number;
@@ -178,8 +197,9 @@ export class RowRecords {
     const mask = index.length - 1;
     const print = lastPrint();
     for (let i = lastHash() & mask; index[i] !== 0; i = (i + 1) & mask) {
-      const candidate = ((index[i] as number) - 1) * width;
-      if (numbers[candidate] === print) return candidate;
+      const entry = index[i] as number;
+      const candidate = placeOf(entry) * width;
+      if (mayBe(entry, lastHash()) && numbers[candidate] === print) return candidate;
     }
     return -1;
   }
@@ -244,7 +264,7 @@ export class RowRecords {
     const mask = index.length - 1;
     let i = at & mask;
     while (index[i] !== 0) i = (i + 1) & mask;
-    index[i] = place + 1;
+    index[i] = (at & ~PLACE_MASK) | (place + 1);
   }
 
   /** Makes room for one more record than are filled. */
@@ -265,10 +285,10 @@ export class RowRecords {
     const { index } = this;
     const mask = index.length - 1;
     let hole = this.hashOf(place) & mask;
-    while (index[hole] !== place + 1) hole = (hole + 1) & mask;
+    while (placeOf(index[hole] as number) !== place) hole = (hole + 1) & mask;
     index[hole] = 0;
     for (let i = (hole + 1) & mask; index[i] !== 0; i = (i + 1) & mask) {
-      const home = this.hashOf((index[i] as number) - 1) & mask;
+      const home = this.hashOf(placeOf(index[i] as number)) & mask;
       if (((i - home) & mask) < ((i - hole) & mask)) continue;
       index[hole] = index[i] as number;
       index[i] = 0;
