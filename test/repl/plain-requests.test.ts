@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { lookup } from '../../src/engine/store.ts';
 import { rowType } from '../../src/repl/rows/head.ts';
 import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
+import { localKey } from '../../src/repl/rows/row-key.ts';
 import { encodeAnswer, encodeRequest } from '../../src/repl/register/owner-codec.ts';
 import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-message.ts';
 import type { Owner } from '../../src/repl/owner/owner.ts';
@@ -72,7 +73,8 @@ function randomState(random: Prng): Uint8Array | undefined {
 }
 
 function randomRequest(random: Prng, near: number): OwnerRequest<Uint8Array> {
-  const row = random.pick(ROWS);
+  // Some rows are new when their request comes.
+  const row = random.chance(0.2) ? rowOf(`new ${near >> 3}`) : random.pick(ROWS);
   const at = Math.max(0, near + random.below(12) - 4);
   const own = ballot(at, 1 + random.below(2));
   if (random.below(8) === 0) return { kind: 'prepare', row, ballot: own, have: ballot(at) };
@@ -82,7 +84,9 @@ function randomRequest(random: Prng, near: number): OwnerRequest<Uint8Array> {
     row,
     ballot: own,
     value: randomState(random),
-    next: ballot(at + random.below(3), own.actor),
+    ...(random.chance(0.3)
+      ? { next: own, builtOn: ballot(Math.max(0, at - random.below(8))) }
+      : { next: ballot(at + random.below(3), own.actor) }),
   };
 }
 
@@ -94,12 +98,21 @@ for (const seed of [1, 2, 3, 4, 5]) {
     for (let step = 0; step < STEPS; step++) {
       const request = randomRequest(random, step);
       assert.equal(one.tell(request, true), other.tell(request, false), `step ${step}: ${request.kind}`);
+      // After a write that is not the owner's, nothing is remembered.
+      if (random.below(20) === 0) {
+        for (const { store } of [one, other]) {
+          const batch = store.newBatch();
+          batch.put(localKey('other'), Uint8Array.of(1));
+          store.write(batch);
+        }
+      }
       if (random.below(200) === 0) {
         const slot = slotOfRow(random.pick(ROWS));
         for (const { state } of [one, other]) state.slotMarks.raise(slot, [{ database: 0, mark: ballot(step) }]);
       }
     }
     assert.deepEqual(one.records(), other.records());
+    assert.equal(one.state.counts.total(0), other.state.counts.total(0));
     for (const row of ROWS) {
       const slot = slotOfRow(row);
       assert.equal(one.state.counts.inSlot(0, slot), other.state.counts.inSlot(0, slot));
@@ -107,3 +120,12 @@ for (const seed of [1, 2, 3, 4, 5]) {
     assert.ok(one.plain > STEPS / 10, `${one.plain} requests were plain`);
   });
 }
+
+void test('the first string of a row is plain', () => {
+  const side = new Side();
+  const value = encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified: ballot(1), value: Buffer.from('v') });
+  // The first request about a slot finds out whether it has a journal.
+  side.tell({ kind: 'read', row: rowOf('first'), digest: true }, false);
+  side.tell({ kind: 'accept', row: rowOf('first'), ballot: ballot(1), value, next: ballot(1) }, true);
+  assert.deepEqual([side.plain, side.state.counts.total(0)], [1, 1]);
+});

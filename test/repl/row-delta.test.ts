@@ -512,7 +512,7 @@ void test('at level all a quorum decides what a large collection is where its ow
   const ledger = new Ledger();
   const levels = new LevelRun({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
   const holders: number[] = [];
-  const reader = new RowReader({ coordinator, levelRun: levels, transactions: NO_LOCKS });
+  const reader = new RowReader({ view, coordinator, levelRun: levels, transactions: NO_LOCKS });
   reader.read(ROW, { level: levelNamed('all') as Level, elements: 'here', deadlineMs: 3_000 }, (read) => {
     assert.equal(read.kind, 'done');
     holders.push(cluster.nodes.filter(({ owner }) => isSame(owner.held(ROW)?.version, read.version)).length);
@@ -534,7 +534,7 @@ void test('below quorum a collection that is too large to be sent is read where 
   const ledger = new Ledger();
   const levels = new LevelRun({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
   const ends: string[] = [];
-  const reader = new RowReader({ coordinator, levelRun: levels, transactions: NO_LOCKS });
+  const reader = new RowReader({ view, coordinator, levelRun: levels, transactions: NO_LOCKS });
   for (const elements of ['here', 'none', 'whole'] as const) {
     const options = { level: levelNamed('one') as Level, elements, deadlineMs: 1_000 };
     reader.read(ROW, options, ({ kind }) => ends.push(`${elements}: ${kind}`));

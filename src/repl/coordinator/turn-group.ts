@@ -159,7 +159,7 @@ export class Turn implements DurableGroup {
 /** Who hears what becomes of a turn's bundles. */
 export interface TurnListener {
   /** The requests of the turn are about to leave. */
-  seal(turn: Turn): void;
+  leaves(turn: Turn): void;
   answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void;
 }
 
@@ -203,7 +203,7 @@ export class TurnBundle extends Bundle {
   }
 
   seal(): void {
-    this.listener.seal(this.turn);
+    this.listener.leaves(this.turn);
   }
 
   write(into: Uint8Array, start: number): void {

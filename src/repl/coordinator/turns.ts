@@ -214,7 +214,7 @@ export class Turns implements TurnListener {
     return route;
   }
 
-  seal(turn: Turn): void {
+  leaves(turn: Turn): void {
     if (turn.isSealed) return;
     turn.isSealed = true;
     turn.close();
@@ -250,7 +250,7 @@ export class Turns implements TurnListener {
     const taken: Sent[] = [];
     if (changes.length >= EXPECTED_MIN) this.expect(changes);
     for (const sent of changes) {
-      if (sent.builtOn !== undefined && this.follow(sent, group)) taken.push(sent);
+      if (sent.builtOn !== undefined && this.takeSecond(sent, group)) taken.push(sent);
       this.countVote(sent, from);
     }
     if (taken.length > 0) this.voteWhenDurable(taken, group);
@@ -266,7 +266,7 @@ export class Turns implements TurnListener {
   }
 
   /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */
-  private follow(sent: Sent, group: DurableGroup): boolean {
+  private takeSecond(sent: Sent, group: DurableGroup): boolean {
     sent.builtOn = undefined;
     const isTaken = this.takeHere(sent, group);
     if (isTaken) this.options.owner.proposals.end(slotOfRow(sent.row));

@@ -18,8 +18,12 @@ import type { RowRecords } from '../register/row-records.ts';
 /** Fields of a record. `TYPE`: the row's type plus 1; 0: nothing is remembered. */
 const heldField = { STAMP: HELD_FIELD, ACTOR: HELD_FIELD + 1, SEQUENCE: HELD_FIELD + 2, TYPE: HELD_FIELD + 3 } as const;
 
-/** Rows with any of these flags, or deadlines of fields, must be read before they are overwritten. */
 const LOOKED_AT = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
+
+/** Whether a new head is all that has to be written in its place: no other record and no lock belongs to it. */
+export function standsAlone(head: Head): boolean {
+  return (head.flags & LOOKED_AT) === 0 && fieldDeadlines.dueMs(head) === 0;
+}
 
 export class HeldRows {
   private readonly store: Store;
@@ -81,7 +85,6 @@ export class HeldRows {
     numbers[at + heldField.STAMP] = head.stamp;
     numbers[at + heldField.ACTOR] = head.actor;
     numbers[at + heldField.SEQUENCE] = sequence;
-    numbers[at + heldField.TYPE] =
-      (head.flags & LOOKED_AT) === 0 && fieldDeadlines.dueMs(head) === 0 ? head.type + 1 : 0;
+    numbers[at + heldField.TYPE] = standsAlone(head) ? head.type + 1 : 0;
   }
 }

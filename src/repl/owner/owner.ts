@@ -1,6 +1,7 @@
 /**
- * An owner of rows: the shell of `acceptor` over this node's engine. Every request comes through `ask`, whichever
- * node sent it, this one included, and whatever it is for (client, hint, read repair, move).
+ * An owner of rows: the shell of `acceptor` over this node's engine. Every request may come through `ask`, whichever
+ * node sent it, this one included, and whatever it is for (client, hint, read repair, move). `tell` and `tellPlain` are
+ * shorter ways for those that can be answered at once.
  *
  * ```
  * ask ─▶ epoch and ownership ─▶ owner-rows (look up, fetch) ─▶ acceptor decides ─▶ owner-rows writes ─▶ durable ─▶ answer
@@ -142,7 +143,16 @@ export class Owner {
     if (options.feed !== undefined) state.listen(options.feed);
     this.rows = new OwnerRows({ store, state, remembered, newGeneration, memory });
     const proposals = (this.proposals = new OwnProposals(this.rows, this.promises));
-    this.plain = new PlainRequests({ store, state, promises: this.promises, remembered, proposals, clock: hlc });
+    const isCopying = (): boolean => options.copies?.hasAny === true;
+    this.plain = new PlainRequests({
+      store,
+      state,
+      promises: this.promises,
+      remembered,
+      proposals,
+      clock: hlc,
+      isCopying,
+    });
     this.acceptor = new Acceptor({ promises: this.promises, clock: hlc });
     this.marks = new MarkApply({
       timers: env.timers,

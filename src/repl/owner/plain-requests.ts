@@ -2,19 +2,19 @@
  * The most frequent requests to an owner, ACCEPTs of short strings and digests, answered straight from their bytes:
  * the rule of acceptor.ts and the record format of owner-rows.ts on plain numbers, without creating objects.
  *
- * A request is plain if its row is remembered (held-rows.ts) and under no flush mark, and it is a READ of a digest,
- * or an ACCEPT that will be taken of a string that fits into its head, without deadline, lock or siblings. Any other
- * request is left to the owner's general path; nothing has happened then.
+ * A request is plain if its row is under no flush mark, and it is a READ of a digest that is remembered (held-rows.ts),
+ * or an ACCEPT that will be taken of a string that fits into its head, without deadline, lock or siblings, in place of
+ * nothing or of a head that stands alone. Any other request is left to the owner's general path; nothing has happened then.
  *
  * Requires: the node may answer for the row's slot.
  */
 
-import { copyInto } from '../../bytes.ts';
+import { copyInto, latin1 } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import type { Batch, Store } from '../../engine/store.ts';
+import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
-import { Head, headFlag, headLength, MAX_INLINE_BYTES, rowType, writeHead } from '../rows/head.ts';
-import type { HeldRows } from './held-rows.ts';
+import { Head, headFlag, headLength, MAX_INLINE_BYTES, readHead, rowType, writeHead } from '../rows/head.ts';
+import { type HeldRows, standsAlone } from './held-rows.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import {
   AcceptPlaces,
@@ -30,6 +30,9 @@ import { compareVersions, equalVersions, readVersionInto, type VersionCell } fro
 import { SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from './row-state.ts';
 
+/** A row with a longer name is not looked up here. */
+const MAX_NAME_BYTES = 256;
+
 export class PlainRequests {
   private readonly store: Store;
   private readonly state: KeyspaceState;
@@ -40,6 +43,11 @@ export class PlainRequests {
   private readonly batch: Batch;
   private readonly places = new AcceptPlaces();
   private readonly head = new Head();
+  /** For rows that are not remembered. */
+  private readonly name = new Uint8Array(MAX_NAME_BYTES);
+  private readonly found = new Found();
+  private readonly stored = new Head();
+  private readonly isCopying: () => boolean;
   /** Of the request at hand: its ballot, the next one, when the value was modified, and what a direct one is built on. */
   private readonly ballot: VersionCell = { stamp: 0, actor: 0 };
   private readonly next: VersionCell = { stamp: 0, actor: 0 };
@@ -55,7 +63,10 @@ export class PlainRequests {
     remembered: HeldRows;
     proposals: OwnProposals;
     clock: BallotClock;
+    /** Whether large collections are being copied to this node (row-copies.ts). */
+    isCopying: () => boolean;
   }) {
+    this.isCopying = options.isCopying;
     this.store = options.store;
     this.state = options.state;
     this.promises = options.promises;
@@ -71,22 +82,36 @@ export class PlainRequests {
     if (!isDigestRequest(bytes, start, end)) return undefined;
     const nameStart = nameStartOf(start);
     const { remembered } = this;
-    if (this.recall(bytes, nameStart, nameEndOf(bytes, start, end)) < 0) return undefined;
+    const at = remembered.records.findBytes(bytes, nameStart, nameEndOf(bytes, start, end));
+    if (!remembered.recall(at) || !this.isUnmarked(bytes, nameStart, remembered.head)) return undefined;
     this.sequence = remembered.sequence;
     return encodeDigest(remembered.head.stamp, remembered.head.actor);
   }
 
-  /** Index of the row's record if the row is remembered and under no mark; else -1. */
-  private recall(bytes: Uint8Array, nameStart: number, nameEnd: number): number {
-    const { remembered, state } = this;
+  /** Whether it is a user's row, and no flush mark is above its head. */
+  private isUnmarked(bytes: Uint8Array, nameStart: number, { stamp, actor }: Head): boolean {
+    const { flushMarks, slotMarks } = this.state;
     const database = bytes[nameStart + 2] as number;
-    if (database === SYSTEM_DATABASE) return -1;
-    const at = remembered.records.findBytes(bytes, nameStart, nameEnd);
-    if (!remembered.recall(at)) return -1;
-    const { stamp, actor } = remembered.head;
-    if (stamp <= (state.flushMarks[database] as number)) return -1;
+    const mark = flushMarks[database] as number;
+    if (database === SYSTEM_DATABASE || (mark !== 0 && stamp <= mark)) return false;
     const slot = ((bytes[nameStart] as number) << 8) | (bytes[nameStart + 1] as number);
-    return state.slotMarks.covers(slot, database, stamp, actor) ? -1 : at;
+    return !slotMarks.covers(slot, database, stamp, actor);
+  }
+
+  /** The row's head in the store, deleted and without a version if it has none; undefined: the row is for the general path. */
+  private storedHead(bytes: Uint8Array, nameStart: number, nameEnd: number): Head | undefined {
+    const { name, found, stored } = this;
+    if (nameEnd - nameStart > MAX_NAME_BYTES || this.isCopying()) return undefined;
+    try {
+      const outcome = this.store.get(name, copyInto(name, 0, bytes, nameStart, nameEnd), found);
+      if (outcome === lookup.MISS) return undefined;
+      stored.reset();
+      if (outcome === lookup.FOUND) readHead(stored, found.bytes, found.start, found.end);
+    } catch (thrown) {
+      if (!(thrown instanceof EngineError)) throw thrown;
+      return undefined;
+    }
+    return standsAlone(stored) ? stored : undefined;
   }
 
   /**
@@ -99,13 +124,13 @@ export class PlainRequests {
     const { nameStart, nameEnd } = places;
     const valueStart = places.state + STATE_HEADER_BYTES;
     if (end - valueStart > MAX_INLINE_BYTES) return false;
-    const at = this.recall(bytes, nameStart, nameEnd);
-    if (at < 0) return false;
+    let at = remembered.records.findBytes(bytes, nameStart, nameEnd);
+    const before = remembered.recall(at) ? remembered.head : this.storedHead(bytes, nameStart, nameEnd);
+    if (before === undefined || !this.isUnmarked(bytes, nameStart, before)) return false;
     const slot = ((bytes[nameStart] as number) << 8) | (bytes[nameStart + 1] as number);
     readVersionInto(ballot, bytes, places.ballot);
     readVersionInto(next, bytes, places.next);
     readVersionInto(modified, bytes, places.state + MODIFIED_AT);
-    const before = remembered.head;
     if (
       compareVersions(ballot, before) <= 0 ||
       !Number.isSafeInteger(ballot.stamp) ||
@@ -118,6 +143,7 @@ export class PlainRequests {
       if (!takesDirect(ballot, this.builtOn, before, promises.reservedAt(at, slot, before))) return false;
     } else if (this.proposals.mayHoldBack(slot, ballot)) return false;
     if (promises.isAboveAt(at, slot, ballot) || !this.clock.observe(next.stamp)) return false;
+    if (at < 0) at = promises.add(latin1(bytes, nameStart, nameEnd));
     promises.raiseAt(at, slot, next);
     head.stamp = ballot.stamp;
     head.actor = ballot.actor;
@@ -134,7 +160,7 @@ export class PlainRequests {
       return false;
     }
     remembered.remember(at, head, this.sequence);
-    state.wrote(bytes, nameStart, nameEnd, before, head);
+    state.wrote(bytes, nameStart, nameEnd, before.stamp === 0 ? undefined : before, head);
     return true;
   }
 

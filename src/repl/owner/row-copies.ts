@@ -241,6 +241,10 @@ export class RowCopies {
     if (copy !== undefined) this.drop(copy);
   }
 
+  get hasAny(): boolean {
+    return this.copies.size > 0;
+  }
+
   /** Drops the copies in slots that this node has left, or owns anew: all cells there are deleted (slot-drop.ts). */
   leave(isLeft: (slot: number) => boolean): void {
     for (const copy of this.copies.values()) if (isLeft(slotOfRow(copy.row))) this.drop(copy);

@@ -117,7 +117,7 @@ export class PromiseTable {
   }
 
   /** A record for a new row; the promise of the row that had it before goes to its slot. */
-  private add(row: RowName): number {
+  add(row: RowName): number {
     const at = this.rows.add(row);
     const { evictedSlot, numbers } = this.rows;
     if (evictedSlot < 0) return at;
