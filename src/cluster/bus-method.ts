@@ -53,7 +53,7 @@ export const busMethod = {
   /** Rows of a slot that change together: repl/journal/journals.ts */
   JOURNAL: 37,
   /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
-  DIRECT: 38,
+  TAKES_DIRECT: 38,
 } as const;
 
 /** Method of a normal answer. */

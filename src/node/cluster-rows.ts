@@ -198,10 +198,10 @@ export class ClusterRows {
 
   private newCoordinator(): Coordinator {
     const { bus, calls, config, env, identity, keeper } = this.options;
-    const greeting = { method: busMethod.DIRECT, payload: EMPTY };
+    const greeting = { method: busMethod.TAKES_DIRECT, payload: EMPTY };
     const direct = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
     bus.onHealth((name) => direct.met(name, false));
-    calls.serve(busMethod.DIRECT, (_arrival, answer) => answer(EMPTY));
+    calls.serve(busMethod.TAKES_DIRECT, (_arrival, answer) => answer(EMPTY));
     return new Coordinator({
       env,
       view: keeper,

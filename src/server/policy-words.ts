@@ -26,8 +26,9 @@ function optionAt(args: Args, i: number, policy: Writable<Policy>): number {
   const name = optionName(args, i);
   if (name === 'R' || name === 'W') {
     const { level, next } = levelAt(args, i);
-    if (level.r > 0) policy.r = level.r;
-    if (level.w > 0) policy.w = level.w;
+    const { r = 0, w = 0 } = level;
+    if (r > 0) policy.r = r;
+    if (w > 0) policy.w = w;
     return next;
   }
   if (i + 1 >= args.count) throw syntaxError();

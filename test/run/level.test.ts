@@ -71,6 +71,49 @@ void test('with one owner left: one and available go on, quorum and all say NOQU
   assert.equal(show(await cluster.run(2, 'KV.WITH', 'all', 'GET', 'key')), 'later');
 });
 
+void test('a read of several keys asks for each as many owners as its level says', async () => {
+  const cluster = new FakeCluster();
+  cluster.requestTimeoutMs = 300;
+  await cluster.run(1, 'MSET', 'a', '1', 'b', '2');
+  await cluster.loop.advance(100);
+  const reads = [
+    [
+      ['MGET', 'a', 'b'],
+      ['1', '2'],
+    ],
+    [['EXISTS', 'a', 'b'], 2],
+  ] as const;
+  const check = async (level: string, isMet: boolean): Promise<void> => {
+    for (const [words, reply] of reads) {
+      const shown = show(await cluster.run(1, 'KV.WITH', ...level.split(' '), ...words));
+      if (isMet) assert.deepEqual(shown, reply, level);
+      else assert.match(JSON.stringify(shown), /^"-NOQUORUM /, level);
+    }
+  };
+  for (const level of ['all', 'R 3']) await check(level, true);
+  cut(cluster, 3);
+  for (const level of ['all', 'R 3']) await check(level, false);
+  await check('quorum', true);
+  cut(cluster, 2);
+  await check('quorum', false);
+  for (const level of ['one', 'available', 'R 1']) await check(level, true);
+});
+
+void test('a read of several keys finds a write that one owner has, at level all and in its session', async () => {
+  for (const level of ['all', 'session']) {
+    const cluster = new FakeCluster();
+    await cluster.run(1, 'MSET', 'a', 'old', 'b', 'old');
+    await cluster.loop.advance(100);
+    assert.equal(await cluster.run(3, 'KV.LEVEL', 'session'), OK);
+    cut(cluster, 1, 2);
+    assert.equal(await cluster.run(3, 'SET', 'a', 'new'), OK);
+    const token = show(await cluster.run(3, 'KV.TOKEN')) as string;
+    heal(cluster);
+    assert.equal(await cluster.run(1, 'KV.TOKEN', token), OK);
+    assert.deepEqual(show(await cluster.run(1, 'KV.WITH', level, 'MGET', 'a', 'b')), ['new', 'old'], level);
+  }
+});
+
 void test('a node that has just come back waits with writes at one until its stamps are taken', async () => {
   const cluster = new FakeCluster();
   cluster.requestTimeoutMs = 50;

@@ -26,7 +26,7 @@ import type { CoordinatorView } from './coordinator-world.ts';
 import { modifiedOf } from './given-rows.ts';
 import type { Hlc } from '../register/hlc.ts';
 import type { Ledger } from './ledger.ts';
-import { centresOf, isEnoughToRead, isEnoughToWrite, type Level, levelText } from './level.ts';
+import { centresOf, type Level, levelText } from './level.ts';
 import type { KeepHint } from './missed-writes.ts';
 import { slotOfRow, type AcceptRequest, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
 import { tallyOf, type Tally } from '../register/quorum.ts';
@@ -150,7 +150,7 @@ export class LevelRun {
     const { view } = this;
     this.holders(row, version, deadlineMs, (mask, isLast) => {
       const tally = tallyOf(view.owners(slotOfRow(row)));
-      const enough = isEnoughToWrite(level, tally, mask, this.centres);
+      const enough = level.isEnoughToWrite(tally, mask, this.centres);
       if (!enough && !isLast) return false;
       done(enough);
       return true;
@@ -265,7 +265,7 @@ class ReadRun implements Run {
     const missing = this.ranked.length - this.asked;
     // At this level any answer will do: late ones are not waited for. Nor are those that might know a row better.
     if (this.level.name === 'available' && this.answered !== 0) this.finish();
-    else if (isEnoughToRead(this.level, this.tally, this.answered, this.host.centres)) this.finish();
+    else if (this.level.isEnoughToRead(this.tally, this.answered, this.host.centres)) this.finish();
     else if (missing > 0) {
       this.askUpTo(this.ranked.length);
       this.dueMs = Math.min(this.deadlineMs, nowMs + WRITE_PHASE_MS);
@@ -278,7 +278,7 @@ class ReadRun implements Run {
     const owners = host.view.owners(slotOfRow(this.row));
     const tally = (this.tally = tallyOf(owners));
     // Who the slot moves to may not have its rows yet, and is asked only where the level needs it.
-    const isEnough = isEnoughToRead(this.level, tally, tally.currentMask, host.centres);
+    const isEnough = this.level.isEnoughToRead(tally, tally.currentMask, host.centres);
     this.ranked = host.coordinator.rank(isEnough ? owners.current : tally.members);
     this.spared = isEnough ? ~tally.currentMask : 0;
     this.asked = this.answered = this.failed = 0;
@@ -287,7 +287,7 @@ class ReadRun implements Run {
     this.holders = 0;
     let mask = 0;
     let needed = 0;
-    while (needed < this.ranked.length && !isEnoughToRead(this.level, tally, mask, host.centres)) {
+    while (needed < this.ranked.length && !this.level.isEnoughToRead(tally, mask, host.centres)) {
       mask |= tally.bitOf(this.ranked[needed++] as MemberId);
     }
     this.dueMs = Math.min(this.deadlineMs, host.nowMs() + host.coordinator.hedgeAfterMs(this.ranked.slice(0, needed)));
@@ -298,7 +298,7 @@ class ReadRun implements Run {
     const { host, row, round } = this;
     while (this.asked < count && !this.isOver && round === this.round) {
       const to = this.ranked[this.asked++] as MemberId;
-      const isAlone = isEnoughToRead(this.level, this.tally, this.tally.bitOf(host.view.self), host.centres);
+      const isAlone = this.level.isEnoughToRead(this.tally, this.tally.bitOf(host.view.self), host.centres);
       const request = { kind: 'read', row, digest: false, byReference: this.elements === 'none', isAlone } as const;
       host.coordinator.deliver(to, request, priority.CLIENT, (answer) => {
         if (!this.isOver && round === this.round) this.take(to, answer);
@@ -322,7 +322,7 @@ class ReadRun implements Run {
       this.failed |= bit;
       if (answer.kind === 'stale') host.view.learn(from, answer.epoch);
     }
-    if (isEnoughToRead(this.level, this.tally, this.answered, host.centres)) {
+    if (this.level.isEnoughToRead(this.tally, this.answered, host.centres)) {
       if (this.mayBeElsewhere()) this.askOthers();
       else this.finish();
     } else if (this.failed !== 0 && this.asked < this.ranked.length) this.askUpTo(this.ranked.length);
@@ -416,7 +416,7 @@ class WriteRun implements Run {
       ballot,
       value: this.task.stateFor(ballot),
       next: ballot,
-      isAlone: isEnoughToWrite(this.level, this.tally, this.tally.bitOf(host.view.self), host.centres),
+      isAlone: this.level.isEnoughToWrite(this.tally, this.tally.bitOf(host.view.self), host.centres),
     };
     this.request = request;
     this.dueMs = Math.min(this.deadlineMs, host.nowMs() + WRITE_PHASE_MS);
@@ -506,7 +506,7 @@ class WriteRun implements Run {
 
   private judge(isLate: boolean): void {
     const { host, tally } = this;
-    if (isEnoughToWrite(this.level, tally, this.written, host.centres)) {
+    if (this.level.isEnoughToWrite(tally, this.written, host.centres)) {
       this.end();
       this.task.written(this.request.ballot);
       return;

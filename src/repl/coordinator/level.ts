@@ -2,32 +2,84 @@
  * Levels of consistency of plain reads and overwrites (DESIGN.md, section 8): how many owners must answer, and which.
  * Changes that look at the old value, changes of several rows and EXEC always need a majority; a level above that is
  * waited for after the majority, for every row that was written.
- *
- * ```
- * quorum        a majority; single keys are linearizable
- * one           one owner; what is read may be old, and an overwrite gives way to a newer one
- * all           every owner
- * counts        r owners to read, w owners to write; a w above a majority waits for them after the majority
- * session       one owner that has all that this connection has read and written, else a quorum
- * available     a majority, where a kept hint stands in for an owner; reads take what answers
- * local-quorum  a majority of the owners in the data centre of this node
- * each-quorum   a majority of the owners in each data centre
- * ```
  */
 
-import { unreachable } from '../../assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { type ConsistencyLevel, LEVEL_NAMES, type Policy } from '../../cluster/policy.ts';
+import type { ConsistencyLevel, Policy } from '../../cluster/policy.ts';
 import { bitCount, isMajority, type Tally } from '../register/quorum.ts';
 
-export interface Level {
-  readonly name: ConsistencyLevel | 'counts';
-  /** Owners to read from and to write to; 0: what the name says, `counts` a majority. */
-  readonly r: number;
-  readonly w: number;
+/** The members of each data centre, as masks of a tally; this node's first. */
+export type Centres = (tally: Tally) => readonly number[];
+
+/** Whether the owners in `mask` are enough. */
+type Enough = (tally: Tally, mask: number, centres: Centres) => boolean;
+
+interface Meaning {
+  readonly isEnoughToRead: Enough;
+  readonly isEnoughToWrite: Enough;
+  /**
+   * What a write of a key with so many owners needs, beside a majority. `fewer`: it is sent to the owners without a PREPARE; `more`: they are
+   * waited for after the majority.
+   */
+  readonly writeNeeds: (owners: number) => 'fewer' | 'majority' | 'more';
+  /** Owners to read from and to write to, where it names numbers: a key with fewer refuses it. */
+  readonly r?: number;
+  readonly w?: number;
+  /** A read shows what it finds, without asking what became of a transaction that has locked the row. */
+  readonly takesAnyCopy?: boolean;
 }
 
-const levels = new Map<string, Level>(LEVEL_NAMES.map((name) => [name, { name, r: 0, w: 0 }]));
+export interface Level extends Meaning {
+  readonly name: ConsistencyLevel | 'counts';
+}
+
+const aMajority: Enough = (tally, mask) => tally.isQuorum(mask);
+const anyOwner: Enough = (tally, mask) => (mask & tally.currentMask) !== 0;
+
+function alike(isEnough: Enough, writeNeeds: ReturnType<Meaning['writeNeeds']>): Meaning {
+  return { isEnoughToRead: isEnough, isEnoughToWrite: isEnough, writeNeeds: () => writeNeeds };
+}
+
+/** `r` owners to read and `w` to write; 0: a majority. */
+function counted(r: number, w: number): Meaning {
+  const soMany = (count: number): Enough => (count === 0 ? aMajority : (tally, mask) => hasCount(tally, mask, count));
+  const writeNeeds: Meaning['writeNeeds'] = (owners) => {
+    if (w > 0 && 2 * w <= owners) return 'fewer';
+    return 2 * (w - 1) > owners ? 'more' : 'majority';
+  };
+  return { isEnoughToRead: soMany(r), isEnoughToWrite: soMany(w), writeNeeds, r, w };
+}
+
+const MEANINGS: Readonly<Record<ConsistencyLevel, Meaning>> = {
+  // Single keys are linearizable.
+  quorum: alike(aMajority, 'majority'),
+  // What is read may be old, and an overwrite gives way to a newer one.
+  one: { ...alike(anyOwner, 'fewer'), takesAnyCopy: true },
+  all: alike((tally, mask) => tally.isAll(mask), 'more'),
+  // An owner that has all that this connection has read and written, else more of them (row-reader.ts).
+  session: alike(anyOwner, 'fewer'),
+  // A kept hint stands in for an owner, and reads take what answers (level-run.ts).
+  available: {
+    ...alike(aMajority, 'fewer'),
+    isEnoughToRead: (tally, mask) => isMajority(mask, tally.currentMask),
+    takesAnyCopy: true,
+  },
+  'local-quorum': alike(
+    (tally, mask, centres) => isMajority(mask, centres(tally)[0] ?? 0) || tally.isQuorum(mask),
+    'fewer',
+  ),
+  'each-quorum': alike(
+    (tally, mask, centres) => centres(tally).every((centre) => centre === 0 || isMajority(mask, centre)),
+    'more',
+  ),
+};
+
+const levels = new Map(
+  Object.entries(MEANINGS).map(([name, meaning]): [string, Level] => [
+    name,
+    { name: name as ConsistencyLevel, ...meaning },
+  ]),
+);
 
 export const QUORUM = levelNamed('quorum') as Level;
 export const ONE = levelNamed('one') as Level;
@@ -39,7 +91,7 @@ export function levelNamed(name: string): Level | undefined {
 
 /** Explicit numbers of owners; undefined where not given. */
 export function levelOfCounts(r: number | undefined, w: number | undefined): Level {
-  return { name: 'counts', r: r ?? 0, w: w ?? 0 };
+  return { name: 'counts', ...counted(r ?? 0, w ?? 0) };
 }
 
 /** The level that a policy asks for; undefined: it does not say. */
@@ -49,68 +101,19 @@ export function levelOfPolicy(policy: Policy | undefined): Level | undefined {
   return policy.level === undefined ? undefined : levels.get(policy.level);
 }
 
-export function levelText(level: Level): string {
-  if (level.name !== 'counts') return level.name;
-  return [level.r > 0 ? `r ${level.r}` : '', level.w > 0 ? `w ${level.w}` : ''].filter((part) => part !== '').join(' ');
+export function levelText({ name, r = 0, w = 0 }: Level): string {
+  if (name !== 'counts') return name;
+  return [r > 0 ? `r ${r}` : '', w > 0 ? `w ${w}` : ''].filter((part) => part !== '').join(' ');
 }
 
 /** The owners that a key must have for this level: fewer would be a silent downgrade. */
-export function ownersAskedFor({ r, w }: Level): number {
+export function ownersAskedFor({ r = 0, w = 0 }: Level): number {
   return Math.max(r, w);
 }
 
-/** The members of each data centre, as masks of a tally; this node's first. */
-export type Centres = (tally: Tally) => readonly number[];
-
-/** Whether the owners in `mask` are enough to read at this level. */
-export function isEnoughToRead(level: Level, tally: Tally, mask: number, centres: Centres): boolean {
-  if (level.name === 'counts') return level.r === 0 ? tally.isQuorum(mask) : hasCount(tally, mask, level.r);
-  if (level.name === 'available') return isMajority(mask, tally.currentMask);
-  return isEnough(level.name, tally, mask, centres);
-}
-
-/** Whether the owners in `mask` are enough to write at this level. */
-export function isEnoughToWrite(level: Level, tally: Tally, mask: number, centres: Centres): boolean {
-  if (level.name === 'counts') return level.w === 0 ? tally.isQuorum(mask) : hasCount(tally, mask, level.w);
-  return isEnough(level.name, tally, mask, centres);
-}
-
-/** Whether a write at this level need not reach a majority: then it is sent to the owners without a PREPARE. */
-export function isBelowQuorum(level: Level, owners: number): boolean {
-  if (level.name === 'counts') return level.w > 0 && 2 * level.w <= owners;
-  return (
-    level.name === 'one' || level.name === 'session' || level.name === 'available' || level.name === 'local-quorum'
-  );
-}
-
-/** Whether a read shows what it finds, without asking what became of a transaction that has locked the row. */
-export function takesAnyCopy({ name }: Level): boolean {
-  return name === 'one' || name === 'available';
-}
-
-/** Whether more than a majority must have a write. */
-export function isAboveQuorum(level: Level, owners: number): boolean {
-  if (level.name === 'counts') return level.w > 0 && 2 * (level.w - 1) > owners;
-  return level.name === 'all' || level.name === 'each-quorum';
-}
-
-function isEnough(name: ConsistencyLevel, tally: Tally, mask: number, centres: Centres): boolean {
-  switch (name) {
-    case 'one':
-    case 'session':
-      return (mask & tally.currentMask) !== 0;
-    case 'all':
-      return tally.isAll(mask);
-    case 'quorum':
-    case 'available':
-      return tally.isQuorum(mask);
-    case 'local-quorum':
-      return isMajority(mask, centres(tally)[0] ?? 0) || tally.isQuorum(mask);
-    case 'each-quorum':
-      return centres(tally).every((centre) => centre === 0 || isMajority(mask, centre));
-    default:
-      return unreachable(name);
-  }
+/** Whether a reader that meets a row past its deadline deletes it before it replies: that takes a majority. */
+export function endsExpired(level: Level): boolean {
+  return level === QUORUM || level.name === 'all';
 }
 
 /** As many of the present owners as asked for, or all if there are fewer. */

@@ -4,6 +4,7 @@
  * ```
  * which version?    a quorum (row-reads.ts), or as many owners as another level asks for (level-run.ts)
  * is it locked?     then what its transaction has decided, unless the level takes any copy (transactions/transaction.ts)
+ * too old?          for its session: then a majority is asked, and at last all, since its own write may have reached only one owner
  * a reference?      a collection in cells comes without its elements; they are this node's, if its copy has that version
  * ```
  *
@@ -12,18 +13,23 @@
  */
 
 import { baseOf, isDelta, isLockedState, unlockedState } from '../owner/row-state.ts';
-import type { RowName } from '../register/owner-message.ts';
+import { type RowName, slotOfRow } from '../register/owner-message.ts';
 import { equalVersions, type Version } from '../register/version.ts';
 import type { Transactions } from '../transactions/transaction.ts';
 import type { Coordinator } from './coordinator.ts';
-import { type Level, QUORUM, takesAnyCopy } from './level.ts';
+import type { CoordinatorView } from './coordinator-world.ts';
+import { modifiedOf } from './given-rows.ts';
+import { type Level, levelOfCounts, QUORUM } from './level.ts';
 import type { LevelRun } from './level-run.ts';
 import type { ElementsNeeded, ReadOutcome } from './row-tasks.ts';
+import type { Reach, SessionToken } from './session-token.ts';
 
 export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
   readonly level: Level;
   readonly elements: E;
   readonly deadlineMs: number;
+  /** At level `session`: what the connection has seen. */
+  readonly session?: SessionToken | undefined;
 }
 
 /** This node has no copy of the collection, or another version. `isLarge`: it is not sent whole without need (owner/row-copies.ts). */
@@ -35,6 +41,7 @@ export interface Elsewhere {
 export type RowRead<E extends ElementsNeeded = ElementsNeeded> = ReadOutcome | (E extends 'here' ? Elsewhere : never);
 
 export interface RowReaderOptions {
+  readonly view: Pick<CoordinatorView, 'owners'>;
   readonly coordinator: Pick<Coordinator, 'read' | 'held' | 'isCopied'>;
   readonly levelRun: Pick<LevelRun, 'read'>;
   readonly transactions: Pick<Transactions, 'readLocked'>;
@@ -48,17 +55,21 @@ export class RowReader {
   }
 
   /** `done` is called once, perhaps at once. Elements that are `here` are so during that call; later `isHere` tells. */
-  read(row: RowName, { level, elements, deadlineMs }: ReadOptions, done: (read: RowRead) => void): void {
+  read(row: RowName, options: ReadOptions, done: (read: RowRead) => void): void {
     const { coordinator, levelRun, transactions } = this.options;
+    const { level, elements, deadlineMs, session } = options;
     const sent = elements === 'whole' ? 'whole' : 'none';
     const found = (outcome: ReadOutcome): void => {
-      if (outcome.kind !== 'done' || !isLockedState(outcome.state) || takesAnyCopy(level)) {
-        done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
-        return;
-      }
-      const again = (): Promise<ReadOutcome> =>
-        new Promise((resolve) => coordinator.read(row, sent, deadlineMs, resolve));
-      void transactions.readLocked(row, outcome.version, outcome.state, deadlineMs, again).then(found);
+      if (outcome.kind !== 'done') done(outcome);
+      else if (isLockedState(outcome.state) && level.takesAnyCopy !== true) {
+        const again = (): Promise<ReadOutcome> =>
+          new Promise((resolve) => coordinator.read(row, sent, deadlineMs, resolve));
+        void transactions.readLocked(row, outcome.version, outcome.state, deadlineMs, again).then(found);
+      } else if (session?.isCovered(row, modifiedOf(outcome.state), reachOf(level)) === false) {
+        const more = this.levelAbove(level, row);
+        if (more === undefined) done({ kind: 'no-quorum' });
+        else this.read(row, { level: more, elements, deadlineMs, session }, done);
+      } else done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
     };
     if (level === QUORUM) coordinator.read(row, sent, deadlineMs, found);
     else levelRun.read(row, level, sent, deadlineMs, found);
@@ -74,8 +85,15 @@ export class RowReader {
     return !isDelta(state) || this.ownCopy(row, baseOf(state)) !== undefined;
   }
 
-  private withOwnCopy(row: RowName, outcome: ReadOutcome): RowRead {
-    if (outcome.kind !== 'done' || !isDelta(outcome.state)) return outcome;
+  private levelAbove(level: Level, row: RowName): Level | undefined {
+    if (level.name === 'session') return QUORUM;
+    return level === QUORUM
+      ? levelOfCounts(this.options.view.owners(slotOfRow(row)).current.length, undefined)
+      : undefined;
+  }
+
+  private withOwnCopy(row: RowName, outcome: Extract<ReadOutcome, { kind: 'done' }>): RowRead {
+    if (!isDelta(outcome.state)) return outcome;
     const { version, state } = outcome;
     const own = this.ownCopy(row, version);
     if (own === undefined) return { kind: 'elsewhere', isLarge: this.options.coordinator.isCopied(state) };
@@ -87,4 +105,10 @@ export class RowReader {
     const held = this.options.coordinator.held(row);
     return held !== undefined && equalVersions(held.version, version) ? held.value : undefined;
   }
+}
+
+/** Of the levels that a session's read goes through. */
+function reachOf(level: Level): Reach {
+  if (level.name === 'session') return 'few';
+  return level === QUORUM ? 'majority' : 'all';
 }

@@ -1,7 +1,8 @@
 /**
  * Brings every owner of a slot to the same rows. A change is done, and a move is over, when a majority has it; hints
  * bring it to the others, but a hint can be lost with the node that kept it, or never have been kept. So owners are
- * compared wherever one of them may lack something (open-slots.ts says where that is).
+ * compared wherever one of them may lack something (open-slots.ts says where that is). The comparison that goes on all the
+ * time, without a reason, is tree-comparison.ts.
  *
  * ```
  * open-slots ─▶ digests of their hash trees ─▶ the same: done

@@ -1,5 +1,5 @@
 /**
- * Hash trees over the rows of this node's slots, so that two owners find what differs without listing everything.
+ * Hash trees (Merkle trees) over the rows of this node's slots, so that two owners find what differs without listing everything.
  *
  * ```
  * slot ─ digest of its leaves ─ 16 leaves of 64 bits, each the XOR of hash(name, version) over a sixteenth of the rows

@@ -5,8 +5,8 @@
  * - A cell at or below its database's flush mark does not exist, nor does any older copy of it; the same holds below
  *   its slot's mark.
  * - A deleted head at or below the floor may go where nothing older of its key can lie below (the bottommost level).
- *   With one copy of the data every stamp is below the floor; in a cluster the floor is 0 until anti-entropy can
- *   raise it (DESIGN.md, section 8).
+ *   With one copy of the data every stamp is below the floor; in a cluster the floor is 0, and deleted rows are
+ *   removed once all owners have them (repair/purge.ts).
  */
 
 import { headFlag, rowType } from './head.ts';

@@ -74,6 +74,11 @@ export class ClientCluster {
     return this.token ?? this.startSession();
   }
 
+  /** What a read at this level must not go back behind. */
+  sessionAt(level: Level): SessionToken | undefined {
+    return level.name === 'session' ? this.session : undefined;
+  }
+
   /** Keeps a token from here on, with what was seen so far. Requires: there is none. */
   private startSession(): SessionToken {
     const token = new SessionToken();

@@ -19,8 +19,9 @@ import type { RowRead, RowReader } from '../../repl/coordinator/row-reader.ts';
 import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
-import { type Level, levelOfCounts, levelText, QUORUM } from '../../repl/coordinator/level.ts';
+import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun, WriteTask } from '../../repl/coordinator/level-run.ts';
+import type { SessionToken } from '../../repl/coordinator/session-token.ts';
 import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import { deletedRowState, isDelta, isLockedState } from '../../repl/owner/row-state.ts';
@@ -61,8 +62,6 @@ export interface RunHost {
   countHits(view?: View): void;
   /** A change of the client was acknowledged with this version. `isWeak`: perhaps by fewer owners than a majority. */
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void;
-  /** Number of owners of the row. */
-  ownerCount(row: RowName): number;
   /** Runs the read at another node's copy; undefined: no other node coordinates the row. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
 }
@@ -91,8 +90,6 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
   private modified: Version = ZERO_VERSION;
   /** Events of the last run. */
   private notes: readonly Note[] = NO_NOTES;
-  /** The read began at level `session`; its level may have been raised since. */
-  private isOfSession = false;
   /** The row as the last run of the change found it, if it was locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   /** How often another version was found than that of this node's copy. */
@@ -129,10 +126,12 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     else this.change();
   }
 
+  get session(): SessionToken | undefined {
+    return this.client.cluster.sessionAt(this.level);
+  }
+
   read(): void {
-    const { host, level } = this;
-    if (level.name === 'session') this.isOfSession = true;
-    host.reader.read(this.row, this, (read) => this.found(read));
+    this.host.reader.read(this.row, this, (read) => this.found(read));
   }
 
   /** Runs a command that ignores the old value, at a level below quorum. */
@@ -191,22 +190,15 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
   private show(state: Uint8Array | undefined): void {
     const { host } = this;
     const { handler } = host;
-    const modified = modifiedOf(state);
-    const { name } = this.level;
-    const reach = name === 'counts' ? 'all' : name === 'quorum' ? 'majority' : 'few';
-    if (this.isOfSession && !this.client.cluster.session.isCovered(this.row, modified, reach)) {
-      this.readMore();
-      return;
-    }
     const isLong = this.mayBeLong && this.isLong(state);
     const reply = isLong ? null : this.timed(state);
-    if (handler.metExpired && (this.level === QUORUM || this.level.name === 'all')) {
+    if (handler.metExpired && endsExpired(this.level)) {
       this.change();
       return;
     }
     if (this.startUs !== undefined && !isLong) host.countHits();
     handler.publish(handler.notes);
-    this.client.cluster.noteRead(this.row, modified, name === 'counts' || reach === 'few');
+    this.client.cluster.noteRead(this.row, modifiedOf(state), this.level !== QUORUM);
     if (isLong) void this.showInSlices(state);
     else this.finish(this.own(reply));
   }
@@ -268,20 +260,6 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     // Elements of a large collection belong to the engine and are valid until the turn ends.
     this.isOwned = isDelta(state);
     return this.isOwned ? ownBytes(reply) : reply;
-  }
-
-  /**
-   * The session has seen a newer version than was found. Its own write may have reached only one owner, which a
-   * majority need not include: so after a majority all owners are asked, and an older answer does not count.
-   */
-  private readMore(): void {
-    const { host, level, row } = this;
-    if (level.name === 'counts') {
-      this.failed('no-quorum');
-      return;
-    }
-    this.level = level === QUORUM ? levelOfCounts(host.ownerCount(row), undefined) : QUORUM;
-    this.read();
   }
 
   // --- DirectTask --------------------------------------------------------------------------------------------------

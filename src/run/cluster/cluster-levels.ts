@@ -11,8 +11,6 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { type Policy, policyOf } from '../../cluster/policy.ts';
 import type { Config } from '../../config/config.ts';
 import {
-  isAboveQuorum,
-  isBelowQuorum,
   type Level,
   levelNamed,
   levelOfPolicy,
@@ -76,6 +74,12 @@ export class ClusterLevels {
     return isRead && client.readonly ? ONE : this.levelOfKey(row);
   }
 
+  /** As `levelOf`, for the rows that the client's present command reads. */
+  ofReads({ cluster, readonly }: Client): (row: RowName) => Level {
+    const named = cluster.named ?? (readonly ? ONE : undefined);
+    return (row) => named ?? this.levelOfKey(row);
+  }
+
   /** The level of the policy with the longest prefix of the key, else the server's. */
   private levelOfKey(row: RowName): Level {
     const { policies } = this;
@@ -114,12 +118,12 @@ export class ClusterLevels {
 
   /** Whether a write at this level needs fewer owners than a majority. */
   isBelow(level: Level, row: RowName): boolean {
-    return isBelowQuorum(level, this.ownersOf(row));
+    return level.writeNeeds(this.ownersOf(row)) === 'fewer';
   }
 
   /** Whether a write at this level needs more owners than a majority. */
   isAbove(level: Level, row: RowName): boolean {
-    return isAboveQuorum(level, this.ownersOf(row));
+    return level.writeNeeds(this.ownersOf(row)) === 'more';
   }
 
   /** Whether the row's policy keeps siblings. */

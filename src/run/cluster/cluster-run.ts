@@ -3,13 +3,13 @@
  * rows, and back to a reply.
  *
  * ```
- * one row, read                 quorum read here, then the handler                      (client-command.ts)
- * one row, changed              at the row's coordinator, here or forwarded             (client-command.ts, forwarded-change.ts)
- * several rows, read            quorum reads in parallel, then the handler            (several-rows.ts)
- * several rows, changed         a transaction                         (several-rows.ts, cluster-transactions.ts)
- * EXEC                          on one row one change (exec-run.ts), else a transaction
- * whole databases               lists and counts of the owners of all slots             (cluster-keyspace.ts)
- * no row                        at this node, as ever
+ * one row, read            read at its level, then the handler                 client-command.ts
+ * one row, changed         directly, here; else at the row's coordinator       client-command.ts, forwarded-change.ts
+ * several rows, read       each at its level, in parallel, then the handler    several-reads.ts
+ * several rows, changed    a transaction                                       several-rows.ts, cluster-transactions.ts
+ * EXEC                     on one row one change, else a transaction           exec-run.ts
+ * whole databases          lists and counts of the owners of all slots         cluster-keyspace.ts
+ * no row                   at this node, as ever
  * ```
  *
  * Invariants: no two commands of one connection are under way on the same row, and a command that is not on a single
@@ -25,7 +25,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../../repl/coordinator/forward.ts';
 import type { Ledger } from '../../repl/coordinator/ledger.ts';
-import { levelText, QUORUM, takesAnyCopy } from '../../repl/coordinator/level.ts';
+import { levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun } from '../../repl/coordinator/level-run.ts';
 import { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
@@ -119,7 +119,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const { forwarder } = options;
     const transactions = new ClusterTransactions({ env: server.env, coordinator, forwarder, view });
     this.transactions = transactions;
-    const reader = new RowReader({ coordinator, levelRun: runs, transactions: transactions.protocol });
+    const reader = new RowReader({ view, coordinator, levelRun: runs, transactions: transactions.protocol });
     this.reader = reader;
     this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
     this.systemRows = new SystemRows({ server, coordinator, reader, deadlineMs: () => this.deadlineMs() });
@@ -251,13 +251,9 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     client.cluster.noteWrite(row, version, isWeak);
   }
 
-  ownerCount(row: RowName): number {
-    return this.view.owners(slotOfRow(row)).current.length;
-  }
-
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined> {
     const { client, row, level, deadlineMs } = run;
-    const lacked = { row, isAlone: true, takesAnyCopy: takesAnyCopy(level) };
+    const lacked = { row, isAlone: true, takesAnyCopy: level.takesAnyCopy === true };
     return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
   }
 

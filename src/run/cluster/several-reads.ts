@@ -1,5 +1,5 @@
 /**
- * Runs a read on several rows: brings their states, each by a quorum read of its own, then runs the handler.
+ * Runs a read on several rows: brings their states, each by a read of its own at its level, then runs the handler.
  *
  * Large collections are read from this node's copies. A copy had the version found when its row was read; it must still
  * have it in the turn in which the handler begins. Otherwise the row is read again; after a while another node runs the
@@ -9,10 +9,9 @@
 
 import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
-import type { ReadOutcome } from '../../repl/coordinator/coordinator.ts';
 import { isPast, modifiedOf } from '../../repl/coordinator/given-rows.ts';
-import { QUORUM } from '../../repl/coordinator/level.ts';
-import type { RowRead } from '../../repl/coordinator/row-reader.ts';
+import { endsExpired, type Level, QUORUM } from '../../repl/coordinator/level.ts';
+import type { ReadOptions, RowRead } from '../../repl/coordinator/row-reader.ts';
 import { isDelta } from '../../repl/owner/row-state.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
 import { Miss } from '../../repl/rows/miss.ts';
@@ -35,9 +34,12 @@ export interface Bringing {
   readonly wanted: readonly RowName[];
   readonly states: Map<RowName, Uint8Array | undefined>;
   readonly deadlineMs: number;
+  readonly levelOf: (row: RowName) => Level;
   /** Whether another node may run the command, if this one lacks a large collection. */
   readonly mayForward: boolean;
 }
+
+type RowOptions = Omit<ReadOptions, 'elements'>;
 
 /** What became of a read: its reply, or the rows or the knowledge that it lacks, or a large collection. */
 type Ran =
@@ -57,8 +59,9 @@ export class SeveralReads {
 
   /** WATCH only notes the versions of rows, for this client: it needs no elements, and is not forwarded. */
   private async watch(client: Client, call: RowCommand, bringing: Bringing): Promise<Ran> {
-    const heads = { level: QUORUM, elements: 'none', deadlineMs: bringing.deadlineMs } as const;
-    const failure = await this.bring(client, bringing, (row) => this.runs.reader.readLater(row, heads));
+    const failure = await this.bring(client, bringing, (row, options) =>
+      this.runs.reader.readLater(row, { ...options, elements: 'none' }),
+    );
     if (failure === undefined) return this.run(client, call, bringing.states);
     client.watchFailed = true;
     return { reply: failure };
@@ -68,20 +71,22 @@ export class SeveralReads {
     if (call.command.marksClient === true) return this.watch(client, call, bringing);
     const { reader } = this.runs;
     const { states, deadlineMs, mayForward } = bringing;
-    const whole = { level: QUORUM, elements: 'whole', deadlineMs } as const;
     let next = bringing.wanted;
     for (let tries = 0; ;) {
       let lacked: RowName | undefined;
-      const failure = await this.bring(client, { ...bringing, wanted: next }, async (row) => {
-        if (tries >= MAX_TRIES) return reader.readLater(row, whole);
-        const read = await this.awaitCopy(row, deadlineMs);
-        if (read.kind !== 'elsewhere') return read;
-        if (!read.isLarge || !mayForward) return reader.readLater(row, whole);
-        lacked = row;
-        return { kind: 'too-large' };
+      const failure = await this.bring(client, { ...bringing, wanted: next }, async (row, options) => {
+        if (tries < MAX_TRIES) {
+          const read = await this.awaitCopy(row, options);
+          if (read.kind !== 'elsewhere') return read;
+          if (read.isLarge && mayForward) {
+            lacked = row;
+            return read;
+          }
+        }
+        return reader.readLater(row, { ...options, elements: 'whole' });
       });
-      if (lacked !== undefined) return { lacked };
       if (failure !== undefined) return { reply: failure };
+      if (lacked !== undefined) return { lacked };
       next = this.changed(states);
       if (next.length > 0) {
         tries++;
@@ -130,31 +135,40 @@ export class SeveralReads {
     return { reply: ownBytes(reply) };
   }
 
-  /** Reads rows into `states`; returns an error if one could not be read. Deletes rows past their deadline. */
+  /** Reads rows into `states`, but for those that are elsewhere; returns an error if one could not be read. Deletes rows past their deadline. */
   private async bring(
     client: Client,
-    { wanted, states }: Bringing,
-    read: (row: RowName) => Promise<ReadOutcome>,
+    { wanted, states, levelOf, deadlineMs }: Bringing,
+    read: (row: RowName, options: RowOptions) => Promise<RowRead>,
   ): Promise<ErrorReply | undefined> {
-    const outcomes = await Promise.all(wanted.map(read));
+    const reads = await Promise.all(
+      wanted.map(async (row) => {
+        const level = levelOf(row);
+        return {
+          row,
+          level,
+          outcome: await read(row, { level, deadlineMs, session: client.cluster.sessionAt(level) }),
+        };
+      }),
+    );
     const nowMs = this.host.server.env.clock.wallMs();
     const past: RowName[] = [];
-    for (const [i, outcome] of outcomes.entries()) {
-      const row = wanted[i] as RowName;
+    for (const { row, level, outcome } of reads) {
+      if (outcome.kind === 'elsewhere') continue;
       if (outcome.kind !== 'done') return new ErrorReply(readFailureText(outcome.kind));
-      client.cluster.noteRead(row, modifiedOf(outcome.state), false);
+      client.cluster.noteRead(row, modifiedOf(outcome.state), level !== QUORUM);
       states.set(row, outcome.state);
-      if (isPast(outcome.state, nowMs)) past.push(row);
+      if (endsExpired(level) && isPast(outcome.state, nowMs)) past.push(row);
     }
     const ended = await Promise.all(past.map((row) => this.endPast(client, row)));
     return ended.find((reply) => reply instanceof ErrorReply);
   }
 
   /** This node's copy of a large collection usually has the newest version a moment after the majority. */
-  private async awaitCopy(row: RowName, deadlineMs: number): Promise<RowRead> {
+  private async awaitCopy(row: RowName, options: RowOptions): Promise<RowRead> {
     const { reader, transactions } = this.runs;
     for (let tries = 0; ; tries++) {
-      const read = await reader.readLater(row, { level: QUORUM, elements: 'here', deadlineMs });
+      const read = await reader.readLater(row, { ...options, elements: 'here' });
       if (read.kind !== 'elsewhere' || !read.isLarge || !transactions.hasCopy(row) || tries >= MAX_TRIES) return read;
     }
   }

@@ -56,12 +56,14 @@ import { ForwardedReads } from './forwarded-reads.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
-import { SeveralReads } from './several-reads.ts';
+import { type Bringing, SeveralReads } from './several-reads.ts';
 import { areTraces } from '../scripts/script-trace.ts';
 import { RoamingScripts } from '../scripts/roaming-scripts.ts';
 import { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../server-state.ts';
 import { keyIndexes } from '../../commands/table.ts';
+
+const AT_QUORUM = (): Level => QUORUM;
 
 const NO_MARKS: readonly RowMark[] = [];
 
@@ -114,24 +116,26 @@ export class SeveralRows {
     this.roaming = new RoamingScripts(this.server.scripts);
     this.sent = new SentScripts(this.server.scripts, host.table);
     this.forwardedReads = new ForwardedReads(runs, host.server, (client, { command, args }) =>
-      this.read(client, command, args),
+      // The client's node has heard from as many owners as the level wants.
+      this.read(client, command, args, AT_QUORUM),
     );
   }
 
   /**
-   * Reads the rows in its words at a quorum, in parallel, then runs the handler. A script that reads several rows is
+   * Reads the rows in its words, each at its level, in parallel, then runs the handler. A script that reads several rows is
    * a transaction instead, so that it sees a snapshot.
    */
-  async read(client: Client, command: Command, args: Args): Promise<Reply> {
+  async read(client: Client, command: Command, args: Args, asked = this.runs.levels.ofReads(client)): Promise<Reply> {
+    const levelOf = isScript(command) || command.marksClient === true ? AT_QUORUM : asked;
     try {
       await this.prepare(client, [{ command, args }]);
-      return await this.readRows(client, command, args);
+      return await this.readRows(client, command, args, levelOf);
     } finally {
       client.wholeAnswers = undefined;
     }
   }
 
-  private async readRows(client: Client, command: Command, args: Args): Promise<Reply> {
+  private async readRows(client: Client, command: Command, args: Args, levelOf: Bringing['levelOf']): Promise<Reply> {
     const { database } = client;
     if (callsFunctions(command)) await this.runs.systemRows.followFunctions();
     const rows = new Set(keyIndexes(command, args).map((i) => this.runs.rowAt(database, args, i)));
@@ -142,9 +146,11 @@ export class SeveralRows {
     const states = new Map<RowName, Uint8Array | undefined>();
     let wanted = [...rows];
     let likely: RowName[] = [];
-    let mayForward = !isStandIn(client) && !this.isLocal(client, [call]);
+    // Another node would not know what the session has seen.
+    const isOfSession = wanted.some((row) => levelOf(row).name === 'session');
+    let mayForward = !isStandIn(client) && !isOfSession && !this.isLocal(client, [call]);
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      const ran = await this.reader.read(client, call, { wanted, states, deadlineMs, mayForward });
+      const ran = await this.reader.read(client, call, { wanted, states, deadlineMs, levelOf, mayForward });
       if ('reply' in ran) {
         const { reply } = ran;
         if (!(reply instanceof ErrorReply && reply.message === TOO_LARGE_TO_READ)) return reply;
