@@ -15,6 +15,9 @@ export function tuneV8(): void {
   setFlagsFromString('--no-parallel-scavenge');
   // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
   setFlagsFromString('--heap-growing-percent=200');
+  // When a collection comes while many changes are under way, V8 takes their objects for long-lived, and makes them in the old generation from then on.
+  // There they keep whatever they refer to alive: each later collection takes four times as long.
+  setFlagsFromString('--no-allocation-site-pretenuring');
   // Later versions of V8 have a tier for that.
   if (process.versions.node.startsWith('20.')) optimizeEarly();
 }
