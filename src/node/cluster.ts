@@ -432,6 +432,7 @@ export class NodeCluster {
       lists: new RowLists({
         timers: env.timers,
         view: keeper,
+        coordinator: this.rows.coordinator,
         ask: (to, request, answered) => this.rows.ask(to, request, answered),
       }),
       changePolicies: (change, deadlineMs) =>

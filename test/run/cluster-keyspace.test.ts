@@ -99,3 +99,38 @@ void test('FLUSHDB empties one database, FLUSHALL all, on every owner', async ()
   assert.equal(await cluster.run(2, 'DBSIZE'), 0);
   assert.equal(await cluster.run(1, 'DBSIZE'), 0);
 });
+
+/** Runs a command at node 2, of which an owner hears nothing. */
+async function without(cluster: FakeCluster, absent: number, ...words: string[]): Promise<void> {
+  cluster.unreachable.add(absent);
+  cluster.unhealthy.add(absent);
+  await cluster.run(2, ...words);
+  await cluster.loop.advance(100);
+  cluster.unreachable.clear();
+  cluster.unhealthy.clear();
+}
+
+void test('DBSIZE does not count what an owner that is behind still has, nor miss what two have between them', async () => {
+  const cluster = new FakeCluster();
+  for (const key of ['gone', 'stays']) await cluster.run(1, 'SET', key, '1');
+  await cluster.loop.advance(100);
+  await without(cluster, 3, 'DEL', 'gone');
+  assert.equal(await cluster.run(3, 'DBSIZE'), 1);
+  await without(cluster, 3, 'SET', '{a}1', '1');
+  await without(cluster, 3, 'SET', '{a}2', '1');
+  await without(cluster, 1, 'SET', '{a}3', '1');
+  assert.equal(await cluster.run(3, 'DBSIZE'), 4);
+});
+
+for (const flush of ['FLUSHALL', 'FLUSHDB']) {
+  void test(`an owner that has missed ${flush} brings no key back into a list`, async () => {
+    const cluster = new FakeCluster();
+    for (const key of ['{a}old', 'other']) await cluster.run(1, 'SET', key, '1');
+    await cluster.loop.advance(100);
+    await without(cluster, 3, flush);
+    await without(cluster, 3, 'SET', '{a}new', '1');
+    assert.deepEqual(show(await cluster.run(3, 'KEYS', '*')), ['{a}new']);
+    assert.deepEqual(await scanAll(cluster, 3), ['{a}new']);
+    assert.equal(await cluster.run(3, 'DBSIZE'), 1);
+  });
+}

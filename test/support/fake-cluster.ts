@@ -110,7 +110,10 @@ export class FakeOwner {
 
 /** What an owner answers to LIST and COUNT. */
 function listed(owner: FakeOwner, method: number, payload: Uint8Array): Uint8Array {
-  const names = [...owner.rows.keys()].filter((name) => !isMarkRow(name)).sort();
+  // Rows under a mark have no value here, and are left out as by a real owner.
+  const names = [...owner.rows.keys()]
+    .filter((name) => !isMarkRow(name) && owner.held(name).value !== undefined)
+    .sort();
   const inSlots = (name: RowName, slots: readonly SlotRange[]): boolean =>
     slots.some(({ from, end }) => slotOfRow(name) >= from && slotOfRow(name) < end);
   const typeOf = (name: RowName): number => owner.held(name).value?.[1] ?? 0;
@@ -207,6 +210,7 @@ export class FakeNode {
       const { coordinator, forwarder } = this;
       const lists = new RowLists({
         view,
+        coordinator,
         ask: (to, request, answered) => cluster.askMember(to, request, answered),
         timers: env.timers,
       });

@@ -3,8 +3,10 @@
  *
  * ```
  * list    a quorum of the owners of each slot lists its rows, deleted ones too; the highest version of a row counts;
- *         the result ends where the first list ends whose owner has more rows
- * count   a quorum of the owners of each slot counts its live rows; the highest number counts
+ *         the result ends where the first list ends whose owner has more rows; a row that only some list may be
+ *         under a flush mark that the others have, which is then read
+ * count   a quorum of the owners of each slot counts its live rows; where they differ, their lists of
+ *         the slot decide if those are short, and otherwise the highest number
  * ```
  *
  * Every row that was acknowledged at a quorum before the call, and still exists, is listed. There is no single
@@ -17,8 +19,9 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sleep, type Timers } from '../../env.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { RowName } from '../register/owner-message.ts';
+import { markRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import {
   decodeCounts,
@@ -26,11 +29,16 @@ import {
   encodeCountRequest,
   encodeListRequest,
   type ListedRow,
+  MAX_LISTED,
   type RowList,
   slotRanges,
   type SlotRange,
 } from '../owner/slot-list.ts';
+import { marksOf } from '../owner/flush-core.ts';
+import { EVERY_DATABASE } from '../owner/slot-marks.ts';
 import { compareVersions } from '../register/version.ts';
+import type { Coordinator } from './coordinator.ts';
+import type { ReadOutcome } from './row-tasks.ts';
 
 /**
  * Rounds of questions before the call fails. Members that do not answer are replaced, or asked again if there are no
@@ -77,48 +85,125 @@ export interface MergedRows {
 export class RowLists {
   private readonly view: ClusterView;
   private readonly ask: AskMember;
+  private readonly coordinator: Pick<Coordinator, 'read' | 'nowMs'>;
   private readonly timers: Pick<Timers, 'after'>;
 
-  constructor(options: { view: ClusterView; ask: AskMember; timers: Pick<Timers, 'after'> }) {
+  constructor(options: {
+    view: ClusterView;
+    ask: AskMember;
+    coordinator: RowLists['coordinator'];
+    timers: Pick<Timers, 'after'>;
+  }) {
     this.view = options.view;
     this.timers = options.timers;
     this.ask = options.ask;
+    this.coordinator = options.coordinator;
   }
 
   /** undefined: a quorum of some slot did not answer. */
-  async list(options: ListOptions): Promise<MergedRows | undefined> {
-    const lists = await this.ofQuorums(options.slots, (slots) => {
+  list({ slots, ...options }: ListOptions): Promise<MergedRows | undefined> {
+    return this.listOf(slotsIn(slots), options);
+  }
+
+  private async listOf(
+    wanted: readonly number[],
+    options: Omit<ListOptions, 'slots'>,
+  ): Promise<MergedRows | undefined> {
+    const lists = await this.ofQuorums(wanted, (slots) => {
       const { database, limit, after } = options;
       return { method: busMethod.LIST, payload: encodeListRequest({ slots, database, deleted: true, limit, after }) };
     });
     if (lists === undefined) return undefined;
-    return mergeLists(lists.map(({ payload }) => decodeList(payload)));
+    const { rows, after } = mergeLists(lists.map(({ payload }) => decodeList(payload)));
+    const asked = new Uint8Array(SLOT_COUNT);
+    for (const { from, end } of lists.flatMap(({ ranges }) => ranges)) {
+      for (let slot = from; slot < end; slot++) asked[slot] = (asked[slot] as number) + 1;
+    }
+    const bySlot = new Map<number, MergedRow[]>();
+    for (const each of rows) {
+      const slot = slotOfRow(each.row.name);
+      if (bySlot.get(slot)?.push(each) === undefined) bySlot.set(slot, [each]);
+    }
+    const kept = await Promise.all(
+      [...bySlot].map(([slot, ofSlot]) => this.unflushed(slot, options.database, ofSlot, asked[slot] as number)),
+    );
+    return kept.includes(undefined) ? undefined : { rows: kept.flat() as ListedRow[], after };
+  }
+
+  /** The rows of a slot that are under no flush mark; undefined: that is not known. `asked`: so many owners have listed it. */
+  private async unflushed(
+    slot: number,
+    database: number,
+    merged: readonly MergedRow[],
+    asked: number,
+  ): Promise<readonly ListedRow[] | undefined> {
+    const rows = merged.map(({ row }) => row);
+    if (merged.every(({ lists }) => lists === asked)) return rows;
+    const { coordinator } = this;
+    const read = await new Promise<ReadOutcome>((resolve) =>
+      coordinator.read(markRowOf(slot), 'whole', coordinator.nowMs() + ROUND_TIMEOUT_MS, resolve),
+    );
+    if (read.kind !== 'done') return undefined;
+    const marks = marksOf(read.state).filter((each) => each.database === database || each.database === EVERY_DATABASE);
+    return rows.filter(({ version }) => marks.every(({ mark }) => compareVersions(version, mark) > 0));
   }
 
   /** Number of live rows of each slot in [from, end). undefined: a quorum of some slot did not answer. */
   async counts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
-    const answers = await this.ofQuorums(slots, (ranges) => ({
+    const told = await this.toldCounts(slots, database);
+    if (told === undefined) return undefined;
+    const { highest: counts, disputed } = told;
+    const rows = disputed.reduce((sum, slot) => sum + (counts[slot - slots.from] as number), 0);
+    if (disputed.length === 0 || rows > MAX_LISTED) return counts;
+    // Mostly an owner has not heard yet of a deletion that is acknowledged.
+    const listed = await this.listOf(disputed, { database, limit: MAX_LISTED, after: undefined });
+    if (listed === undefined || listed.after !== undefined) return counts;
+    for (const slot of disputed) counts[slot - slots.from] = 0;
+    for (const { name } of listed.rows) {
+      const at = slotOfRow(name) - slots.from;
+      counts[at] = (counts[at] as number) + 1;
+    }
+    return counts;
+  }
+
+  /**
+   * As `counts`, but the highest number that an owner tells: it is not 0 where a row is acknowledged, even if one owner has a deletion of it
+   * that will never be chosen.
+   */
+  async highestCounts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
+    return (await this.toldCounts(slots, database))?.highest;
+  }
+
+  private async toldCounts(
+    slots: SlotRange,
+    database: number,
+  ): Promise<{ readonly highest: Uint32Array; readonly disputed: readonly number[] } | undefined> {
+    const wanted = slotsIn(slots);
+    const answers = await this.ofQuorums(wanted, (ranges) => ({
       method: busMethod.COUNT,
       payload: encodeCountRequest({ slots: ranges, database, bySlot: true }),
     }));
     if (answers === undefined) return undefined;
     const highest = new Uint32Array(slots.end - slots.from);
+    const lowest = new Float64Array(highest.length).fill(Number.POSITIVE_INFINITY);
     for (const { ranges, payload } of answers) {
       const counts = decodeCounts(payload, true);
       let at = 0;
       for (const { from, end } of ranges) {
         for (let slot = from; slot < end; slot++) {
           const count = counts[at++] ?? 0;
-          if (count > (highest[slot - slots.from] as number)) highest[slot - slots.from] = count;
+          const i = slot - slots.from;
+          highest[i] = Math.max(highest[i] as number, count);
+          lowest[i] = Math.min(lowest[i] as number, count);
         }
       }
     }
-    return highest;
+    return { highest, disputed: wanted.filter((_, i) => lowest[i] !== highest[i]) };
   }
 
   /** Asks a quorum of the owners of each slot; members that do not answer are replaced if possible. */
   private async ofQuorums(
-    slots: SlotRange,
+    slots: readonly number[],
     requestOf: (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array },
   ): Promise<{ readonly ranges: readonly SlotRange[]; readonly payload: Uint8Array }[] | undefined> {
     const failed = new Set<MemberId>();
@@ -155,10 +240,10 @@ export class RowLists {
   }
 
   /** The slots to ask each member for; undefined: too few members are left for one of the slots. */
-  private quorums(slots: SlotRange, failed: ReadonlySet<MemberId>): Map<MemberId, number[]> | undefined {
+  private quorums(slots: readonly number[], failed: ReadonlySet<MemberId>): Map<MemberId, number[]> | undefined {
     const chosen = new Map<Owners, readonly MemberId[] | undefined>();
     const byMember = new Map<MemberId, number[]>();
-    for (let slot = slots.from; slot < slots.end; slot++) {
+    for (const slot of slots) {
       const owners = this.view.owners(slot);
       if (!chosen.has(owners)) chosen.set(owners, this.quorumOf(owners, failed));
       const members = chosen.get(owners);
@@ -187,22 +272,38 @@ export class RowLists {
   }
 }
 
-/** The highest version of each row, as far as every list reaches. */
-function mergeLists(lists: readonly RowList[]): MergedRows {
+function slotsIn({ from, end }: SlotRange): number[] {
+  const slots: number[] = [];
+  for (let slot = from; slot < end; slot++) slots.push(slot);
+  return slots;
+}
+
+/** The highest version of a row, and in how many lists it is in any version. */
+interface MergedRow {
+  row: ListedRow;
+  lists: number;
+}
+
+/** The live rows in the order of their names, as far as every list reaches. */
+function mergeLists(lists: readonly RowList[]): { readonly rows: MergedRow[]; readonly after: RowName | undefined } {
   let frontier: RowName | undefined;
   for (const { rows, complete } of lists) {
     const last = rows.at(-1)?.name;
     if (!complete && last !== undefined && (frontier === undefined || last < frontier)) frontier = last;
   }
-  const best = new Map<RowName, ListedRow>();
+  const best = new Map<RowName, MergedRow>();
   for (const { rows } of lists) {
     for (const row of rows) {
       if (frontier !== undefined && row.name > frontier) break;
       const known = best.get(row.name);
-      if (known === undefined || compareVersions(row.version, known.version) > 0) best.set(row.name, row);
+      if (known === undefined) best.set(row.name, { row, lists: 1 });
+      else {
+        known.lists++;
+        if (compareVersions(row.version, known.row.version) > 0) known.row = row;
+      }
     }
   }
-  const rows = [...best.values()].filter((row) => row.type !== 0);
-  rows.sort((a, b) => (a.name < b.name ? -1 : 1));
+  const rows = [...best.values()].filter(({ row }) => row.type !== 0);
+  rows.sort((a, b) => (a.row.name < b.row.name ? -1 : 1));
   return { rows, after: frontier };
 }

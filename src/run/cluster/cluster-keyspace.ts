@@ -39,6 +39,8 @@ const MAX_TOLD = 1_000;
 /** Pause before a mark is set again, at least. */
 const MARK_RETRY_MS = 10;
 
+const ALL_SLOTS = { from: 0, end: SLOT_COUNT } as const;
+
 /** Marks set at a time. */
 const FLUSH_WIDTH = 256;
 
@@ -84,7 +86,7 @@ export class ClusterKeyspace {
     const wallMs = (): number => env.clock.wallMs();
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
-    const count = (): Promise<Uint32Array> => this.counts(database, covers);
+    const count = (): Promise<Uint32Array> => covered(lists.counts(ALL_SLOTS, database), covers);
     const rows = new WholeRows({ lists, reader, database, covers, count, wallMs, deadlineMs });
     const view = new View(keyspace, keyspace.store, rows);
     view.waitsForHeld = false;
@@ -140,16 +142,6 @@ export class ClusterKeyspace {
     return tooOften;
   }
 
-  // --- counts and lists --------------------------------------------------------------------------------------------
-
-  /** Rows by slot; 0 for slots that are not covered by the layout after they were counted. */
-  private async counts(database: number, coverage: () => SpeaksFor | undefined): Promise<Uint32Array> {
-    const counts = await this.lists.counts({ from: 0, end: SLOT_COUNT }, database);
-    if (counts === undefined) throw new CommandError(UNLISTED);
-    const covers = coverage();
-    return covers === undefined ? counts : counts.map((count, slot) => (covers(slot) ? count : 0));
-  }
-
   private deadlineMs(): number {
     return this.coordinator.nowMs() + this.requestTimeoutMs();
   }
@@ -158,7 +150,7 @@ export class ClusterKeyspace {
 
   /** Sets the mark for a database, or for all, in every slot that has rows of it. */
   private async flush(database: number, coverage: () => SpeaksFor | undefined): Promise<Reply> {
-    const counts = await this.counts(database, coverage);
+    const counts = await covered(this.lists.highestCounts(ALL_SLOTS, database), coverage);
     const slots: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) if ((counts[slot] as number) > 0) slots.push(slot);
     for (let at = 0; at < slots.length; at += FLUSH_WIDTH) {
@@ -191,4 +183,15 @@ export class ClusterKeyspace {
       this.coordinator.change(markRowOf(slot), change, deadlineMs, (outcome) => resolve(outcome.kind === 'done')),
     );
   }
+}
+
+/** Rows by slot; 0 for slots that are not covered by the layout after they were counted. */
+async function covered(
+  counting: Promise<Uint32Array | undefined>,
+  coverage: () => SpeaksFor | undefined,
+): Promise<Uint32Array> {
+  const counts = await counting;
+  if (counts === undefined) throw new CommandError(UNLISTED);
+  const covers = coverage();
+  return covers === undefined ? counts : counts.map((count, slot) => (covers(slot) ? count : 0));
 }
