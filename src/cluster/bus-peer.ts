@@ -168,7 +168,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
       return;
     }
     this.core.request(endedOf(asker, about), outgoing, this.owner.nowMs);
-    this.settleOutput();
+    this.updateOutput();
   }
 
   /** Sends requests that their maker has put together, with what is added to them until the turn ends. Requires: it is up. */
@@ -190,7 +190,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   notice(outgoing: Outgoing): void {
     this.core.notice(outgoing, this.owner.nowMs);
-    this.settleOutput();
+    this.updateOutput();
   }
 
   answer(to: Inbound, said: Said): void {
@@ -258,7 +258,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.core.wake(this.owner.nowMs);
   }
 
-  private settleOutput(): void {
+  private updateOutput(): void {
     const { core, owner } = this;
     if (!this.isListed && core.isUp) owner.hasOutput(this);
     if (core.wakeAtMs < owner.wakeAtMs) owner.wakes(core.wakeAtMs);
@@ -283,7 +283,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.core.connected();
     this.owner.hasOutput(this);
     this.ping();
-    this.settleForeign(own);
+    this.updateForeign(own);
   }
 
   /** The connection is gone, or about to be; ignored if the peer has a newer one. */
@@ -291,7 +291,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (link === undefined || this.link !== link) return;
     this.link = undefined;
     link.close(reason);
-    this.settleHealth();
+    this.updateHealth();
     this.core.disconnected(this.owner.nowMs);
     this.sendBatches(this.owner.nowMs);
     this.owner.wakes(this.core.wakeAtMs);
@@ -328,9 +328,9 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (this.probes.delete(probe)) this.owner.atTurnEnd(() => probe.ended(isAlive));
   }
 
-  settleForeign(own: string | undefined): void {
+  updateForeign(own: string | undefined): void {
     this.isForeign = own !== undefined && this.clusterId !== undefined && own !== this.clusterId;
-    this.settleHealth();
+    this.updateHealth();
   }
 
   heard(): void {
@@ -340,7 +340,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (nowMs - this.readMs >= LATE_MS) this.catchUp(nowMs);
     this.readMs = nowMs;
     this.heardMs = owner.listeningMs();
-    if (!this.isHealthy) this.settleHealth();
+    if (!this.isHealthy) this.updateHealth();
   }
 
   /** What has waited here comes before the answer to a question that is asked now. */
@@ -354,7 +354,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   received(message: Message): void {
     this.core.received(message, this.owner.nowMs);
     // The core itself answers if too many requests are waiting.
-    if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.settleOutput();
+    if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
   }
 
   drained(): void {
@@ -376,7 +376,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
       return;
     }
     if (this.heardMs > this.doubtedMs) this.doubtedMs = Number.POSITIVE_INFINITY;
-    if (silentMs >= UNHEALTHY_MS) this.settleHealth();
+    if (silentMs >= UNHEALTHY_MS) this.updateHealth();
     if (nowMs - this.pingedMs >= RTT_MS) this.ping();
     else if (nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
   }
@@ -399,7 +399,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     });
   }
 
-  private settleHealth(): void {
+  private updateHealth(): void {
     const isHealthy = this.isHeard && !this.isForeign;
     if (isHealthy === this.isHealthy) return;
     this.isHealthy = isHealthy;

@@ -346,7 +346,7 @@ export class Bus {
   private flushAll(): void {
     if (this.isClosed) return;
     this.options.beforeFlush();
-    this.settleCluster();
+    this.updateCluster();
     this.tick();
     // Peers that get new output meanwhile join the end of the queue.
     for (let peer = this.listed.shift(); peer !== undefined; peer = this.listed.shift()) {
@@ -438,13 +438,13 @@ export class Bus {
   }
 
   /** Tells all peers when this node has joined another cluster. */
-  private settleCluster(): void {
+  private updateCluster(): void {
     const clusterId = this.options.clusterId();
     if (clusterId === this.clusterId) return;
     this.clusterId = clusterId;
     for (const peer of this.peers.values()) {
       if (peer.isUp) peer.tellCluster(clusterId);
-      peer.settleForeign(clusterId);
+      peer.updateForeign(clusterId);
     }
   }
 
@@ -456,7 +456,7 @@ export class Bus {
       if (method === busMethod.CLUSTER) {
         const told = textOf(message.payload);
         peer.clusterId = told === '' ? undefined : told;
-        peer.settleForeign(this.clusterId);
+        peer.updateForeign(this.clusterId);
       } else if (method !== busMethod.PING && this.mayTell(peer, method)) {
         this.noticeHandlers[method]?.(arrivalOf(peer, message));
       }
@@ -496,7 +496,7 @@ export class Bus {
     this.tick();
     this.listening.round(this.shared.nowMs);
     const { nowMs } = this.listening;
-    this.settleCluster();
+    this.updateCluster();
     this.meeting.round();
     for (const peer of this.peers.values()) {
       if (peer.isUp) peer.round(nowMs);

@@ -16,7 +16,7 @@ import type { AskMember } from '../repl/coordinator/row-lists.ts';
 import { AntiEntropy } from '../repl/repair/anti-entropy.ts';
 import { encodeOwed, OwedRows } from '../repl/repair/owed-rows.ts';
 import { type SlotRange, slotRanges } from '../repl/owner/slot-list.ts';
-import { ownsAll } from '../repl/owner/owner-door.ts';
+import { ownsAll } from '../repl/owner/owner-endpoint.ts';
 import { DamagedTables } from '../repl/repair/damaged-tables.ts';
 import { FreedSpace } from '../repl/repair/freed-space.ts';
 import { GoneRows } from '../repl/repair/gone-rows.ts';

@@ -23,7 +23,7 @@ import type { KeepHint } from '../repl/coordinator/missed-writes.ts';
 import { NewOwners } from '../repl/coordinator/new-owners.ts';
 import { ClusterExpiry } from '../repl/owner/cluster-expiry.ts';
 import { Owner } from '../repl/owner/owner.ts';
-import { OwnerDoor } from '../repl/owner/owner-door.ts';
+import { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
 import type { RollCall } from '../repl/owner/roll-call.ts';
 import { RowCopies } from '../repl/owner/row-copies.ts';
 import { SlotRecovery } from '../repl/owner/slot-recovery.ts';
@@ -78,7 +78,7 @@ export class ClusterRows {
   readonly coordinator: Coordinator;
   readonly repair: NodeRepair;
   /** Answers the requests of other coordinators. */
-  readonly door: OwnerDoor;
+  readonly endpoint: OwnerEndpoint;
   readonly expiry: ClusterExpiry;
   readonly levelRun: LevelRun;
   readonly forwarder: Forwarder;
@@ -95,7 +95,7 @@ export class ClusterRows {
     this.hints = this.newHints();
     this.coordinator = this.newCoordinator();
     this.repair = this.newRepair();
-    this.door = this.newDoor();
+    this.endpoint = this.newEndpoint();
     this.expiry = this.newExpiry();
     this.levelRun = this.newLevelRun();
     options.bus.onHealth((name, healthy) => {
@@ -159,9 +159,9 @@ export class ClusterRows {
     });
   }
 
-  private newDoor(): OwnerDoor {
+  private newEndpoint(): OwnerEndpoint {
     const { env, engine, keeper, state } = this.options;
-    return new OwnerDoor({
+    return new OwnerEndpoint({
       env,
       owner: this.owner,
       store: engine,
@@ -308,7 +308,7 @@ export class ClusterRows {
   ): void {
     const { method, payload, epoch, timeoutMs } = request;
     if (to === this.options.keeper.self) {
-      this.door.answerSelf(method, payload, epoch).then(
+      this.endpoint.answerSelf(method, payload, epoch).then(
         (told) => answered('failed' in told ? undefined : told),
         () => answered(undefined),
       );

@@ -32,7 +32,7 @@ import { ShardReach } from './shard-reach.ts';
 import { listenOnAll } from './binding.ts';
 import { callFormer, formerAddress, duplicateText } from './duplicate-node.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import type { OwnerDoor } from '../repl/owner/owner-door.ts';
+import type { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
 import type { Owner } from '../repl/owner/owner.ts';
 import { Journals } from '../repl/journal/journals.ts';
 import { RowLists } from '../repl/coordinator/row-lists.ts';
@@ -67,7 +67,7 @@ export class NodeCluster {
   readonly membership: Membership;
   readonly owner: Owner;
   readonly coordinator: Coordinator;
-  private readonly door: OwnerDoor;
+  private readonly endpoint: OwnerEndpoint;
   readonly rows: ClusterRows;
   readonly reach: ShardReach;
   readonly transactions: ClusterRun['transactions'];
@@ -175,10 +175,10 @@ export class NodeCluster {
       },
       outdated: () => this.outdated(),
     });
-    const { coordinator, door, owner } = this.rows;
+    const { coordinator, endpoint, owner } = this.rows;
     server.repair = this.rows.repair;
     this.owner = owner;
-    this.door = door;
+    this.endpoint = endpoint;
     this.coordinator = coordinator;
     this.topology = new ClusterTopology({ ...options, bus, keeper, entry, rows: this.rows, promisedBefore });
     server.cluster = new ClusterFacade({
@@ -386,7 +386,7 @@ export class NodeCluster {
     this.calls.serve(busMethod.REREAD, (_arrival, answer) => void systemRows.reread().then(() => answer(EMPTY)));
     this.calls.serve(busMethod.REACH, this.reach.serve);
     this.calls.hear(busMethod.PUBLISH, (payload) => this.options.server.pubsub.arrived(payload));
-    this.door.serve(bus);
+    this.endpoint.serve(bus);
   }
 
   // --- parts -------------------------------------------------------------------------------------------------------

@@ -205,7 +205,7 @@ function links(_view: View, _args: Args, context: ServerContext): Reply {
 
 // --- nodes come and go -----------------------------------------------------------------------------------------------
 
-function doorOf({ server }: ServerContext): ClusterFacade {
+function facadeOf({ server }: ServerContext): ClusterFacade {
   if (server.cluster === undefined) throw new CommandError(NO_CLUSTER);
   return server.cluster;
 }
@@ -231,14 +231,14 @@ function meet(_view: View, args: Args, context: ServerContext): Reply | Promise<
   if (!isPort(port) || !isPort(busPort) || host === '') {
     throw new CommandError(`ERR Invalid node address specified: ${host}:${args.text(3)}`);
   }
-  return whenChanged(doorOf(context).meet(host, busPort));
+  return whenChanged(facadeOf(context).meet(host, busPort));
 }
 
 function forget(_view: View, args: Args, context: ServerContext): Reply | Promise<Reply> {
   const name = args.text(2).toLowerCase();
   checkKnown(name, context);
   if (name === context.server.nodeId) throw new CommandError("ERR I tried hard but I can't forget myself...");
-  return whenChanged(doorOf(context).forget(name));
+  return whenChanged(facadeOf(context).forget(name));
 }
 
 function members(_view: View, _args: Args, context: ServerContext): Reply {

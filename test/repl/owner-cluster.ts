@@ -15,7 +15,7 @@ import { Coordinator } from '../../src/repl/coordinator/coordinator.ts';
 import { Hlc } from '../../src/repl/register/hlc.ts';
 import { Hints } from '../../src/repl/coordinator/hints.ts';
 import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
-import { OwnerDoor } from '../../src/repl/owner/owner-door.ts';
+import { OwnerEndpoint } from '../../src/repl/owner/owner-endpoint.ts';
 import { Owner } from '../../src/repl/owner/owner.ts';
 import { ZERO_VERSION } from '../../src/repl/register/version.ts';
 import { Kernel } from '../sim/cluster/kernel.ts';
@@ -88,7 +88,7 @@ export class TestNode {
   readonly view: BenchView;
   readonly hlc: Hlc;
   readonly owner: Owner;
-  readonly door: OwnerDoor;
+  readonly endpoint: OwnerEndpoint;
   readonly coordinator: Coordinator;
   readonly hints: Hints;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
@@ -117,8 +117,11 @@ export class TestNode {
     this.hlc = new Hlc({ wallMs: () => clock.wallMs(), ceiling: 0, persist: () => undefined });
     const { store, state, hlc } = this;
     this.owner = new Owner({ env, store, state, hlc, promisedBefore: ZERO_VERSION, view });
-    this.door = new OwnerDoor({ env, owner: this.owner, store, state, view, heard: () => undefined });
-    this.door.serve({ onBatch: () => undefined, onRequest: (method, handler) => this.handlers.set(method, handler) });
+    this.endpoint = new OwnerEndpoint({ env, owner: this.owner, store, state, view, heard: () => undefined });
+    this.endpoint.serve({
+      onBatch: () => undefined,
+      onRequest: (method, handler) => this.handlers.set(method, handler),
+    });
     const bus = {
       request: this.request.bind(this),
       ask: this.ask.bind(this),
@@ -236,7 +239,9 @@ export class TestNode {
   ): void {
     const { method, payload, epoch } = request;
     if (to === this.id) {
-      void this.door.answerSelf(method, payload, epoch).then((told) => answered('failed' in told ? undefined : told));
+      void this.endpoint
+        .answerSelf(method, payload, epoch)
+        .then((told) => answered('failed' in told ? undefined : told));
       return;
     }
     const deadlineMs = this.cluster.kernel.nowMs + request.timeoutMs;

@@ -301,7 +301,7 @@ void test('a slot that comes back is emptied before it is spoken for', async () 
   view.change({ kind: 'start-moves', moves: [{ slot: SLOT, to: [1] }] });
   const row = rowOf('{key}1');
   assert.deepEqual(askNow(owner, { kind: 'read', row, digest: true }), { kind: 'unable', reason: 'refused' });
-  await owner.settled();
+  await owner.whenIdle();
   assert.deepEqual(askNow(owner, { kind: 'read', row, digest: true }), {
     kind: 'held',
     version: ZERO_VERSION,
@@ -328,7 +328,7 @@ void test('a node that joins a cluster brings nothing along, not even its tombst
   view.change({ kind: 'add-member', member: memberOf(4) });
   const owner = benchOwner(store, view, state);
   view.change({ kind: 'start-moves', moves: [{ slot: SLOT, to: [4] }] });
-  await owner.settled();
+  await owner.whenIdle();
   assert.deepEqual(owner.held(ROW), { version: ZERO_VERSION, value: undefined });
   assert.equal(state.flushMarks[0], 0);
   const key = headKey(0, Buffer.from('key'));

@@ -161,7 +161,7 @@ void test('a copy goes with its slot: the cells are deleted, and may be back bef
   view.change({ kind: 'start-moves', moves: [{ slot: SLOT, to: [2] }] });
   view.change({ kind: 'finish-moves', slots: [SLOT] });
   view.change({ kind: 'start-moves', moves: [{ slot: SLOT, to: [1] }] });
-  await owner.settled();
+  await owner.whenIdle();
   assert.equal(target.accept(ballot(3), source.changed(ballot(3), 'third')), 'need');
   await turns();
   assert.equal(target.accept(ballot(4), source.changed(ballot(4), 'fourth')), 'accepted');

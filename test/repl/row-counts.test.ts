@@ -41,7 +41,7 @@ test('replaying the WALs after any number of frozen memtables restores the count
         else if (record.kind === 'flush') recovered.clear(record.database);
         else recovered.note(record.database, record.slot, record.kind === 'born' ? headFlag.BORN : headFlag.DIED);
       }
-      recovered.settle(
+      recovered.endReplay(
         flushed
           .flat()
           .filter((record) => record instanceof Uint8Array)

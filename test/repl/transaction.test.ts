@@ -158,9 +158,9 @@ void test('an undecided lock is left alone until its deadline, but not if its no
   const lock = lockOf(50);
   world.rows.set(ROW, { version: { stamp: 60, actor: 3 }, state: lockedState(stateOf('old'), lock) });
   const transactions = new Transactions(world);
-  assert.equal(await transactions.settle(ROW, lock, 2000), 'standing');
+  assert.equal(await transactions.resolveLock(ROW, lock, 2000), 'standing');
   world.isGone = (each) => each.id.stamp === 50;
-  assert.equal(await transactions.settle(ROW, lock, 2000), 'gone');
+  assert.equal(await transactions.resolveLock(ROW, lock, 2000), 'gone');
   assert.ok(!isLockedState(world.rows.get(ROW)?.state));
 });
 

@@ -105,10 +105,10 @@ void test('what a learner is told and asks comes back as it was; anything else i
     fc.property(version, fc.uint8Array({ minLength: 1, maxLength: 40 }), home, (given, answer, slot) => {
       const told = encodeLearnerReply(given, answer, slot);
       assert.ok(isLearnerReply(told));
-      const foretold = decodeLearnerReply(told, row);
-      assert.deepEqual([foretold?.row, foretold?.version], [slot === undefined ? row : journalRowOf(slot), given]);
-      assert.deepEqual(copyOf(told.subarray(foretold?.start)), answer);
-      assert.equal(decodeLearnerReply(told.subarray(0, foretold?.start), row), undefined);
+      const notice = decodeLearnerReply(told, row);
+      assert.deepEqual([notice?.row, notice?.version], [slot === undefined ? row : journalRowOf(slot), given]);
+      assert.deepEqual(copyOf(told.subarray(notice?.start)), answer);
+      assert.equal(decodeLearnerReply(told.subarray(0, notice?.start), row), undefined);
       assert.deepEqual(decodeQuestion(encodeQuestion(row, given)), { row, version: given });
     }),
   );

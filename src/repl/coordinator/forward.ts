@@ -30,7 +30,7 @@ import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { CoordinatorBus, CoordinatorView, RowJournals } from './coordinator-world.ts';
-import { decodeLearnerReply, encodeQuestion, type Foretold, isLearnerReply, LEARNER } from './learner-reply.ts';
+import { decodeLearnerReply, encodeQuestion, type LearnerNotice, isLearnerReply, LEARNER } from './learner-reply.ts';
 import { slotOfRow, type RowName } from '../register/owner-message.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Version } from '../register/version.ts';
@@ -76,7 +76,7 @@ export interface ForwarderOwner {
 }
 
 /** What holds once this node's own copy has a version (learner-reply.ts). */
-interface Learned extends Foretold {
+interface Learned extends LearnerNotice {
   /** The learner reply, with what holds then in the coordinator's format. */
   readonly reply: Uint8Array;
   readonly sinceMs: number;
@@ -241,13 +241,13 @@ export class Forwarder implements Asker<Underway> {
   // --- learner replies ---------------------------------------------------------------------------------------------
 
   private learned(change: Underway, payload: Uint8Array): void {
-    const foretold = decodeLearnerReply(payload, change.row);
-    if (foretold === undefined) {
+    const notice = decodeLearnerReply(payload, change.row);
+    if (notice === undefined) {
       this.giveUp(change);
       return;
     }
     this.counts.forwardsForetold++;
-    const { row, version, start } = foretold;
+    const { row, version, start } = notice;
     const sequence = this.owner.acceptedAt(row, version);
     const isHere = sequence !== undefined;
     const reply = pooledCopy(payload);

@@ -47,7 +47,7 @@ const NOBODY: Answer = () => undefined;
 const AFTER_VERSION = 1 + VERSION_BYTES;
 
 /** What holds once the learner's copy of `row` has this version: payload[start] and all that follows. */
-export interface Foretold {
+export interface LearnerNotice {
   readonly row: RowName;
   readonly version: Version;
   readonly start: number;
@@ -69,7 +69,7 @@ export function isLearnerReply({ 0: first }: Uint8Array): boolean {
 }
 
 /** `row`: of the forwarded change. undefined: it is damaged. Requires: `isLearnerReply`. */
-export function decodeLearnerReply(payload: Uint8Array, row: RowName): Foretold | undefined {
+export function decodeLearnerReply(payload: Uint8Array, row: RowName): LearnerNotice | undefined {
   const isOfJournal = payload[0] === JOURNAL_LEARNER;
   const start = AFTER_VERSION + (isOfJournal ? 2 : 0);
   if (payload.length <= start) return undefined;

@@ -190,7 +190,7 @@ export class OwnerJournals implements RowListener {
         if (++learned % LEARNED_A_TURN === 0) await turnEnd(this.parts.timers);
         if (!this.learn(slot)) await this.load(slot);
         else if (!isPendingUpTo(this.openFor(slot), upTo)) slot++;
-        else if (!(await this.settled(slot))) return false;
+        else if (!(await this.whenRowsWritten(slot))) return false;
       }
     }
     return true;
@@ -212,7 +212,7 @@ export class OwnerJournals implements RowListener {
     return true;
   }
 
-  private settled(slot: number): Promise<boolean> {
+  private whenRowsWritten(slot: number): Promise<boolean> {
     return new Promise((resolve) => {
       this.waitForRows(slot, { again: () => resolve(true), giveUp: () => resolve(false) });
     });

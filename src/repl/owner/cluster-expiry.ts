@@ -16,7 +16,7 @@ import { Elements } from '../cells/elements.ts';
 import { slotOfRow, type RowName } from '../register/owner-message.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
 import { DueWalk, type Ended, fieldDeadlines, rowDeadlines } from '../rows/deadline-index.ts';
-import { earliestDeadline, removeDueFields, settleDeadlines } from '../rows/field-deadlines.ts';
+import { earliestDeadline, removeDueFields, tidyDeadlines } from '../rows/field-deadlines.ts';
 import { rowType } from '../rows/head.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { Row } from '../rows/row.ts';
@@ -149,7 +149,7 @@ export function withoutDueFields(state: Uint8Array | undefined, nowMs: number): 
   if (dueMs === 0 || dueMs > nowMs) return undefined;
   const elements = new Elements(new Row(0), new PackedElements(decoded.value, end), count, meta);
   const removed = removeDueFields(elements, nowMs, REMOVED_FIELDS);
-  settleDeadlines(elements);
+  tidyDeadlines(elements);
   if (elements.count === 0) return { state: deletedRowState(decoded.modified), removed, isGone: true };
   const value = packCollection(elements.count, elements.meta, elements.merged());
   return { state: encodeRowState({ ...decoded, value }), removed, isGone: false };

@@ -20,7 +20,7 @@
  *
  * Why a version that a majority of O lists may be copied: they have accepted it, so it is chosen. A newer one that was chosen
  * before the fence would stand at a majority of O, so at one of the fenced owners that listed this one (mutants comparesNames,
- * copiesMinority). What they list is durable there (owner-door.ts).
+ * copiesMinority). What they list is durable there (owner-endpoint.ts).
  *
  * Lists and copies go side by side, in the order of the names. The *horizon* is the row up to which a majority of O has listed, and
  * so have all of O that stay, unless they are silent; rows up to it are judged and forgotten. The arguments above are about one row

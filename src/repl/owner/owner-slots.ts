@@ -86,8 +86,8 @@ export class OwnerSlots {
   }
 
   /** Settles once nothing is left to delete. */
-  settled(): Promise<void> {
-    return this.drop.settled();
+  whenIdle(): Promise<void> {
+    return this.drop.whenIdle();
   }
 
   async close(): Promise<void> {

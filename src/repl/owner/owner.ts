@@ -264,8 +264,8 @@ export class Owner {
   }
 
   /** Settles once nothing is left to delete. */
-  settled(): Promise<void> {
-    return this.slots.settled();
+  whenIdle(): Promise<void> {
+    return this.slots.whenIdle();
   }
 
   /** Settles when nothing runs in the background any more. Waiting requests are never answered. */

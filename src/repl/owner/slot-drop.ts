@@ -108,7 +108,7 @@ export class SlotDrop {
   }
 
   /** Settles once nothing is pending. */
-  async settled(): Promise<void> {
+  async whenIdle(): Promise<void> {
     while (this.running !== undefined) await this.running;
   }
 
@@ -142,7 +142,7 @@ export class SlotDrop {
       let target = first;
       for (let seeks = 0; !this.isClosed && dropped.length < SLOTS_IN_BATCH && seeks < SEEKS_IN_TURN; seeks++) {
         const slot = await seekSlot(cursor, target);
-        for (let empty = target; empty < slot; empty++) if (!dropped.includes(empty)) this.settle(wanted, empty);
+        for (let empty = target; empty < slot; empty++) if (!dropped.includes(empty)) this.emptied(wanted, empty);
         if (slot === SLOT_COUNT) break;
         if (wanted[slot] === 1) {
           const few = await fewCells(cursor, slot);
@@ -164,7 +164,7 @@ export class SlotDrop {
   }
 
   /** Nothing of this slot is left, if it was wanted. */
-  private settle(wanted: Uint8Array, slot: number): void {
+  private emptied(wanted: Uint8Array, slot: number): void {
     if (wanted[slot] === 1) this.unmark(slot);
   }
 

@@ -52,7 +52,7 @@ export function setFieldDeadline(elements: Elements, key: Uint8Array, deadlineMs
   }
   const earliest = earliestDeadline(meta);
   if (deadlineMs !== 0 && (earliest === 0 || deadlineMs < earliest)) elements.meta = stampBytes(deadlineMs);
-  else if (old === earliest) settleDeadlines(elements);
+  else if (old === earliest) tidyDeadlines(elements);
   return old !== 0;
 }
 
@@ -66,12 +66,12 @@ export function removeDueFields(elements: Elements, nowMs: number, most: number)
     elements.drop(DEADLINE, field);
     elements.drop(ELEMENT, field);
   }
-  if (due.length > 0) settleDeadlines(elements);
+  if (due.length > 0) tidyDeadlines(elements);
   return due.length;
 }
 
 /** Sets meta to the earliest deadline. Throws `Miss`. */
-export function settleDeadlines(elements: Elements): void {
+export function tidyDeadlines(elements: Elements): void {
   let earliest = EMPTY;
   elements.each(DUE, {}, (key) => {
     earliest = key.slice(0, STAMP_BYTES);

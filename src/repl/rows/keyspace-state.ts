@@ -195,7 +195,7 @@ export class KeyspaceState {
       return;
     }
     const expiring = await readNow(store, EXPIRING_KEY);
-    this.counts.settle(await readNow(store, COUNTS_KEY), expiring);
+    this.counts.endReplay(await readNow(store, COUNTS_KEY), expiring);
     if (expiring === undefined) await countExpiring(store, this);
   }
 

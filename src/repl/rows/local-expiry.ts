@@ -5,7 +5,7 @@
 
 import { latin1 } from '../../bytes.ts';
 import { DueWalk, type Ended, fieldDeadlines, type DueState, rowDeadlines } from './deadline-index.ts';
-import { earliestDeadline, removeDueFields, settleDeadlines } from './field-deadlines.ts';
+import { earliestDeadline, removeDueFields, tidyDeadlines } from './field-deadlines.ts';
 import type { Store } from '../../engine/store.ts';
 import { type Head, rowType } from './head.ts';
 import { Miss } from './miss.ts';
@@ -86,7 +86,7 @@ export class LocalExpiry {
     if (!row.live || row.type !== rowType.HASH) return false;
     const elements = view.elements(row);
     const removed = removeDueFields(elements, nowMs, SWEPT_FIELDS);
-    settleDeadlines(elements);
+    tidyDeadlines(elements);
     const dueMs = earliestDeadline(elements.meta);
     view.removeIfEmpty(row);
     keyspace.commit(view);

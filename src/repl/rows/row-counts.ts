@@ -170,7 +170,7 @@ export class RowCounts implements CountedRows {
    * Ends the replay. `written`: the newest counts in the tables, and those of rows with deadlines, used if the WALs had
    * none.
    */
-  settle(written: Uint8Array | undefined, expiring?: Uint8Array): void {
+  endReplay(written: Uint8Array | undefined, expiring?: Uint8Array): void {
     if (!this.baseKnown && written !== undefined) {
       const parts = this.addWritten(written);
       if (expiring !== undefined) this.expiring.addWritten(expiring, (database) => parts.get(database) ?? 0);

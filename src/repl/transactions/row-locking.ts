@@ -135,14 +135,18 @@ class LockedRows {
 
 export class RowLocking {
   private readonly world: LockingWorld;
-  private readonly settle: (row: RowName, lock: RowLock, deadlineMs: number) => Promise<'gone' | 'standing' | 'failed'>;
+  private readonly resolveLock: (
+    row: RowName,
+    lock: RowLock,
+    deadlineMs: number,
+  ) => Promise<'gone' | 'standing' | 'failed'>;
   /** When a row was last found busy. */
   private readonly contended = new Map<RowName, number>();
 
-  /** `settle`: ends another transaction's lock on a row, if allowed. */
-  constructor(world: LockingWorld, settle: RowLocking['settle']) {
+  /** `resolveLock`: ends another transaction's lock on a row, if allowed. */
+  constructor(world: LockingWorld, resolveLock: RowLocking['resolveLock']) {
     this.world = world;
-    this.settle = settle;
+    this.resolveLock = resolveLock;
   }
 
   /** Locks these rows, which are in order. */
@@ -260,9 +264,9 @@ export class RowLocking {
     let holder = waited;
     for (;;) {
       if (holder !== undefined) {
-        const settled = await this.settle(row, holder, deadlineMs);
+        const resolution = await this.resolveLock(row, holder, deadlineMs);
         if (world.nowMs() >= deadlineMs) return 'no-quorum';
-        if (settled !== 'gone') await world.sleep(this.waitMs());
+        if (resolution !== 'gone') await world.sleep(this.waitMs());
         // By now others may have aborted this transaction.
         if (world.wallMs() >= lock.deadlineMs) return 'aborted';
       }

@@ -111,7 +111,7 @@ export interface TransactionWorld extends LockingWorld {
 /**
  * What became of another transaction's lock: it is gone; it still stands and others must wait; it cannot be told now.
  */
-export type Settled = 'gone' | 'standing' | 'failed';
+export type Resolution = 'gone' | 'standing' | 'failed';
 
 interface Lane {
   readonly number: number;
@@ -155,7 +155,7 @@ export class Transactions {
   constructor(world: TransactionWorld) {
     this.world = world;
     this.gathering = new TransactionGathering(world, (transaction, turn) => this.runOne(transaction, turn));
-    this.locking = new RowLocking(world, (row, lock, deadlineMs) => this.settle(row, lock, deadlineMs));
+    this.locking = new RowLocking(world, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
   }
 
   /** Number of lanes in use. */
@@ -413,7 +413,7 @@ export class Transactions {
   // --- for those who meet a lock -----------------------------------------------------------------------------------
 
   /** Ends another transaction's lock on a row, if allowed. */
-  async settle(row: RowName, lock: RowLock, deadlineMs: number): Promise<Settled> {
+  async resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     const { world, counts } = this;
     counts.locksMet++;
     const decision =

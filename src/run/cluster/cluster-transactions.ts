@@ -77,7 +77,7 @@ export class ClusterTransactions implements TransactionWorld {
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
     options.coordinator.lookElsewhere = this.look;
-    options.coordinator.endLock = (row, lock) => void this.protocol.settle(row, lock, this.nowMs() + END_LOCK_MS);
+    options.coordinator.endLock = (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS);
   }
 
   // --- TransactionWorld --------------------------------------------------------------------------------------------
@@ -228,9 +228,9 @@ export class ClusterTransactions implements TransactionWorld {
     const lock = lockOfState(state);
     const waited = async (): Promise<boolean> => {
       if (await this.waiters.wait(row, LOCK_WAIT_MS)) return this.nowMs() < deadlineMs;
-      const settled = await protocol.settle(row, lock, deadlineMs);
+      const resolution = await protocol.resolveLock(row, lock, deadlineMs);
       if (this.nowMs() >= deadlineMs) return false;
-      if (settled !== 'gone') await this.sleep(protocol.waitMs());
+      if (resolution !== 'gone') await this.sleep(protocol.waitMs());
       return true;
     };
     void waited().then((inTime) => {
@@ -264,9 +264,9 @@ export class ClusterTransactions implements TransactionWorld {
         const { state } = outcome.reply;
         if (!isLockedState(state)) return outcome.version;
         // It is undecided, so it came after all committed ones and has read their writes.
-        const settled = await this.protocol.settle(row, lockOfState(state), deadlineMs);
-        if (settled === 'standing') return outcome.version;
-        if (settled === 'gone') continue;
+        const resolution = await this.protocol.resolveLock(row, lockOfState(state), deadlineMs);
+        if (resolution === 'standing') return outcome.version;
+        if (resolution === 'gone') continue;
       }
       await this.sleep(this.protocol.waitMs());
     }

@@ -25,8 +25,8 @@ import { slotsText, unsureSlots } from './slot-cover.ts';
 import { tablesOf, type TakenTables } from './taken-tables.ts';
 
 /** Tables that compaction is about to replace would be copied for nothing, so it gets this long to finish. */
-const SETTLE_MS = 15_000;
-const SETTLE_POLL_MS = 100;
+const QUIET_MS = 15_000;
+const QUIET_POLL_MS = 100;
 
 /** Nodes forget what nobody asks for within a minute (run/backups.ts). */
 const KEEP_MS = 10_000;
@@ -63,7 +63,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
   let keeping: Timer | undefined;
   try {
     parts.print(`${counted(links.length, 'node')}: ${links.map(({ address }) => address).join(', ')}`);
-    await Promise.all(links.map((link) => settle(link, parts.timers)));
+    await Promise.all(links.map((link) => awaitQuiet(link, parts.timers)));
     const moment = await takeMoment(links, parts);
     parts.print(`the moment of this backup is fixed; writes were held for ${moment.heldMs.toFixed(1)} ms`);
     keeping = keepAll(moment.taken, parts.timers);
@@ -224,11 +224,11 @@ async function refuseOlder(link: NodeLink): Promise<void> {
 }
 
 /** Writes the memtable out, and waits until compaction has nothing urgent to do. */
-async function settle(link: NodeLink, timers: Timers): Promise<void> {
+async function awaitQuiet(link: NodeLink, timers: Timers): Promise<void> {
   await link.callDisk('KV.BACKUP', 'FLUSH');
-  for (let waitedMs = 0; waitedMs < SETTLE_MS; waitedMs += SETTLE_POLL_MS) {
+  for (let waitedMs = 0; waitedMs < QUIET_MS; waitedMs += QUIET_POLL_MS) {
     if (numberIn(fieldsIn(await link.call('INFO', 'engine')), 'compaction_running') === 0) return;
-    await sleep(timers, SETTLE_POLL_MS);
+    await sleep(timers, QUIET_POLL_MS);
   }
 }
 

@@ -7,7 +7,7 @@ import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
-import type { OwnerDoor } from '../../../src/repl/owner/owner-door.ts';
+import type { OwnerEndpoint } from '../../../src/repl/owner/owner-endpoint.ts';
 import { ANY_DATABASE, decodeList, encodeListRequest } from '../../../src/repl/owner/slot-list.ts';
 import { type RowName, slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { versionText, type Version } from '../../../src/repl/register/version.ts';
@@ -92,7 +92,7 @@ function wrongTrees(node: Node, rows: ReadonlyMap<RowName, Version>): string[] {
 
 /** The versions of all rows in the slots that the node owns. */
 async function rowsOf(node: Node, { slots, epoch }: Topology): Promise<ReadonlyMap<RowName, Version>> {
-  const { door } = clusterOf(node) as unknown as { readonly door: OwnerDoor };
+  const { endpoint } = clusterOf(node) as unknown as { readonly endpoint: OwnerEndpoint };
   const self = memberOf(node);
   const rows = new Map<RowName, Version>();
   for (let from = 0; from < SLOT_COUNT;) {
@@ -103,7 +103,7 @@ async function rowsOf(node: Node, { slots, epoch }: Topology): Promise<ReadonlyM
     let isComplete = !isOwned(from);
     while (!isComplete) {
       const request = { slots: [{ from, end }], database: ANY_DATABASE, deleted: true, limit: PAGE_ROWS, after };
-      const answer = await door.answerSelf(busMethod.LIST, encodeListRequest(request), epoch);
+      const answer = await endpoint.answerSelf(busMethod.LIST, encodeListRequest(request), epoch);
       if ('failed' in answer) throw new Error(`${self} does not list its slots: ${answer.failed}`);
       const page = decodeList(answer);
       for (const { name, version } of page.rows) rows.set(name, version);

@@ -44,7 +44,7 @@ import { listRows } from './slot-walk.ts';
 /** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
 const MAX_LISTS = 64;
 
-export interface OwnerDoorOptions {
+export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly owner: Owner;
   readonly store: Store;
@@ -57,8 +57,8 @@ export interface OwnerDoorOptions {
 /** What went wrong with a request, as told to the asker. */
 export type Failed = { readonly failed: string };
 
-export class OwnerDoor {
-  private readonly env: OwnerDoorOptions['env'];
+export class OwnerEndpoint {
+  private readonly env: OwnerEndpointOptions['env'];
   private readonly owner: Owner;
   private readonly store: Store;
   private readonly state: KeyspaceState;
@@ -66,7 +66,7 @@ export class OwnerDoor {
   private readonly heard: (from: NodeName, epoch: number) => void;
   private lists = 0;
 
-  constructor(options: OwnerDoorOptions) {
+  constructor(options: OwnerEndpointOptions) {
     this.env = options.env;
     this.owner = options.owner;
     this.store = options.store;
