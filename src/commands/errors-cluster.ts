@@ -9,6 +9,7 @@ export const UNREAD = 'NOQUORUM too few owners of the key could be reached in ti
 export const UNLISTED = 'NOQUORUM too few owners of some slots could be reached in time to tell which keys they have';
 export const FLUSHED_IN_PART =
   'UNCERTAIN too few owners of some slots could be reached in time; keys of others may have been removed';
+export const WRITTEN_IN_PART = 'UNCERTAIN not all keys could be written; the others may have been';
 export const UNCERTAIN = 'UNCERTAIN too few owners answered in time; the change may have been made, or may yet be made';
 export const OVERLOADED = 'ERR too many requests are under way at this node; nothing was changed';
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { OK, type VerbatimReply } from '../../src/commands/reply.ts';
-import { LEVEL_NAMES } from '../../src/config/levels.ts';
+import { LEVEL_NAMES, type LevelName } from '../../src/config/levels.ts';
+import { levelOfPolicy } from '../../src/repl/coordinator/level.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
@@ -371,6 +372,37 @@ void test('MSET of several keys is as many writes at one, and a transaction abov
   assert.deepEqual(show(await cluster.run(2, 'MGET', 'a', 'b')), ['1', '2']);
   assert.equal(await cluster.run(1, 'MSET', 'a', '3', 'b', '4'), OK);
   assert.deepEqual(show(await cluster.run(2, 'MGET', 'a', 'b')), ['3', '4']);
+});
+
+void test('MSET is a transaction if any of its keys needs a majority', async () => {
+  for (const keys of [
+    ['cache:a', 'b'],
+    ['b', 'cache:a'],
+  ] as const) {
+    const cluster = new FakeCluster();
+    cluster.requestTimeoutMs = 300;
+    await cluster.run(1, 'KV.POLICY', 'SET', 'cache:', 'LEVEL', 'one');
+    assert.equal(await cluster.run(1, 'MSET', keys[0], 'old', keys[1], 'old'), OK);
+    await cluster.loop.advance(100);
+    cut(cluster, 2, 3);
+    assert.match(show(await cluster.run(1, 'MSET', keys[0], 'new', keys[1], 'new')) as string, /^-NOQUORUM /);
+    assert.equal(show(await cluster.run(1, 'GET', 'cache:a')), 'old');
+  }
+});
+
+void test('MSET at one does not say that nothing was changed when some keys were', async () => {
+  const cluster = new FakeCluster({ nodes: 5 });
+  cluster.requestTimeoutMs = 300;
+  const pairs = Array.from({ length: 40 }, (_, i) => [`key${i}`, 'new']);
+  cut(cluster, 2, 3, 4, 5);
+  assert.match(show(await cluster.run(1, 'KV.WITH', 'one', 'MSET', ...pairs.flat())) as string, /^-UNCERTAIN /);
+  heal(cluster);
+  const found = show(await cluster.run(1, 'KV.WITH', 'all', 'MGET', ...pairs.map(([key]) => key as string)));
+  assert.deepEqual(new Set(found as unknown[]), new Set(['new', null]));
+});
+
+void test('a policy with a level of a later release asks for all owners', () => {
+  assert.equal(levelOfPolicy({ prefix: 'a:', level: 'later' as LevelName })?.name, 'all');
 });
 
 void test('each-quorum needs a majority in every data centre, local-quorum in this one', async () => {

@@ -94,11 +94,11 @@ export function levelOfCounts(r: number | undefined, w: number | undefined): Lev
   return { name: 'counts', ...counted(r ?? 0, w ?? 0) };
 }
 
-/** The level that a policy asks for; undefined: it does not say. */
+/** The level that a policy asks for; undefined: it does not say. One that only a later release knows is met by all owners, whatever it means. */
 export function levelOfPolicy(policy: Policy | undefined): Level | undefined {
   if (policy === undefined) return undefined;
   if (policy.r !== undefined || policy.w !== undefined) return levelOfCounts(policy.r, policy.w);
-  return policy.level === undefined ? undefined : levels.get(policy.level);
+  return policy.level === undefined ? undefined : (levels.get(policy.level) ?? levels.get('all'));
 }
 
 export function levelText({ name, r = 0, w = 0 }: Level): string {

@@ -44,7 +44,7 @@ import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import { explainOwners } from './cluster-explain.ts';
 import { type Beyond, type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from './cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
-import { FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED } from '../../commands/errors-cluster.ts';
+import { FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED, WRITTEN_IN_PART } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, planExec } from './exec-run.ts';
 import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
@@ -283,10 +283,13 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     return this.view.isShared && this.levels.keepsSiblings(latin1(name));
   }
 
-  /** Whether it may be split into one write per key, since the last write wins anyway. */
+  /** Whether it may be split into one write per key, since for each of them the last write wins anyway. */
   private isWeak(client: Client, args: Args): boolean {
-    const row = this.rowAt(client.database, args, 1);
-    return this.levels.isBelow(this.levels.levelOf(client, row, false), row);
+    for (let i = 1; i < args.count; i += 2) {
+      const row = this.rowAt(client.database, args, i);
+      if (!this.levels.isBelow(this.levels.levelOf(client, row, false), row)) return false;
+    }
+    return true;
   }
 
   private runEach(client: Client, name: string, args: Args): Promise<Reply> {
@@ -297,7 +300,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
       run.start();
       parts.push(whenSettled(run));
     }
-    return Promise.all(parts).then((replies) => replies.find((reply) => reply !== OK) ?? OK);
+    return Promise.all(parts).then(replyOfParts);
   }
 
   /**
@@ -520,4 +523,12 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
       this.several.exec(client, queue, planned, { startUs, beyond }),
     );
   }
+}
+
+/** The reply to a command that was split. An error of one part may say that nothing was changed: it holds only if all say so. */
+function replyOfParts(replies: readonly Reply[]): Reply {
+  const failed = replies.find((reply) => reply instanceof ErrorReply);
+  if (failed === undefined) return OK;
+  const isOfAll = replies.every((reply) => reply instanceof ErrorReply && reply.message === failed.message);
+  return isOfAll ? failed : new ErrorReply(WRITTEN_IN_PART);
 }
