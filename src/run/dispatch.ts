@@ -341,7 +341,7 @@ export class Dispatcher {
     try {
       for (let round = 0; round < MAX_ROUNDS; round++) {
         // A script that waited for held rows would wait for ever.
-        if (busy.isOn && long === undefined) await busy.whenOver();
+        if (long === undefined) while (busy.isOn) await busy.whenWoken();
         const view = isLong ? this.keyspace.newView() : this.view;
         view.long = long;
         if (round >= SLOW_ROUNDS && !busy.isOn) busy.slowView = slow = view;
@@ -359,7 +359,7 @@ export class Dispatcher {
             }
             long?.end();
             long = busy.isOn ? undefined : new LongRun(this.keyspace, view, thrown);
-            load = long === undefined ? busy.whenOver() : long.run(this.pace);
+            load = long === undefined ? busy.whenWoken() : long.run(this.pace);
           } else if (thrown instanceof Miss) load = thrown.load();
           else throw thrown;
         }
@@ -409,6 +409,7 @@ export class Dispatcher {
         if (!isLong && busy.isTold(env.clock.monotonicUs())) {
           isLong = true;
           env.log.warn('a script runs for longer than busy-reply-threshold', { script: cause.run.name });
+          busy.wake();
         }
         const notes = notify.take();
         const runs = this.queuedRuns.splice(0);
@@ -485,8 +486,9 @@ export class Dispatcher {
     const { once } = client.cluster;
     await delay;
     await this.pace.untilWritable(command);
-    await this.server.busy.whenOver();
-    const refused = this.refusals.ofWrite(client, command);
+    const { busy, env } = this.server;
+    while (busy.isOn && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
+    const refused = this.refusals.ofWrite(client, command) ?? this.refusals.ofBusyScript(command);
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;
     this.endedUs = 0;

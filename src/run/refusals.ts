@@ -47,7 +47,7 @@ export class Refusals {
     return this.ofWrite(client, command) ?? this.ofBusyScript(command);
   }
 
-  private ofBusyScript(command: AnyCommand): ErrorReply | undefined {
+  ofBusyScript(command: AnyCommand): ErrorReply | undefined {
     const { busy, env } = this.server;
     return busy.isOn ? busy.refusal(command, env.clock.monotonicUs()) : undefined;
   }

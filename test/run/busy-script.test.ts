@@ -275,7 +275,6 @@ describe('a server whose script takes long', () => {
     while (!(await other.info('clients')).includes('blocked_clients:1')) await sleep(10);
     await other.psetex('short', 900, 'there');
     const done = busy.eval(LONG, 0);
-    // Who asks before the script is slow waits for its end.
     await sleep(150);
     const look = (): Promise<unknown> => other.get('n').catch((error: unknown) => String(error));
     let refused = 0;
@@ -332,6 +331,43 @@ describe('a server whose script takes long', () => {
     await killed;
     assert.equal(await busy.eval(spin, 0), 1);
   });
+
+  /** Runs `work` with another `busy-reply-threshold`. */
+  const withLimit = async (limitMs: number, work: () => Promise<void>): Promise<void> => {
+    const [, usual] = (await other.config('GET', 'busy-reply-threshold')) as string[];
+    await other.config('SET', 'busy-reply-threshold', limitMs);
+    await work();
+    await other.config('SET', 'busy-reply-threshold', usual as string);
+  };
+
+  void test('who has been waiting for it is told BUSY too, and can then kill it', { timeout: 30_000 }, () =>
+    withLimit(1000, async () => {
+      const killed = assert.rejects(busy.eval('while true do end', 0), /Script killed by user/);
+      await sleep(100);
+      await assert.rejects(other.get('n'), /^ReplyError: BUSY/);
+      assert.equal(await other.script('KILL'), 'OK');
+      await killed;
+    }),
+  );
+
+  void test('of those who have waited for it, none runs within the long script of another', { timeout: 30_000 }, () =>
+    withLimit(20_000, async () => {
+      const slowIncr = `
+        local function us() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end
+        local n, from = redis.call('GET', 'n'), us()
+        while us() - from < 300000 do end
+        redis.call('SET', 'n', n + 1)`;
+      const clients = [connect(), connect(), connect()] as const;
+      await Promise.all(clients.map((client) => client.set('n', 0)));
+      const first = busy.eval(slowIncr, 0);
+      await sleep(50);
+      const second = clients[0].eval(slowIncr, 0);
+      await sleep(20);
+      await Promise.all([first, second, clients[1].incr('n'), clients[2].eval(slowIncr, 0)]);
+      for (const client of clients) client.disconnect();
+      assert.equal(await other.get('n'), '4');
+    }),
+  );
 
   void test('SHUTDOWN NOSAVE ends the server, and nothing stays of what the script has written', async () => {
     await fill();

@@ -11,7 +11,7 @@
  * if it started over each time. Before the threshold others wait for it; after that they are told `BUSY`.
  *
  * All this is for rows of this node alone. Nobody sees what the script stages before its commit, so readers need no
- * barrier; writers check `isOn`, or wait for `whenOver`.
+ * barrier; writers check `isOn` with no `await` between that and their write.
  *
  * Invariant: only one script at a time is between `begin` and `end`, since no other command of a client runs then.
  */
@@ -83,14 +83,19 @@ export class BusyScript {
     this.resting = undefined;
     this.restingView = undefined;
     this.args = undefined;
+    this.wake();
+  }
+
+  /** Those who wait look again: it is over, or has reached the threshold. */
+  wake(): void {
     const { waiters } = this;
     this.waiters = [];
     for (const goOn of waiters) goOn();
   }
 
-  /** Settles when no script is busy. */
-  async whenOver(): Promise<void> {
-    while (this.isOn) await new Promise<void>((resolve) => this.waiters.push(resolve));
+  /** Settles at the next `wake`. Whoever goes on asks `isOn` again, since one that waited before it may have begun a script. */
+  whenWoken(): Promise<void> {
+    return new Promise((resolve) => this.waiters.push(resolve));
   }
 
   /** The error that other clients get meanwhile. Requires: isOn. */
@@ -102,12 +107,9 @@ export class BusyScript {
     return this.isTold(nowUs) && !command.flags.includes('allow_busy') ? new ErrorReply(this.text) : undefined;
   }
 
-  /**
-   * A promise if the command has to wait for the script, which is still below the threshold; undefined: it need not
-   * wait.
-   */
+  /** A promise if the command cannot run beside the script; undefined: it need not wait. */
   delay(command: CommandRow): Promise<void> | undefined {
-    return this.isOn && !command.flags.includes('allow_busy') ? this.whenOver() : undefined;
+    return this.isOn && !command.flags.includes('allow_busy') ? this.whenWoken() : undefined;
   }
 
   /** Whether it has run for so long that clients get the error. */
