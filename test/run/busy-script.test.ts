@@ -334,7 +334,7 @@ describe('a server whose script takes long', () => {
 
   /** Runs `work` with another `busy-reply-threshold`. */
   const withLimit = async (limitMs: number, work: () => Promise<void>): Promise<void> => {
-    const [, usual] = (await other.config('GET', 'busy-reply-threshold')) as string[];
+    const [, usual] = await other.config('GET', 'busy-reply-threshold');
     await other.config('SET', 'busy-reply-threshold', limitMs);
     await work();
     await other.config('SET', 'busy-reply-threshold', usual as string);
