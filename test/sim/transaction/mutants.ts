@@ -52,10 +52,10 @@ export const transactionMutants = {
   },
   readsUnderLock: {
     why: 'a reader shows the old value although the transaction may be committed',
-    file: 'run/cluster/client-command.js',
-    find: "if (!isLockedState(state) || name === 'one' || name === 'available')",
-    replace: 'if (name !== undefined)',
-    seed: 2,
+    file: 'repl/coordinator/row-reader.js',
+    find: 'isLockedState(outcome.state) && level.takesAnyCopy !== true',
+    replace: 'false',
+    seed: 23,
   },
   absentIsAborted: {
     why: 'whoever meets a lock takes an undecided transaction for aborted',
@@ -70,14 +70,14 @@ export const transactionMutants = {
     file: 'repl/transactions/row-op.js',
     find: "if (standing !== 'undecided')",
     replace: "if (standing === 'over')",
-    seed: 6,
+    seed: 27,
   },
   unlocksWhatIsUncertain: {
     why: 'an uncertain decision counts as none',
     file: 'repl/transactions/transaction.js',
     find: "if (outcome.kind !== 'uncertain') {",
     replace: 'if (outcome !== undefined) {',
-    seed: 138,
+    seed: 472,
   },
   freesLaneEarly: {
     why: 'a lane goes to the next transaction before every row of the last one is written',
