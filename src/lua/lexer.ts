@@ -16,8 +16,11 @@ export const KEYWORDS: ReadonlySet<string> = new Set(
 export type TokenKind = string;
 
 const NAME = /[A-Za-z_][A-Za-z0-9_]*/y;
-/** As Lua reads it, sense or not: digits and points, an exponent's sign right behind them, then letters and digits. */
-const NUMERAL = /\.?\d[\d.]*(?:[eE][+-]?)?\w*/y;
+/**
+ * As Lua reads it, sense or not: digits and points, an exponent's sign right behind them, then letters and digits. A zero byte passes
+ * for either part of that sign, and ends what counts of the numeral.
+ */
+const NUMERAL = /\.?\d[\d.]*(?:[eE\0][+\-\0]?)?\w*/y;
 const LONG_BRACKET = /\[=*\[/y;
 const NEWLINE = /\r\n|\n\r|\r|\n/g;
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -177,9 +180,10 @@ export class Lexer {
 
   private readNumeral(): void {
     NUMERAL.lastIndex = this.at;
-    const text = NUMERAL.exec(this.source)?.[0] ?? '';
+    const read = NUMERAL.exec(this.source)?.[0] ?? '';
+    const [text = ''] = read.split('\0', 1);
     const value = parseNumber(text);
-    this.at += text.length;
+    this.at += read.length;
     this.kind = 'number';
     this.raw = text;
     if (value === undefined) this.failNear('malformed number', text);
