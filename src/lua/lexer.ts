@@ -21,6 +21,8 @@ const NAME = /[A-Za-z_][A-Za-z0-9_]*/y;
  * for either part of that sign, and ends what counts of the numeral.
  */
 const NUMERAL = /\.?\d[\d.]*(?:[eE\0][+\-\0]?)?\w*/y;
+/** Behind a point, a zero byte passes for another. */
+const POINTS = /\.[.\0]{0,2}/y;
 const LONG_BRACKET = /\[=*\[/y;
 const NEWLINE = /\r\n|\n\r|\r|\n/g;
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -171,7 +173,13 @@ export class Lexer {
         this.failNear('invalid long string delimiter', raw);
       }
     }
-    const length = source.startsWith('...', this.at) ? 3 : isDouble(char, next) ? 2 : 1;
+    if (char === '.') {
+      POINTS.lastIndex = this.at;
+      this.kind = '.'.repeat(POINTS.exec(source)?.[0].length ?? 1);
+      this.at += this.kind.length;
+      return;
+    }
+    const length = isDouble(char, next) ? 2 : 1;
     this.kind = source.slice(this.at, this.at + length);
     this.at += length;
     if (char === '\0') this.kind = 'zero';
@@ -255,6 +263,5 @@ function isDigit(char: string | undefined): boolean {
 }
 
 function isDouble(char: string, next: string | undefined): boolean {
-  if (char === '.') return next === '.';
   return next === '=' && (char === '=' || char === '<' || char === '>' || char === '~');
 }

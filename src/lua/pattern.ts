@@ -362,7 +362,8 @@ export class Matcher {
   private repeatCapture(s: number, i: number): number {
     if (i < 0 || i >= this.count || this.lengths[i] === OPEN) refuse('invalid capture index');
     const start = this.starts[i] as number;
-    const length = Math.max(this.lengths[i] as number, 0);
+    const length = this.lengths[i] as number;
+    if (length === PLACE) return -1;
     return this.text.startsWith(this.text.slice(start, start + length), s) ? s + length : -1;
   }
 
