@@ -20,6 +20,8 @@ export function tuneV8(): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
   // Later versions of V8 have a tier for that.
   if (process.versions.node.startsWith('20.')) optimizeEarly();
+  // They also keep 4 kB of each script that was compiled, and some clients send a new one with every request.
+  else setFlagsFromString('--no-compilation-cache');
 }
 
 /**

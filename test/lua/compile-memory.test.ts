@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { test } from 'node:test';
+import { tuneV8 } from '../../src/env/v8-flags.ts';
 import { Chunk } from '../../src/lua/compile.ts';
 import { createGlobals } from '../../src/lua/globals.ts';
 import { readMachine } from '../../src/node/machine.ts';
@@ -10,6 +11,7 @@ import { readMachine } from '../../src/node/machine.ts';
 const CHUNKS = 1000;
 
 test('a chunk that is no longer in use leaves no memory behind', async () => {
+  tuneV8();
   const machine = readMachine('');
   const globals = createGlobals({});
   const heapAfter = async (from: number, to: number): Promise<number> => {
