@@ -186,3 +186,15 @@ export interface StoreHooks {
   /** Called before a memtable is frozen; what it adds to the batch becomes the last records of that memtable. */
   onFreeze?(batch: Batch): void;
 }
+
+/** Waits until the sequence is durable. */
+export function whenDurable(store: Store, sequence: number): Promise<void> {
+  if (store.durableSequence >= sequence) return Promise.resolve();
+  return new Promise((resolve) => {
+    const stop = store.onDurable(() => {
+      if (store.durableSequence < sequence) return;
+      stop();
+      resolve();
+    });
+  });
+}

@@ -12,7 +12,7 @@
  */
 
 import { EngineError } from '../engine/engine-error.ts';
-import type { Store } from '../engine/store.ts';
+import { type Store, whenDurable } from '../engine/store.ts';
 import { DiskError, turnEnd } from '../env.ts';
 import { LongChange, LongRun } from '../repl/cells/long-change.ts';
 import { Miss } from '../repl/rows/miss.ts';
@@ -90,7 +90,7 @@ export class Dispatcher {
     this.refusals = new Refusals(server, this.table);
     server.blocked.attach({
       errorReplyOf: (thrown) => this.errorReplyOf(thrown),
-      whenDurable: (sequence) => this.whenDurable(sequence),
+      whenDurable: (sequence) => whenDurable(this.store, sequence),
       committed: (view, by) => {
         this.running = by;
         this.committed(view);
@@ -318,7 +318,7 @@ export class Dispatcher {
     } catch (thrown) {
       settled = this.failed(client, command, thrown);
     }
-    await this.whenDurable(sequence);
+    await whenDurable(this.store, sequence);
     this.server.observer.after(client, command, args, startUs, settled);
     return settled;
   }
@@ -477,7 +477,7 @@ export class Dispatcher {
   ): Promise<Reply> {
     const sequence = this.sequence;
     const reply = await this.orError(promised);
-    await this.whenDurable(sequence);
+    await whenDurable(this.store, sequence);
     this.server.observer.after(client, command, args, startUs, reply);
     return reply;
   }
@@ -498,7 +498,7 @@ export class Dispatcher {
     if (reply instanceof PendingReply) return await whenSettled(reply);
     const sequence = this.sequence;
     const kept = ownBytes(reply);
-    await this.whenDurable(sequence);
+    await whenDurable(this.store, sequence);
     return kept;
   }
 
@@ -542,19 +542,6 @@ export class Dispatcher {
       return new ErrorReply(`ERR the data cannot be read or written: ${thrown.message}`);
     }
     throw thrown;
-  }
-
-  /** Waits until the sequence is durable, for promised replies; for others the session does it. */
-  private whenDurable(sequence: number): Promise<void> {
-    const { store } = this;
-    if (store.durableSequence >= sequence) return Promise.resolve();
-    return new Promise((resolve) => {
-      const stop = store.onDurable(() => {
-        if (store.durableSequence < sequence) return;
-        stop();
-        resolve();
-      });
-    });
   }
 
   private runQueued(view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> {

@@ -5,6 +5,7 @@
 
 import type { RdbRow } from '../rdb/row.ts';
 import { fillRow } from '../commands/keys/rdb-row.ts';
+import { whenDurable } from '../engine/store.ts';
 import { Miss } from '../repl/rows/miss.ts';
 import type { Keyspace } from '../repl/rows/keyspace.ts';
 import { type RowSource, View } from '../repl/rows/view.ts';
@@ -81,16 +82,8 @@ export class DirectRows implements RowSink {
   async drain(): Promise<void> {
     await this.write();
     await this.others.drain();
-    const { store } = this.keyspace;
     await this.rest();
-    if (store.durableSequence >= this.lastSequence) return;
-    await new Promise<void>((resolve) => {
-      const stop = store.onDurable(() => {
-        if (store.durableSequence < this.lastSequence) return;
-        stop();
-        resolve();
-      });
-    });
+    await whenDurable(this.keyspace.store, this.lastSequence);
   }
 
   /** Writes the rows that wait; a promise: one of them must be read from the disk first. */

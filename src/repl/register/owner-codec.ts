@@ -6,7 +6,7 @@
  *   1 prepare   version ballot | version have
  *   2 accept    version ballot | version next | u8 has a state | state
  *   3 read      u8: 0 whole, 1 digest, 2 by reference
- *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method DIRECT)
+ *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method TAKES_DIRECT)
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted
  *   3 held      version | u8 has a state | state          4 conflict  version max | version held

@@ -85,6 +85,11 @@ export interface Wanted {
  */
 export type LockFailure = 'stale' | 'aborted' | 'no-quorum' | 'overloaded' | 'too-large';
 
+/**
+ * What became of another transaction's lock: it is gone; it still stands and others must wait; it cannot be told now.
+ */
+export type Resolution = 'gone' | 'standing' | 'failed';
+
 export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 /** Locked rows with their states. */
@@ -135,11 +140,7 @@ class LockedRows {
 
 export class RowLocking {
   private readonly world: LockingWorld;
-  private readonly resolveLock: (
-    row: RowName,
-    lock: RowLock,
-    deadlineMs: number,
-  ) => Promise<'gone' | 'standing' | 'failed'>;
+  private readonly resolveLock: (row: RowName, lock: RowLock, deadlineMs: number) => Promise<Resolution>;
   /** When a row was last found busy. */
   private readonly contended = new Map<RowName, number>();
 

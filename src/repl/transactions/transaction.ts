@@ -43,7 +43,7 @@ import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../register/owner-message.ts';
 import { decisionRow, isSameLock, type RowLock } from './row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
-import { type LockingWorld, onAll, RowLocking, type States, type Wanted } from './row-locking.ts';
+import { type LockingWorld, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
 import type { Turn } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type Writes } from './row-op.ts';
 import { isLockedState, lockOfState, unlockedState } from '../owner/row-state.ts';
@@ -107,11 +107,6 @@ export interface TransactionWorld extends LockingWorld {
   /** A slot that this node coordinates, if there is one: its lanes are put there. */
   homeSlot(): number;
 }
-
-/**
- * What became of another transaction's lock: it is gone; it still stands and others must wait; it cannot be told now.
- */
-export type Resolution = 'gone' | 'standing' | 'failed';
 
 interface Lane {
   readonly number: number;
