@@ -119,7 +119,7 @@ export function pooledCopy(bytes: Bytes, start = 0, end = bytes.length): Uint8Ar
   return copy;
 }
 
-/** A longer array is not remembered by a `Viewer`, which would keep it from the garbage collector. More than a memtable of the usual size. */
+/** A longer array is not remembered by a `Viewer` or a `Copier`, which would keep it from the garbage collector. More than a memtable of the usual size. */
 const VIEWED_BYTES = 128 * 1024 * 1024;
 
 /**
@@ -158,6 +158,40 @@ export function copyInto(target: Uint8Array, at: number, source: Bytes, start = 
   } else if (isWhole) target.set(source, at);
   else target.set(copied.view(source, start, end), at);
   return at + length;
+}
+
+/** From this length on `set` copies faster than a loop over words. */
+const WORDS_UP_TO = 256;
+
+/**
+ * Copies between two arrays that are mostly those of the last call, four bytes at a time: in a quarter of the time of a loop over
+ * bytes, and without the view that `set` needs.
+ */
+export class Copier {
+  private source: Bytes = EMPTY;
+  private target: Uint8Array = EMPTY;
+  private from: DataView = new DataView(EMPTY.buffer);
+  private to: DataView = this.from;
+
+  /** As `copyInto`. Requires: the ranges do not overlap. */
+  copy(target: Uint8Array, at: number, source: Bytes, start: number, end: number): number {
+    const last = end - start - 8;
+    if (last < 0 || last > WORDS_UP_TO || source.length > VIEWED_BYTES) return copyInto(target, at, source, start, end);
+    if (source !== this.source) this.from = wordsOf((this.source = source));
+    if (target !== this.target) this.to = wordsOf((this.target = target));
+    const { from, to } = this;
+    for (let i = 0; ; i += 8) {
+      // The last eight bytes may be some of those before them again.
+      const step = i < last ? i : last;
+      to.setInt32(at + step, from.getInt32(start + step, true), true);
+      to.setInt32(at + step + 4, from.getInt32(start + step + 4, true), true);
+      if (step === last) return at + last + 8;
+    }
+  }
+}
+
+function wordsOf(bytes: Bytes): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** A copy that owns its memory. */

@@ -1,6 +1,21 @@
-import { type Bytes, copyInto, latin1, pooledBytes, textOf, Viewer } from '../bytes.ts';
+import { type Bytes, Copier, EMPTY, latin1, textOf, Viewer } from '../bytes.ts';
 
 const viewer = new Viewer();
+const copier = new Copier();
+
+/** Copies of short commands lie one behind the other in chunks. No part is used twice, but whoever keeps a copy keeps its chunk. */
+const CHUNK_BYTES = 16 * 1024;
+let chunk: Uint8Array = EMPTY;
+let chunkEnd = 0;
+
+type Offsets = number[] | Uint32Array;
+
+/** A typed array takes ten times as long to make; but a request may have more words than a plain one, or the heap, has room for. */
+const MAX_PLAIN_OFFSETS = 1 << 20;
+
+function newOffsets(capacity: number): Offsets {
+  return capacity <= MAX_PLAIN_OFFSETS ? Array<number>(capacity) : new Uint32Array(capacity);
+}
 
 /**
  * The words of one command: ranges of one buffer, so that reading a request allocates nothing.
@@ -13,13 +28,13 @@ export class Args {
   bytes: Bytes;
   count = 0;
   /** Word i is bytes[starts[i], ends[i]). */
-  starts: Uint32Array;
-  ends: Uint32Array;
+  starts: Offsets;
+  ends: Offsets;
 
-  constructor(bytes: Uint8Array = new Uint8Array(0), capacity = 16) {
+  constructor(bytes: Bytes = EMPTY, capacity = 16) {
     this.bytes = bytes;
-    this.starts = new Uint32Array(capacity);
-    this.ends = new Uint32Array(capacity);
+    this.starts = newOffsets(capacity);
+    this.ends = newOffsets(capacity);
   }
 
   static of(...words: readonly (string | Uint8Array)[]): Args {
@@ -67,6 +82,13 @@ export class Args {
     return (this.ends[i] as number) - (this.starts[i] as number);
   }
 
+  /** Of all words together. */
+  get byteLength(): number {
+    let length = 0;
+    for (let i = 0; i < this.count; i++) length += this.length(i);
+    return length;
+  }
+
   /** The words from `first` on, sharing the buffer. */
   from(first: number): Args {
     const rest = new Args(this.bytes, Math.max(this.count - first, 1));
@@ -79,24 +101,30 @@ export class Args {
     return Array.from({ length: this.count }, (_, i) => this.at(i));
   }
 
-  /** A copy of the words in a buffer of their own. */
+  /** A copy of the words, which nobody writes to. */
   copy(): Args {
-    let length = 0;
-    for (let i = 0; i < this.count; i++) length += this.length(i);
-    const bytes = pooledBytes(length);
-    const args = new Args(bytes, Math.max(this.count, 1));
-    for (let i = 0, at = 0; i < this.count; i++) {
-      args.push(at, (at = copyInto(bytes, at, this.bytes, this.starts[i], this.ends[i])));
+    const { bytes, starts, ends, count, byteLength } = this;
+    const isShort = byteLength <= CHUNK_BYTES / 4;
+    if (isShort && chunkEnd + byteLength > chunk.length) {
+      chunk = new Uint8Array(CHUNK_BYTES);
+      chunkEnd = 0;
     }
+    const target = isShort ? chunk : new Uint8Array(byteLength);
+    const args = new Args(target, count);
+    for (let i = 0, at = isShort ? chunkEnd : 0; i < count; i++) {
+      args.push(at, (at = copier.copy(target, at, bytes, starts[i] as number, ends[i] as number)));
+    }
+    if (isShort) chunkEnd += byteLength;
     return args;
   }
 
   private grow(): void {
-    const starts = new Uint32Array(this.starts.length * 2);
-    const ends = new Uint32Array(this.ends.length * 2);
-    starts.set(this.starts);
-    ends.set(this.ends);
-    this.starts = starts;
-    this.ends = ends;
+    const { starts, ends, count } = this;
+    this.starts = newOffsets(2 * count + 1);
+    this.ends = newOffsets(2 * count + 1);
+    for (let i = 0; i < count; i++) {
+      this.starts[i] = starts[i] as number;
+      this.ends[i] = ends[i] as number;
+    }
   }
 }

@@ -49,7 +49,7 @@ function flagsOf(client: Client): string {
 
 /** Size of the words queued by MULTI. */
 function queuedBytes(client: Client): number {
-  return (client.queue ?? []).reduce((sum, { args }) => sum + args.bytes.length, 0);
+  return (client.queue ?? []).reduce((sum, { args }) => sum + args.byteLength, 0);
 }
 
 /** Length of a command as the client has sent it, as an array of bulk strings. */

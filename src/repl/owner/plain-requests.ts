@@ -9,7 +9,7 @@
  * Requires: the node may answer for the row's slot.
  */
 
-import { copyInto, latin1 } from '../../bytes.ts';
+import { Copier, copyInto, latin1 } from '../../bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
@@ -41,6 +41,7 @@ export class PlainRequests {
   private readonly proposals: OwnProposals;
   private readonly clock: BallotClock;
   private readonly batch: Batch;
+  private readonly copier = new Copier();
   private readonly places = new AcceptPlaces();
   private readonly head = new Head();
   /** For rows that are not remembered. */
@@ -165,13 +166,12 @@ export class PlainRequests {
   }
 
   private putHead(bytes: Uint8Array, nameStart: number, nameEnd: number, valueStart: number, valueEnd: number): void {
-    const { batch, head } = this;
+    const { batch, head, copier } = this;
     batch.clear();
     const keyLength = nameEnd - nameStart;
     const offset = batch.reservePut(keyLength, headLength(head.flags, valueEnd - valueStart));
     const target = batch.bytes;
-    for (let i = 0; i < keyLength; i++) target[offset + i] = bytes[nameStart + i] as number;
-    const at = writeHead(target, offset + keyLength, head);
-    copyInto(target, at, bytes, valueStart, valueEnd);
+    const at = writeHead(target, copier.copy(target, offset, bytes, nameStart, nameEnd), head);
+    copier.copy(target, at, bytes, valueStart, valueEnd);
   }
 }

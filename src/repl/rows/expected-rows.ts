@@ -10,8 +10,8 @@ const MAX_HEAD_BYTES = 256;
 export interface Ranges {
   readonly bytes: Uint8Array;
   readonly count: number;
-  readonly starts: Uint32Array;
-  readonly ends: Uint32Array;
+  readonly starts: ArrayLike<number>;
+  readonly ends: ArrayLike<number>;
 }
 
 export class ExpectedRows {

@@ -138,11 +138,11 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     const [first] = line;
     if (line.length === 1 || first === undefined || !this.mayJoin(first)) return 1;
     const rows = new Set(first.rows);
-    let bytes = first.args.bytes.length;
+    let bytes = first.args.byteLength;
     let count = 1;
     for (; count < Math.min(line.length, MAX_TOGETHER); count++) {
       const next = line[count] as SentScript<C, K, B>;
-      bytes += next.args.bytes.length;
+      bytes += next.args.byteLength;
       if (bytes > MAX_TOGETHER_BYTES || !next.rows.some((row) => rows.has(row)) || !this.mayJoin(next)) break;
       for (const row of next.rows) rows.add(row);
     }
