@@ -31,3 +31,23 @@ function sameList(a: readonly MemberId[], b: readonly MemberId[]): boolean {
 export function sameMembers(a: readonly MemberId[], b: readonly MemberId[]): boolean {
   return a.length === b.length && a.every((id) => b.includes(id));
 }
+
+/** The owners of all slots in few lines of the processor's cache: by the document's entries a look-up waits for memory twice. */
+export class OwnersBySlot {
+  private readonly distinct: readonly Owners[];
+  private readonly places: Uint16Array;
+
+  constructor(slots: readonly { readonly owners: Owners }[]) {
+    const known = new Map<Owners, number>();
+    this.places = new Uint16Array(slots.length);
+    slots.forEach(({ owners }, slot) => {
+      if (!known.has(owners)) known.set(owners, known.size);
+      this.places[slot] = known.get(owners) as number;
+    });
+    this.distinct = [...known.keys()];
+  }
+
+  of(slot: number): Owners {
+    return this.distinct[this.places[slot] as number] as Owners;
+  }
+}

@@ -53,12 +53,12 @@ export class OwnerRecall {
   }
 
   isSuspect(slot: number): boolean {
-    return this.suspect[slot] === 1;
+    return this.count > 0 && this.suspect[slot] === 1;
   }
 
   /** Whether this owner votes on the slot, if it owns it. */
   votes(slot: number): boolean {
-    return this.suspect[slot] === 0 && this.unheard[slot] === 0;
+    return this.count + this.unheardCount === 0 || (this.suspect[slot] === 0 && this.unheard[slot] === 0);
   }
 
   /** Number of unheard slots. */

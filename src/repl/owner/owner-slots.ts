@@ -52,7 +52,7 @@ export class OwnerSlots {
   /** Slots that this node owns by `known`. */
   private readonly owned = new Uint8Array(SLOT_COUNT);
   /** Newly owned slots that are not emptied yet, and so not answered for. */
-  private readonly blocked = new Uint8Array(SLOT_COUNT);
+  private readonly blocked = new Set<number>();
   /** The document up to which newly owned slots were emptied; undefined until it was read. */
   private emptied: { readonly clusterId: string; readonly epoch: number } | undefined = undefined;
   private mayHaveForgotten: boolean;
@@ -101,12 +101,12 @@ export class OwnerSlots {
 
   /** Whether it is being emptied of rows from an earlier ownership. */
   isBlocked(slot: number): boolean {
-    return this.blocked[slot] === 1;
+    return this.blocked.size > 0 && this.blocked.has(slot);
   }
 
   /** Whether it is owned and emptied of old rows; it may be suspect. */
   isReady(slot: number): boolean {
-    return this.owned[slot] === 1 && this.blocked[slot] === 0;
+    return this.owned[slot] === 1 && !this.isBlocked(slot);
   }
 
   /** Follows the document in force: which slots are owned, and which are to be deleted. */
@@ -143,7 +143,7 @@ export class OwnerSlots {
     this.mayHaveForgotten = false;
     if (this.awaitsOthers) recall.awaitOthers(this.owned);
     this.awaitsOthers = false;
-    for (const slot of fresh) this.blocked[slot] = 1;
+    for (const slot of fresh) this.blocked.add(slot);
     this.drop.add(left, fresh, () => this.unblock(topology));
     onFollowed(topology);
   }
@@ -185,7 +185,7 @@ export class OwnerSlots {
       return;
     }
     this.emptied = { clusterId, epoch };
-    this.blocked.fill(0);
+    this.blocked.clear();
   }
 
   /** Reads up to which document slots were emptied. False: it is being loaded from disk. */

@@ -32,6 +32,8 @@ export class Hlc {
   readonly ready: Promise<void>;
   private last: number;
   private ceiling: number;
+  /** The highest foreign stamp that was acceptable when the wall clock was last read for one. */
+  private nearEnough = 0;
   private raising: Promise<void> | undefined = undefined;
   private readonly wallMs: () => number;
   private readonly persist: (ceiling: number) => void | Promise<void>;
@@ -101,7 +103,8 @@ export class Hlc {
    */
   observe(stamp: number): boolean {
     if (stamp <= this.last) return true;
-    if (stamp > (this.wallMs() + this.maxAheadMs) * STAMPS_PER_MS) return false;
+    if (stamp > this.nearEnough) this.nearEnough = (this.wallMs() + this.maxAheadMs) * STAMPS_PER_MS;
+    if (stamp > this.nearEnough) return false;
     // Foreign stamps do not use up all that is reserved for this node's.
     if (stamp > this.ceiling - this.reserved / 4) this.tryToRaise(stamp);
     if (stamp > this.ceiling - this.reserved / 4) return false;

@@ -17,7 +17,7 @@ export class InFlight<K, V> {
   }
 
   has(key: K): boolean {
-    return this.map.has(key);
+    return this.map.size > 0 && this.map.has(key);
   }
 
   get(key: K): V | undefined {

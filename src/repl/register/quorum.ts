@@ -36,7 +36,9 @@ export class Tally {
 
   /** Its index in `members`; -1: it is no owner. */
   placeOf(member: MemberId): number {
-    return this.members.indexOf(member);
+    const { members } = this;
+    for (let place = 0; place < members.length; place++) if (members[place] === member) return place;
+    return -1;
   }
 
   /** The owners in `mask` are a majority of the current owners and, during a move, of the incoming ones. */

@@ -24,9 +24,9 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import { type Owners, OwnersBySlot } from '../../cluster/owners.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { adoptTopology, type SlotEntry, type Topology } from '../../cluster/topology.ts';
+import { adoptTopology, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
 import { monotonicMs, type Env, type Timer } from '../../env.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
@@ -77,6 +77,8 @@ export class TopologyKeeper implements ClusterView {
   private members: ReadonlyMap<MemberId, Member> = new Map();
   /** While this node belongs to no cluster for the moment: the document of the one in which it was alone. */
   private former: Topology | undefined = undefined;
+  /** Of that one, or of the one in force; made when it is first asked for. */
+  private bySlot: OwnersBySlot | undefined = undefined;
   /** Known to be chosen; in force as soon as it is durable. */
   private newest: Topology | undefined = undefined;
   private persisting = false;
@@ -121,7 +123,7 @@ export class TopologyKeeper implements ClusterView {
   owners(slot: number): Owners {
     // What was begun in the former cluster finds that its only owner, this node, refuses it.
     const topology = must(this.topology ?? this.former, 'owners are known once there is a document');
-    return slot === LOCAL_PREFIX ? topology.voters : (topology.slots[slot] as SlotEntry).owners;
+    return slot === LOCAL_PREFIX ? topology.voters : (this.bySlot ??= new OwnersBySlot(topology.slots)).of(slot);
   }
 
   nameOf(id: MemberId): NodeName {
@@ -289,6 +291,7 @@ export class TopologyKeeper implements ClusterView {
     const previous = this.topology;
     this.former = undefined;
     this.topology = next;
+    this.bySlot = undefined;
     this.members = new Map(next.members.map((member) => [member.id, member]));
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
     // A forgotten node owns nothing any more: it asks the members for everything.
