@@ -23,6 +23,7 @@ import {
 import { decodeSiblings, encodeSiblings } from '../register/sibling-codec.ts';
 import { EMPTY_ROW, type VersionVector, writeSibling } from '../register/siblings.ts';
 import { type Version, ZERO_VERSION } from '../register/version.ts';
+import { isNameOf } from './row-namer.ts';
 import { Miss } from '../rows/miss.ts';
 import type { RowSource, View } from '../rows/view.ts';
 import type { Row, RowMark } from '../rows/row.ts';
@@ -103,7 +104,7 @@ export class GivenRows implements RowSource {
   private placeOf(head: Uint8Array, headLength: number): number {
     const { names, count } = this;
     if (count > LINEAR_ROWS) return this.placesByName().get(recurringText(head, 0, headLength)) ?? -1;
-    for (let i = count - 1; i >= 0; i--) if (isName(names[i] as RowName, head, headLength)) return i;
+    for (let i = count - 1; i >= 0; i--) if (isNameOf(names[i] as RowName, head, headLength)) return i;
     return -1;
   }
 }
@@ -176,11 +177,4 @@ export function isPast(state: Uint8Array | undefined, nowMs: number): state is U
   if (state === undefined) return false;
   const { type, expiresAtMs } = decodeRowState(state);
   return type !== rowType.DELETED && expiresAtMs !== 0 && expiresAtMs <= nowMs;
-}
-
-function isName(name: RowName, head: Uint8Array, headLength: number): boolean {
-  if (name.length !== headLength) return false;
-  // From the end: names differ there more often than at the start, in slot and database.
-  for (let i = headLength - 1; i >= 0; i--) if (name.charCodeAt(i) !== head[i]) return false;
-  return true;
 }

@@ -31,7 +31,7 @@ import { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
 import type { RowLists } from '../../repl/coordinator/row-lists.ts';
 import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
-import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
+import { loneRowNameOf, rowNameOf } from '../../repl/coordinator/row-namer.ts';
 import type { Version } from '../../repl/register/version.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Row } from '../../repl/rows/row.ts';
@@ -184,7 +184,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const { planned } = this;
     planOf(command, args, planned);
     if (planned.kind !== plan.ROW) return true;
-    this.named = this.rowAt(client.database, args, planned.keyAt);
+    this.named = this.loneRowOf(client, args);
     this.namedFor = args;
     return client.cluster.has(this.named);
   }
@@ -206,7 +206,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     if (mistake !== undefined) return this.refuse(client, command, args, startUs, mistake);
     switch (planned.kind) {
       case plan.ROW: {
-        const row = this.namedFor === args ? this.named : this.rowAt(client.database, args, planned.keyAt);
+        const row = this.namedFor === args ? this.named : this.loneRowOf(client, args);
         const run = new ClientCommand(this, client, command, args, row, startUs / 1_000 + this.requestTimeoutMs());
         run.start(startUs);
         return run;
@@ -409,6 +409,17 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   rowAt(database: number, args: Args, i: number): RowName {
     const physical = this.server.keyspace.physicalDatabase(database);
     return rowNameOf(physical, args.bytes, args.starts[i] as number, args.ends[i] as number);
+  }
+
+  /** Of the command that was planned last. */
+  private loneRowOf({ database }: Client, { bytes, starts, ends }: Args): RowName {
+    const { keyAt } = this.planned;
+    return loneRowNameOf(
+      this.server.keyspace.physicalDatabase(database),
+      bytes,
+      starts[keyAt] as number,
+      ends[keyAt] as number,
+    );
   }
 
   // --- for clients that wait ---------------------------------------------------------------------------------------
