@@ -196,6 +196,24 @@ void test('a row is reserved for its coordinator while it is busy, and free afte
   cluster.close();
 });
 
+void test('of direct changes that meet at a row of one node the second waits, and the third goes to the coordinator', async () => {
+  const row = rowOf('met');
+  const cluster = new TestCluster({ members: 3, topology: sharedBy([row]), random: new Prng(1) });
+  const node = cluster.node(2);
+  const said: string[] = [];
+  const appendAll = async (...words: string[]): Promise<void> => {
+    for (const word of words) appendAt(cluster, node, row, word, (kind) => said.push(kind));
+    await cluster.run(cluster.kernel.nowMs + 200);
+  };
+  await appendAll('a', 'b');
+  assert.deepEqual([node.coordinator.counts.directChanges, cluster.node(1).coordinator.counts.changes], [2, 0]);
+  await appendAll('c', 'd', 'e');
+  assert.ok(cluster.node(1).coordinator.counts.changes > 0);
+  assert.deepEqual(said, ['done', 'done', 'done', 'done', 'done']);
+  assert.match(await textAt(cluster, row), /^a b (?:[cde] ){3}$/);
+  cluster.close();
+});
+
 void test('no change is direct where two owners are no majority', () => {
   const row = rowOf('key');
   const moves = [{ slot: slotOfRow(row), to: [1, 2] }];

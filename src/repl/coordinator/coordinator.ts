@@ -204,6 +204,7 @@ export class Coordinator {
       answered: (attempt, to, request, answer) => this.answeredChange(to, { attempt, request }, answer),
     });
     this.turns = new Turns({
+      timers: env.timers,
       view,
       bus: options.bus,
       owner,
@@ -315,16 +316,26 @@ export class Coordinator {
     this.coordinate(row, task, deadlineMs);
   }
 
-  /** Makes the change at this node, whichever coordinates the row; false: it is for that one, and nothing has happened. */
-  changeDirectly(row: RowName, task: DirectTask, deadlineMs: number): boolean {
-    const nowMs = this.nowMs();
+  /**
+   * Makes the change at this node, whichever coordinates the row; false: it is for that one, and nothing has happened. Two clients
+   * that happen to meet at a row take turns, once: by way of the coordinator the second change would cost as much as ten.
+   */
+  changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
     if (this.isClosed || !this.mayBegin(nowMs) || this.journals?.keeps(slotOfRow(row)) === true) return false;
-    if (!this.turns.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) return false;
+    if (!this.turns.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) {
+      return mayWait && this.changeNext(row, task, deadlineMs);
+    }
     this.hasBegun = true;
     this.counts.changes++;
     this.counts.directChanges++;
     this.wakeInTime();
     return true;
+  }
+
+  private changeNext(row: RowName, task: DirectTask, deadlineMs: number): boolean {
+    return this.turns.whenRowIsFree(row, () => {
+      if (!this.changeDirectly(row, task, deadlineMs, this.nowMs(), false)) task.collided();
+    });
   }
 
   /** Changes that `submitAll` submits begin together: those of one row in one ACCEPT. */

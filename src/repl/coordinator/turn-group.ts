@@ -14,6 +14,7 @@ import type { AcceptRequest, RowName } from '../register/owner-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import type { Begun } from '../register/register-attempt.ts';
 import type { Result } from '../register/register-world.ts';
+import type { Chained } from '../register/row-table.ts';
 import type { Version } from '../register/version.ts';
 import type { AskedChange } from './owner-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
@@ -27,7 +28,9 @@ export const NO_ATTEMPT = 0;
 const RESULT_REPLIES = [undefined] as const;
 
 /** A change under way, and the ACCEPT that its owners are asked for. */
-export class Sent implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined> {
+export class Sent
+  implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined>, Chained<Sent>
+{
   readonly kind = 'accept';
   readonly row: RowName;
   readonly ballot: Version;
@@ -50,6 +53,10 @@ export class Sent implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8
   isChosen = false;
   /** Set once the core has taken it over. */
   attempt = NO_ATTEMPT;
+  /** Begins the next change of its row. */
+  follower: (() => void) | undefined = undefined;
+  chain = 0;
+  behind: Sent | undefined = undefined;
 
   constructor(row: RowName, ballot: Version, change: RowTask, deadlineMs: number, route: Route) {
     this.row = row;

@@ -24,11 +24,12 @@ import { BATCH_BYTES } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
+import type { Timers } from '../../env.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
 import { isDelta } from '../owner/row-state.ts';
-import { EXPECTED_MIN } from '../register/row-records.ts';
+import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
-import { InFlight } from '../register/in-flight.ts';
+import { RowTable } from '../register/row-table.ts';
 import { ACCEPTED_BYTES, nameStartOf } from '../register/owner-codec.ts';
 import { isInSystem, type OwnerAnswer, type RowName, slotOfRow } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
@@ -46,6 +47,7 @@ const ACCEPTED = { kind: 'accepted' } as const;
 type Answer = OwnerAnswer<Uint8Array>;
 
 export interface TurnsOptions {
+  readonly timers: Pick<Timers, 'atTurnEnd'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;
   readonly owner: CoordinatorOwner;
@@ -72,8 +74,7 @@ export interface TurnsOptions {
 
 export class Turns implements TurnListener {
   private readonly options: TurnsOptions;
-  /** By their rows, the oldest first. */
-  private readonly underWay = new InFlight<RowName, Sent>();
+  private readonly underWay = new RowTable<Sent>();
   private turn: Turn | undefined = undefined;
   /** Of the turn that is open. */
   private readonly bytes = new Uint8Array(BATCH_BYTES);
@@ -85,12 +86,11 @@ export class Turns implements TurnListener {
   }
 
   isAtWork(row: RowName): boolean {
-    return this.underWay.has(row);
+    return this.underWay.get(row) !== undefined;
   }
 
   hasWork(isSuch: (row: RowName) => boolean): boolean {
-    for (const { row } of this.underWay.values()) if (isSuch(row)) return true;
-    return false;
+    return this.underWay.values().some(({ row }) => isSuch(row));
   }
 
   // --- beginning ---------------------------------------------------------------------------------------------------
@@ -99,7 +99,7 @@ export class Turns implements TurnListener {
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, owner } = this.options;
     const route = this.routeFor(row, deadlineMs, nowMs);
-    if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.underWay.has(row)) return false;
+    if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.isAtWork(row)) return false;
     const ballot = register.newBallot();
     // An owner that forwards a change could not make it itself: unless that is because of a reservation, the row needs one.
     const isReserved = learnersOf(task).length > 0;
@@ -113,6 +113,17 @@ export class Turns implements TurnListener {
     owner.proposals.begin(row, ballot);
     route.turn.write(sent);
     this.addToGroup(sent);
+    return true;
+  }
+
+  /**
+   * Calls `next` once the direct change of the row that is under way has ended, or is left to the core. False: there is none, or
+   * another one waits for it already, and the row is busy enough for its coordinator.
+   */
+  whenRowIsFree(row: RowName, next: () => void): boolean {
+    const sent = this.underWay.get(row);
+    if (sent?.direct === undefined || sent.follower !== undefined) return false;
+    sent.follower = next;
     return true;
   }
 
@@ -175,7 +186,7 @@ export class Turns implements TurnListener {
     const { turn } = sent.route;
     turn.add(sent);
     if (turn.dueMs < this.wakeAtMs) this.wakeAtMs = turn.dueMs;
-    this.underWay.set(sent.row, sent);
+    this.underWay.insert(sent);
   }
 
   /** The way to the row's owners in the group that is open; undefined: the change is none for a group. */
@@ -248,8 +259,9 @@ export class Turns implements TurnListener {
   private accepted(changes: readonly Sent[], from: MemberId): void {
     const group = { sequence: 0 };
     const taken: Sent[] = [];
-    if (changes.length >= EXPECTED_MIN) this.expect(changes);
-    for (const sent of changes) {
+    for (let i = 0; i < changes.length; i++) {
+      if (i % EXPECTED_ROWS === 0 && changes.length - i >= EXPECTED_MIN) this.expect(changes, i);
+      const sent = changes[i] as Sent;
       if (sent.builtOn !== undefined && this.takeSecond(sent, group)) taken.push(sent);
       this.countVote(sent, from);
     }
@@ -257,9 +269,10 @@ export class Turns implements TurnListener {
   }
 
   /** Fetches the memory of the rows that this node is about to take, in parallel. */
-  private expect(changes: readonly Sent[]): void {
+  private expect(changes: readonly Sent[], from: number): void {
     const { ahead } = this.options.owner;
-    for (const { builtOn, route, start, row } of changes) {
+    for (let i = from; i < Math.min(from + EXPECTED_ROWS, changes.length); i++) {
+      const { builtOn, route, start, row } = changes[i] as Sent;
       if (builtOn !== undefined) ahead.expect(route.turn.bytes, row.length, nameStartOf(start));
     }
     ahead.touchExpected();
@@ -317,8 +330,10 @@ export class Turns implements TurnListener {
     owner.proposals.end(slot);
     if (sent.unable === 0) counts.collisions++;
     for (const member of tally.members) if ((tally.bitOf(member) & sent.unable) !== 0) giveUp(member, slot);
-    if (isVoid) sent.direct?.collided();
-    else this.options.tellCore(sent.attempt, view.self, UNSENT);
+    if (isVoid) {
+      sent.direct?.collided();
+      sent.follower?.();
+    } else this.options.tellCore(sent.attempt, view.self, UNSENT);
   }
 
   private countVote(sent: Sent, from: MemberId): void {
@@ -342,10 +357,11 @@ export class Turns implements TurnListener {
       this.options.ballots.put(row, { ballot: next, version: ballot, owners: route.owners, sinceMs });
     }
     sent.change.done({ kind: 'done', reply: undefined, version: ballot });
+    sent.follower?.();
   }
 
-  private forget({ row }: Sent): void {
-    this.underWay.delete(row);
+  private forget(sent: Sent): void {
+    this.underWay.delete(sent);
     this.options.register.release();
   }
 
@@ -369,8 +385,10 @@ export class Turns implements TurnListener {
 
   private leave(sent: Sent, nowMs: number): void {
     if (sent.attempt !== NO_ATTEMPT) return;
-    this.underWay.delete(sent.row);
+    this.underWay.delete(sent);
     sent.attempt = this.options.register.adopt(sent, nowMs);
+    // Whoever wants the row in the core is not done with it yet.
+    if (sent.follower !== undefined) this.options.timers.atTurnEnd(sent.follower);
   }
 
   /** Leaves what is overdue to the core. */
@@ -378,11 +396,8 @@ export class Turns implements TurnListener {
     if (nowMs < this.wakeAtMs) return;
     this.wakeAtMs = Number.POSITIVE_INFINITY;
     for (const sent of this.underWay.values()) {
-      if (sent.dueMs > nowMs) {
-        this.wakeAtMs = sent.dueMs;
-        return;
-      }
-      this.leave(sent, nowMs);
+      if (sent.dueMs <= nowMs) this.leave(sent, nowMs);
+      else this.wakeAtMs = Math.min(this.wakeAtMs, sent.dueMs);
     }
   }
 }

@@ -25,7 +25,7 @@ import type { Env } from '../../env.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { ACCEPTED_BYTES, decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
-import { EXPECTED_MIN } from '../register/row-records.ts';
+import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import type { Owner } from './owner.ts';
 import {
   ANY_DATABASE,
@@ -127,15 +127,11 @@ export class OwnerEndpoint {
     const { epoch, payload } = arrival.message;
     this.hear(arrival);
     const { count } = batch;
-    if (count >= EXPECTED_MIN) {
-      for (let place = 0; place < count; place++)
-        owner.ahead.expectRequest(payload, batch.start(place), batch.end(place));
-      owner.ahead.touchExpected();
-    }
     const group = { sequence: 0 };
     const told: (Uint8Array | undefined)[] = [];
     let accepted = 0;
     for (let place = 0; place < count; place++) {
+      if (place % EXPECTED_ROWS === 0 && count - place >= EXPECTED_MIN) this.expect(payload, batch, place);
       told.push(undefined);
       const start = batch.start(place);
       const end = batch.end(place);
@@ -165,6 +161,14 @@ export class OwnerEndpoint {
       }
     });
   };
+
+  /** Fetches the memory of the next rows of a batch, in parallel. */
+  private expect(payload: Uint8Array, batch: ArrivedBatch, from: number): void {
+    const { ahead } = this.owner;
+    const to = Math.min(from + EXPECTED_ROWS, batch.count);
+    for (let place = from; place < to; place++) ahead.expectRequest(payload, batch.start(place), batch.end(place));
+    ahead.touchExpected();
+  }
 
   private hear(arrival: Arrival): void {
     const { epoch } = arrival.message;

@@ -32,6 +32,9 @@ const MAX_PASSED = 4_096;
 /** Fewer look-ups are not worth announcing (`expect`). */
 export const EXPECTED_MIN = 4;
 
+/** Rows worth announcing at a time: the memory of more would have left the nearest cache before it is used. */
+export const EXPECTED_ROWS = 32;
+
 /** Rows announced at a time; more are looked up as if they had not been. */
 const MAX_EXPECTED = 512;
 
@@ -104,6 +107,12 @@ function finish(afterA: number, afterB: number): void {
 
 function lastHash(): number {
   return last[0] as number;
+}
+
+/** 32 bits that no client can foresee; at no cost for the row that was looked up last. */
+export function hashOfRow(row: RowName): number {
+  if (row !== lastName) hash(row);
+  return lastHash();
 }
 
 function lastPrint(): number {

@@ -38,9 +38,9 @@ import { failureText, notEverywhere, readFailureText, type Failure } from '../..
 import { encodeForward, outcomeOf } from './forward-codec.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
-import { ErrorReply, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
+import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { readInSlices } from './long-read.ts';
-import { errorOf, type RowHandler } from './row-handler.ts';
+import { errorOf, plainState, type RowHandler } from './row-handler.ts';
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
 const MAX_TRIES = 3;
@@ -123,7 +123,7 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     if (mistake !== undefined) this.finish(new ErrorReply(mistake));
     else if (isRead) this.read();
     else if (level !== QUORUM && levels.mayOverwrite(level, row, command, this.args)) this.overwrite();
-    else this.change();
+    else this.change(startUs === undefined ? undefined : startUs / 1_000);
   }
 
   get session(): SessionToken | undefined {
@@ -147,10 +147,11 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     else host.levelRun.write(this.row, this.level, this, this.deadlineMs);
   }
 
-  /** Runs the command as a change. */
-  change(): void {
+  /** Runs the command as a change. `nowMs`: the coordinator's clock, if it was just read. */
+  change(nowMs?: number): void {
     const { handler, coordinator } = this.host;
-    const isBegun = handler.mayBeDirect(this.args) && coordinator.changeDirectly(this.row, this, this.deadlineMs);
+    const isBegun =
+      handler.mayBeDirect(this.args) && coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs);
     if (!isBegun) this.changeAtCoordinator();
   }
 
@@ -268,6 +269,12 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     const { handler } = this.host;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
+    if (this.isBlind) {
+      this.result = OK;
+      this.modified = ballot;
+      this.notes = NO_NOTES;
+      return plainState(this.args, ballot);
+    }
     this.result = this.timed(state, ballot);
     this.modified = modifiedOf(handler.state);
     this.notes = handler.notes;

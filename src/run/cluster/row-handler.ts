@@ -65,6 +65,15 @@ export function errorOf(thrown: unknown): ErrorReply | undefined {
   return undefined;
 }
 
+/** The state that a plain SET with these words makes (`RowHandler.isPlainSet`). */
+export function plainState({ bytes, starts, ends }: Args, modified: Version): Uint8Array {
+  const start = starts[2] as number;
+  const end = ends[2] as number;
+  const state = newRowState({ type: rowType.STRING, expiresAtMs: 0, modified }, end - start);
+  copyInto(state, state.length - (end - start), bytes, start, end);
+  return state;
+}
+
 /** What handlers on given states need of the server. */
 export interface HandlingServer {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -206,12 +215,8 @@ export class RowHandler {
   }
 
   /** By far the most frequent change, without a view. */
-  private runPlainSet({ bytes, starts, ends }: Args, modified: Version): Reply {
-    const start = starts[2] as number;
-    const end = ends[2] as number;
-    const state = newRowState({ type: rowType.STRING, expiresAtMs: 0, modified }, end - start);
-    copyInto(state, state.length - (end - start), bytes, start, end);
-    this.state = state;
+  private runPlainSet(args: Args, modified: Version): Reply {
+    this.state = plainState(args, modified);
     this.wanted = undefined;
     this.notes = NO_NOTES;
     return OK;
