@@ -253,6 +253,10 @@ export class Engine implements Store {
     };
   }
 
+  get keptBytes(): number {
+    return this.#flushed.keptBytes + this.#tree.cache.blocks.keptBytes;
+  }
+
   newBatch(): Batch {
     return new WriteBatch();
   }

@@ -135,6 +135,8 @@ export interface Store {
    * later: memory released in the meantime is not reused.
    */
   keepFound(): () => void;
+  /** Memory that is not reused because of that. */
+  readonly keptBytes: number;
 
   newBatch(): Batch;
   /**

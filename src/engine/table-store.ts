@@ -87,6 +87,8 @@ export class TableStore implements Store {
     return { sequence: PRESENT, release: () => undefined };
   }
 
+  readonly keptBytes = 0;
+
   keepFound(): () => void {
     this.#cache.blocks.keep();
     return () => this.#cache.blocks.unkeep();

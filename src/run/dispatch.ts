@@ -17,13 +17,14 @@ import { DiskError, turnEnd } from '../env.ts';
 import { LongChange, LongRun } from '../repl/cells/long-change.ts';
 import { Miss } from '../repl/rows/miss.ts';
 import type { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
+import { PausedView, ScriptInTheWay } from '../repl/rows/paused-view.ts';
 import type { Keyspace } from '../repl/rows/keyspace.ts';
 import type { Args } from '../commands/args.ts';
 import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
 import type { ClusterHost } from './cluster/cluster-host.ts';
 import type { ClusterRun } from './cluster/cluster-run.ts';
+import { countHits, endExpired } from './hits.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { CommandError } from '../commands/errors.ts';
 import { localOnly } from '../commands/errors-cluster.ts';
@@ -141,10 +142,15 @@ export class Dispatcher {
       return QUEUED;
     }
     if (this.cluster?.mustWait(client, command, args) === true) return AFTER_PENDING;
-    const delay =
-      server.observer.before(client, command, args) ?? this.pace.untilWritable(command) ?? server.busy.delay(command);
-    if (delay !== undefined) return this.runLater(client, command, args.copy(), delay);
+    const delay = server.observer.before(client, command, args) ?? this.pace.untilWritable(command);
+    if (delay !== undefined || this.waitsForScript(client, command))
+      return this.runLater(client, command, args.copy(), delay);
     return this.route(client, command, args);
+  }
+
+  private waitsForScript(client: Client, command: AnyCommand): boolean {
+    const { busy } = this.server;
+    return busy.isOn && busy.holdsBack(command, client.queue, this.store.keptBytes);
   }
 
   /** Runs the inner command of a wrapping one. */
@@ -239,7 +245,7 @@ export class Dispatcher {
   private commit(view: View, command: AnyCommand): void {
     this.sequence = view.sequenceSeen;
     if (command.access === 'read') {
-      this.countHits(view);
+      if (countHits(this.server, view) && this.cluster?.isAlone !== false) endExpired(this.server, view);
       this.server.notify.committed();
       return;
     }
@@ -268,36 +274,6 @@ export class Dispatcher {
   ): Promise<Reply> | undefined {
     if (command.blocks === undefined || reply instanceof Promise || !isNothing(reply)) return undefined;
     return this.server.blocked.park(client, command, args, view);
-  }
-
-  private countHits(view: View): void {
-    const { rows, rowCount } = view;
-    let hasExpired = false;
-    for (let i = 0; i < rowCount; i++) {
-      const row = rows[i] as Row;
-      if (row.live) this.server.keyspaceHits++;
-      else {
-        this.server.keyspaceMisses++;
-        if (row.expired) hasExpired = true;
-      }
-    }
-    if (hasExpired) this.endExpired(view);
-  }
-
-  /** Rows that a reader has met past their deadline end now, as in Redis, and not when the sweep comes to them. */
-  private endExpired({ rows, rowCount }: View): void {
-    const { keyspace, store, server } = this;
-    const isOwn = this.cluster === undefined || this.cluster.isAlone;
-    if (!isOwn || server.pause.mode !== 'none' || store.refusal !== undefined || keyspace.held.size > 0) return;
-    try {
-      for (let i = 0; i < rowCount; i++) {
-        const { head, headLength, expired, before } = rows[i] as Row;
-        if (expired) keyspace.expire(head.slice(0, headLength), before);
-      }
-    } catch (thrown) {
-      // A store that takes no writes is no reason to refuse a read; the sweep tries again.
-      if (!(thrown instanceof EngineError)) throw thrown;
-    }
   }
 
   /** Runs a handler that could not finish until it does. */
@@ -333,20 +309,25 @@ export class Dispatcher {
     if (cause instanceof Resting) return await this.untilScriptEnds(client, command, args, cause, startUs);
     const { busy, env } = this.server;
     // Loads what it missed, and the heads of all its keys. A long change needs only the copy of the words.
-    if (cause instanceof Miss) await this.prefetch(client, command, args, cause);
+    let isInTheWay = cause instanceof ScriptInTheWay;
+    if (cause instanceof Miss && !isInTheWay) await this.prefetch(client, command, args, cause);
     // A long change holds rows of its view, so it gets a new view.
     let isLong = cause instanceof LongChange;
     let long: LongRun | undefined;
     let slow: View | undefined;
     try {
       for (let round = 0; round < MAX_ROUNDS; round++) {
-        // A script that waited for held rows would wait for ever.
-        if (long === undefined) while (busy.isOn) await busy.whenWoken();
+        // A script that waited for held rows would wait for ever: a long change does not begin beside one, nor wait for it.
+        while (busy.isOn && long === undefined && (isInTheWay || isLong)) {
+          const refused = this.refusals.ofBusyScript(command);
+          if (refused !== undefined) return { reply: refuseQueued(client, command, refused), sequence: 0 };
+          await busy.whenWoken();
+        }
         const view = isLong ? this.keyspace.newView() : this.view;
         view.long = long;
         if (round >= SLOW_ROUNDS && !busy.isOn) busy.slowView = slow = view;
         this.begin(view, command, client.database, env.clock.wallMs());
-        let load: Promise<void>;
+        let load: Promise<void> | undefined;
         try {
           this.forgetRun();
           return this.runOnce(client, command, args, view);
@@ -359,9 +340,11 @@ export class Dispatcher {
             }
             long?.end();
             long = busy.isOn ? undefined : new LongRun(this.keyspace, view, thrown);
-            load = long === undefined ? busy.whenWoken() : long.run(this.pace);
-          } else if (thrown instanceof Miss) load = thrown.load();
-          else throw thrown;
+            load = long?.run(this.pace);
+          } else if (thrown instanceof Miss) {
+            isInTheWay = thrown instanceof ScriptInTheWay;
+            load = isInTheWay ? undefined : thrown.load();
+          } else throw thrown;
         }
         await load;
       }
@@ -385,8 +368,7 @@ export class Dispatcher {
   }
 
   /**
-   * Resumes a paused script turn by turn, while other clients get the error `BUSY`. If it misses a block it starts
-   * over, but nobody else runs before it has ended.
+   * Resumes a paused script turn by turn (busy-script.ts). If it misses a block it starts over, and stays the one that is busy.
    */
   private async untilScriptEnds(
     client: Client,
@@ -396,9 +378,10 @@ export class Dispatcher {
     startUs: number,
   ): Promise<Done> {
     const { server, view, keyspace } = this;
-    const { busy, env, notify, blocked } = server;
+    const { busy, env, notify } = server;
     server.busy.view = this.view = keyspace.newView();
     const letGo = this.store.keepFound();
+    const paused = new PausedView(view, () => busy.whenWoken());
     let resting = cause;
     let isAnew = false;
     let isLong = false;
@@ -413,7 +396,11 @@ export class Dispatcher {
         }
         const notes = notify.take();
         const runs = this.queuedRuns.splice(0);
-        await ((isAnew ? undefined : resting.awaited?.()) ?? turnEnd(this.server.env.timers));
+        keyspace.paused = paused;
+        await ((isAnew ? undefined : resting.awaited?.()) ?? turnEnd(env.timers));
+        // This turn may have read nothing since the slice, and sends its replies only at its end.
+        await turnEnd(env.timers);
+        keyspace.paused = undefined;
         busy.checkGoOn();
         let load: Promise<void>;
         try {
@@ -439,9 +426,9 @@ export class Dispatcher {
         if (++rounds > MAX_ROUNDS) throw new Error(`${command.name} found no rest in ${MAX_ROUNDS} rounds`);
       }
     } finally {
+      keyspace.paused = undefined;
       letGo();
       busy.end();
-      blocked.serve();
     }
   }
 
@@ -482,12 +469,12 @@ export class Dispatcher {
     return reply;
   }
 
-  private async runLater(client: Client, command: AnyCommand, args: Args, delay: Promise<void>): Promise<Reply> {
+  private async runLater(client: Client, command: AnyCommand, args: Args, delay?: Promise<void>): Promise<Reply> {
     const { once } = client.cluster;
     await delay;
     await this.pace.untilWritable(command);
     const { busy, env } = this.server;
-    while (busy.isOn && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
+    while (this.waitsForScript(client, command) && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
     const refused = this.refusals.ofWrite(client, command) ?? this.refusals.ofBusyScript(command);
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;

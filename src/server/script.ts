@@ -21,7 +21,7 @@ const HELP = [
   'FLUSH [ASYNC|SYNC]',
   '    Forget all scripts.',
   'KILL',
-  '    End the script that runs, if it has written nothing.',
+  '    End the script that runs, if it has written nothing. KV.KILL ends any.',
   'LOAD <script>',
   '    Load a script into the script cache without executing it.',
   'HELP',
@@ -125,6 +125,19 @@ export const scriptCommands: readonly ServerCommand[] = [
     categories: [],
     doc: scriptDoc('Deals with scripts.', '2.6.0', 'Depends on subcommand.'),
     subcommands: scriptSubcommands,
+  },
+  {
+    name: 'kv.kill',
+    arity: 1,
+    flags: ['admin', 'noscript', 'no_multi', 'allow_busy'],
+    access: 'none',
+    categories: ['scripting'],
+    doc: scriptDoc(
+      'Ends the script or function that runs, even if it has written: nothing of it stays.',
+      '1.0.0',
+      'O(1)',
+    ),
+    run: (_view, _args, { server }) => server.busy.killWithWrites(),
   },
 ];
 

@@ -342,9 +342,9 @@ describe('a server whose script takes long', () => {
 
   void test('who has been waiting for it is told BUSY too, and can then kill it', { timeout: 30_000 }, () =>
     withLimit(1000, async () => {
-      const killed = assert.rejects(busy.eval('while true do end', 0), /Script killed by user/);
+      const killed = assert.rejects(busy.eval("redis.call('GET', 'n') while true do end", 0), /Script killed by user/);
       await sleep(100);
-      await assert.rejects(other.get('n'), /^ReplyError: BUSY/);
+      await assert.rejects(other.incr('n'), /^ReplyError: BUSY/);
       assert.equal(await other.script('KILL'), 'OK');
       await killed;
     }),

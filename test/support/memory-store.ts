@@ -55,6 +55,8 @@ export class MemoryStore implements Store {
     return this.pairs.length;
   }
 
+  readonly keptBytes = 0;
+
   keepFound(): () => void {
     return () => {};
   }

@@ -59,6 +59,10 @@ export class FlushedMemtables {
     this.#keepers++;
   }
 
+  get keptBytes(): number {
+    return this.#kept.reduce((sum, { arena }) => sum + arena.bytes.length, 0);
+  }
+
   unkeep(): void {
     if (--this.#keepers > 0) return;
     for (const memtable of this.#kept) this.#letGo(memtable);

@@ -115,6 +115,8 @@ export class BlockCache {
   #left: Frame[] = [];
   /** Number of readers that need the frames of dropped blocks unchanged. */
   #keepers = 0;
+  /** Of the frames that were dropped since. */
+  keptBytes = 0;
   readonly #atTurnEnd = (): void => this.#turnEnd();
 
   /** `scrub`: for tests; see `BlockFrames`. */
@@ -269,6 +271,7 @@ export class BlockCache {
     // If the table is dropped while a reader is in its block, the frame is left to the garbage collector.
     if (frame === undefined || block.holds > 0) return;
     this.#leaving.push(frame);
+    if (this.#keepers > 0) this.keptBytes += frame.bytes.length;
     this.#countTurns();
   }
 
@@ -285,7 +288,7 @@ export class BlockCache {
   }
 
   unkeep(): void {
-    this.#keepers--;
+    if (--this.#keepers === 0) this.keptBytes = 0;
     this.#countTurns();
   }
 

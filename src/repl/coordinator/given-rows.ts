@@ -25,7 +25,8 @@ import { EMPTY_ROW, type VersionVector, writeSibling } from '../register/sibling
 import { type Version, ZERO_VERSION } from '../register/version.ts';
 import { isNameOf } from './row-namer.ts';
 import { Miss } from '../rows/miss.ts';
-import type { RowSource, View } from '../rows/view.ts';
+import type { RowSource } from '../rows/row-source.ts';
+import type { View } from '../rows/view.ts';
 import type { Row, RowMark } from '../rows/row.ts';
 
 /** Beyond this many rows a map finds them. */

@@ -23,6 +23,7 @@ import type { CountedRows } from './row-counts.ts';
 import { databaseOfHead, headKey, localKey, writeStamp } from './row-key.ts';
 import type { Version } from '../register/version.ts';
 import { LocalExpiry } from './local-expiry.ts';
+import type { PausedView } from './paused-view.ts';
 import { RowWriter } from './row-writer.ts';
 import { View } from './view.ts';
 import type { Row } from './row.ts';
@@ -59,6 +60,8 @@ export class Keyspace {
   readonly cells = new CellMemory();
   /** Rows held by a change that takes several turns, by the latin1 text of their head keys. */
   readonly held = new Map<string, LongRun>();
+  /** Set while a script waits for its next slice. */
+  paused: PausedView | undefined = undefined;
 
   constructor(options: { store: Store; state: KeyspaceState; hlc: Hlc; actor: number }) {
     this.store = options.store;

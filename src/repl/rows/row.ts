@@ -76,6 +76,12 @@ export class Row {
     this.isWrittenAhead = false;
   }
 
+  hasHeadOf({ head, headLength }: Row): boolean {
+    if (headLength !== this.headLength) return false;
+    for (let i = headLength - 1; i >= 0; i--) if (head[i] !== this.head[i]) return false;
+    return true;
+  }
+
   get mark(): RowMark {
     if (this.flushed) return NEVER_THERE;
     return { live: this.live, stamp: this.before.modifiedStamp, actor: this.before.modifiedActor };

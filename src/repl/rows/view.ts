@@ -24,10 +24,12 @@ import { isHeadOf, KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
 import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
+import type { PausedView } from './paused-view.ts';
 import { readDelta } from '../owner/row-delta.ts';
 import { databaseOfHead, elementKey, headKey, maxHeadLength, slotOfHead, writeHeadKeyOf } from './row-key.ts';
 import { Row } from './row.ts';
 import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
+import { type RowSource, WholeDatabase } from './row-source.ts';
 import { decodeSiblings, visibleSibling } from '../register/sibling-codec.ts';
 import { EMPTY_ROW, type Sibling, type SiblingRow } from '../register/siblings.ts';
 
@@ -36,29 +38,13 @@ interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
   /** Rows of long changes, by the text of their head's key. */
   readonly held: ReadonlyMap<string, LongRun>;
+  readonly paused: PausedView | undefined;
   readonly expected: ExpectedRows;
   readonly cells: CellMemory;
   physicalDatabase(logical: number): number;
   logicalDatabase(physical: number): number;
   /** The physical database of each logical one. */
   copyDatabases(): Uint8Array;
-}
-
-/** Where a view finds rows instead of in the store. */
-export interface RowSource {
-  /** Of the view's database, if there is a whole one. May throw `Miss`. */
-  readonly counts?: CountedRows;
-  /** Fills `before` with the row head[0, headLength); leaves it as it is if there is none. Throws `Miss`. */
-  fill(head: Uint8Array, headLength: number, before: Head): void;
-  /** A walk over the live rows of the view's database, if there is one. */
-  scan?(options: ScanOptions): RowScan;
-  /** Reads rows by the names of their heads, if that takes less time side by side. */
-  bring?(rows: readonly string[]): Promise<void>;
-}
-
-/** Thrown if a handler that runs on given rows asks for a whole database. */
-export class WholeDatabase extends Error {
-  override readonly name = 'WholeDatabase';
 }
 
 /** The head's long value is missing, or is another one: `kvorum repair` has lost it. */
@@ -111,6 +97,8 @@ export class View {
   databases: Uint8Array | undefined = undefined;
   /** Whether looking at a row held by a long change is a miss until that is done; readers need not wait. */
   waitsForHeld = true;
+  /** It has counted, walked over or changed a whole database. */
+  private hasSeenAll = false;
   /** Whether a handler may throw `LongChange`. */
   mayTakeTurns = false;
   /** The long change of this view's command, if it has run. */
@@ -133,6 +121,7 @@ export class View {
     this.nowMs = nowMs;
     this.sequenceSeen = 0;
     this.showsBytes = true;
+    this.hasSeenAll = false;
     // Emptying the array would free its memory, only to allocate it again for the next command.
     this.rowCount = 0;
     if (this.rows.length > POOLED_ROWS) this.rows.length = 0;
@@ -190,6 +179,7 @@ export class View {
     const known = isNew ? undefined : this.known(row);
     if (known !== undefined) return known;
     this.lookUp(row);
+    if (this.long === undefined) this.keyspace.paused?.checkRow(row, this.waitsForHeld);
     this.add(row);
     this.byHead?.set(headText(row), row);
     if (row === this.pool[this.taken]) this.taken++;
@@ -209,7 +199,7 @@ export class View {
     const { kept } = this;
     const row = kept.take(this.store.writeCount, physical, bytes, start, end);
     if (row === undefined) return undefined;
-    if (this.flushes.size > 0 || this.keyspace.held.size > 0) {
+    if (this.flushes.size > 0 || this.keyspace.held.size > 0 || this.keyspace.paused !== undefined) {
       row.reset();
       return undefined;
     }
@@ -419,6 +409,7 @@ export class View {
   /** Removes every row of a logical database when the view commits; later reads of the view see it empty. Throws `WholeDatabase`. */
   flush(database: number): void {
     if (this.source !== undefined && this.source.scan === undefined) throw new WholeDatabase();
+    this.changeAll();
     const physical = this.physicalDatabase(database);
     this.flushes.add(physical);
     this.keepRows((row) => databaseOfHead(row.head) !== physical);
@@ -427,6 +418,7 @@ export class View {
   /** Swaps two logical databases for every client when the view commits. */
   swapDatabases(a: number, b: number): void {
     if (this.source !== undefined) throw new WholeDatabase();
+    this.changeAll();
     const databases = this.databases ?? this.keyspace.copyDatabases();
     const first = databases[a] as number;
     databases[a] = databases[b] as number;
@@ -434,7 +426,18 @@ export class View {
     this.databases = databases;
   }
 
+  private changeAll(): void {
+    this.keyspace.paused?.stop();
+    this.hasSeenAll = true;
+  }
+
+  /** Whether what it has read depends on this row of another view. */
+  hasSeen(row: Row): boolean {
+    return this.hasSeenAll || this.known(row) !== undefined;
+  }
+
   private get counts(): CountedRows {
+    this.hasSeenAll = true;
     const { counts } = this.source ?? this.keyspace;
     if (counts === undefined) throw new WholeDatabase();
     return counts;
@@ -463,6 +466,7 @@ export class View {
   /** A walk over the live rows of the client's database. Must be closed. Throws `WholeDatabase`. */
   scan(options: ScanOptions = {}): RowScan {
     const { source } = this;
+    this.hasSeenAll = true;
     if (source === undefined) return new StoredRows(this, this.store, options);
     if (source.scan === undefined) throw new WholeDatabase();
     return source.scan(options);
@@ -513,7 +517,7 @@ export class View {
     }
     for (let i = 0; i < rowCount; i++) {
       const each = rows[i] as Row;
-      if (each.headLength === row.headLength && sameBytes(each.head, row.head, row.headLength)) return each;
+      if (each.hasHeadOf(row)) return each;
     }
     return undefined;
   }
@@ -579,9 +583,4 @@ export class View {
 
 function headText(row: Row): string {
   return recurringText(row.head, 0, row.headLength);
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array, length: number): boolean {
-  for (let i = length - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
-  return true;
 }

@@ -31,7 +31,6 @@ import type { Blocking } from '../../commands/command.ts';
 import { UNBLOCKED } from '../../commands/errors.ts';
 import { ErrorReply, NULL_ARRAY, NullArray, ownBytes, type Reply } from '../../commands/reply.ts';
 import type { Keyspace } from '../../repl/rows/keyspace.ts';
-import type { BusyScript } from '../scripts/busy-script.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import type { NotifyFeed } from '../pubsub/notify-feed.ts';
 import { keyIndexes } from '../../commands/table.ts';
@@ -55,7 +54,6 @@ interface WaitingServer {
   readonly keyspace: Keyspace;
   readonly observer: CommandObserver;
   readonly notify: NotifyFeed;
-  readonly busy: BusyScript;
 }
 
 /** Tries rows that are shared with other nodes (cluster-waits.ts). */
@@ -234,8 +232,7 @@ export class BlockedClients {
 
   /** Serves the waiters of every changed row, until there is none left. */
   serve(): void {
-    // A script holds the rows: waiters are served when it is over.
-    if (this.isServing || this.server.busy.isOn) return;
+    if (this.isServing) return;
     this.isServing = true;
     const { table } = this;
     for (let row = table.nextReady(); row !== undefined; row = table.nextReady()) {

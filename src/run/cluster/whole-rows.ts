@@ -14,7 +14,7 @@ import { Miss } from '../../repl/rows/miss.ts';
 import { type CountedRows, SlotCounts } from '../../repl/rows/row-counts.ts';
 import { databaseStart, keyOfHead } from '../../repl/rows/row-key.ts';
 import { isInBounds, type RowScan, type ScanOptions, type ScanStep, scanStep } from '../../repl/rows/row-scan.ts';
-import type { RowSource } from '../../repl/rows/view.ts';
+import type { RowSource } from '../../repl/rows/row-source.ts';
 import { latin1 } from '../../bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { CommandError } from '../../commands/errors.ts';

@@ -1,19 +1,19 @@
 /**
- * The script that has run for longer than `busy-reply-threshold`. It pauses now and then, so that the node can serve
- * SCRIPT KILL; until it is over other clients are told `BUSY`, except for commands with the flag `allow_busy`.
+ * The script that takes too long for one turn. It pauses now and then, and other commands run between its slices, unless they would change
+ * what it has seen (repl/rows/paused-view.ts): those wait. After `busy-reply-threshold` all are told `BUSY` as in Redis, except for
+ * commands with the flag `allow_busy`.
  *
  * ```
  * handler throws Resting ─▶ begin ─▶ the turn ends ─▶ the handler goes on ─▶ Resting … ─▶ its reply ─▶ end
- *                                        └─ SCRIPT KILL, FUNCTION KILL, the end of the node
+ *                                        └─ other commands; SCRIPT KILL, FUNCTION KILL, KV.KILL, the end of the node
  * ```
  *
  * A script that has missed block after block on disk pauses where it misses the next one, since it might never finish
- * if it started over each time. Before the threshold others wait for it; after that they are told `BUSY`.
+ * if it started over each time.
  *
- * All this is for rows of this node alone. Nobody sees what the script stages before its commit, so readers need no
- * barrier; writers check `isOn` with no `await` between that and their write.
+ * All this is for rows of this node alone. Writers without a view check `isOn` with no `await` between that and their write.
  *
- * Invariant: only one script at a time is between `begin` and `end`, since no other command of a client runs then.
+ * Invariant: only one script at a time is between `begin` and `end`.
  */
 
 import type { View } from '../../repl/rows/view.ts';
@@ -27,9 +27,13 @@ const BUSY_SCRIPT = 'BUSY Redis is busy running a script. You can only call SCRI
 const BUSY_FUNCTION = 'BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.';
 const NOT_BUSY = 'NOTBUSY No scripts in execution right now.';
 const ENDED_WITH_NODE = 'ERR the server shuts down; nothing that the script has written stays';
+const ENDED_BY_USER = 'ERR Script killed by user with KV.KILL; nothing that it has written stays';
 const UNKILLABLE =
   'UNKILLABLE Sorry the script already executed write commands against the dataset. ' +
   'You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.';
+
+/** The store keeps what a paused script may refer to, and so whatever other commands push out of its memory. Beyond this they wait. */
+const MAX_KEPT_BYTES = 256 * 1024 * 1024;
 
 export class BusyScript {
   /** Views over which scripts may pause: that of the dispatcher's next command, and that of the paused script. */
@@ -42,8 +46,8 @@ export class BusyScript {
   private resting: Resting | undefined = undefined;
   private args: Args | undefined = undefined;
   private startUs = 0;
-  /** The node ends: the script must end too, whatever it has written. */
-  private isAbandoned = false;
+  /** The error with which the script must end, whatever it has written. */
+  private ending: string | undefined = undefined;
   private waiters: (() => void)[] = [];
   private readonly limitMs: () => number;
 
@@ -54,6 +58,10 @@ export class BusyScript {
 
   get isOn(): boolean {
     return this.resting !== undefined;
+  }
+
+  get isFunction(): boolean {
+    return this.resting?.isFunction === true;
   }
 
   /** Whether a script over this view may be paused and resumed. */
@@ -83,6 +91,7 @@ export class BusyScript {
     this.resting = undefined;
     this.restingView = undefined;
     this.args = undefined;
+    if (this.ending === ENDED_BY_USER) this.ending = undefined;
     this.wake();
   }
 
@@ -95,21 +104,29 @@ export class BusyScript {
 
   /** Settles at the next `wake`. Whoever goes on asks `isOn` again, since one that waited before it may have begun a script. */
   whenWoken(): Promise<void> {
-    return new Promise((resolve) => this.waiters.push(resolve));
+    return this.isOn ? new Promise((resolve) => this.waiters.push(resolve)) : Promise.resolve();
   }
 
   /** The error that other clients get meanwhile. Requires: isOn. */
   get text(): string {
-    return this.resting?.isFunction === true ? BUSY_FUNCTION : BUSY_SCRIPT;
+    return this.isFunction ? BUSY_FUNCTION : BUSY_SCRIPT;
   }
 
   refusal(command: CommandRow, nowUs: number): ErrorReply | undefined {
     return this.isTold(nowUs) && !command.flags.includes('allow_busy') ? new ErrorReply(this.text) : undefined;
   }
 
-  /** A promise if the command cannot run beside the script; undefined: it need not wait. */
-  delay(command: CommandRow): Promise<void> | undefined {
-    return this.isOn && !command.flags.includes('allow_busy') ? this.whenWoken() : undefined;
+  /** Whether the command must not even begin beside the script. `queue`: of its client's MULTI. Requires: isOn. */
+  holdsBack(
+    command: CommandRow,
+    queue: readonly { readonly command: CommandRow }[] | undefined,
+    keptBytes: number,
+  ): boolean {
+    if (command.flags.includes('allow_busy')) return false;
+    if (keptBytes > MAX_KEPT_BYTES) return true;
+    return command.runs === 'queue'
+      ? queue?.some((queued) => isBeyondViews(queued.command)) === true
+      : isBeyondViews(command);
   }
 
   /** Whether it has run for so long that clients get the error. */
@@ -130,12 +147,19 @@ export class BusyScript {
 
   /** The node ends: what the script has staged is dropped. */
   abandon(): void {
-    this.isAbandoned = true;
+    this.ending = ENDED_WITH_NODE;
+  }
+
+  /** KV.KILL: drops all that its command has staged, which Redis could not. Throws `CommandError`. */
+  killWithWrites(): Reply {
+    if (!this.isOn) throw new CommandError(NOT_BUSY);
+    this.ending ??= ENDED_BY_USER;
+    return OK;
   }
 
   /** To be called before a script is resumed. Throws `CommandError` if it must end. */
   checkGoOn(): void {
-    if (this.isAbandoned) throw new CommandError(ENDED_WITH_NODE);
+    if (this.ending !== undefined) throw new CommandError(this.ending);
   }
 
   /** FUNCTION STATS for a running function. Throws `CommandError` if a script runs. */
@@ -149,4 +173,9 @@ export class BusyScript {
       ['duration_ms', Math.floor((nowUs - this.startUs) / 1000)],
     ]);
   }
+}
+
+/** Whether it may change what no view would notice: the server, its users and functions, or rows as MIGRATE does. */
+function isBeyondViews({ flags, access, systemRow }: CommandRow): boolean {
+  return flags.includes('admin') || systemRow !== undefined || (access === 'none' && flags.includes('write'));
 }

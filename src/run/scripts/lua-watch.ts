@@ -15,7 +15,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */
-const PLAIN_MS = 8;
+const PLAIN_MS = 5;
 
 /** The same by the clock, if the process gets little of the processor. */
 const MAX_PLAIN_MS = 100;
@@ -126,7 +126,8 @@ export class ScriptWatch implements Watch {
 
   private measure(): number {
     const nowUs = this.nowUs();
-    if (this.cpuUs === undefined && nowUs - this.startUs > BRIEF_US) this.cpuUs = this.usedUs();
+    // Its first millisecond counts as work.
+    if (this.cpuUs === undefined && nowUs - this.startUs > BRIEF_US) this.cpuUs = this.usedUs() - BRIEF_US;
     if (nowUs - this.measuredUs > MEMORY_US) {
       this.measuredUs = nowUs;
       this.limited(() => this.memory.look());

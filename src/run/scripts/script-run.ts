@@ -13,6 +13,7 @@
 import { copyOf, latin1 } from '../../bytes.ts';
 import type { Env } from '../../env.ts';
 import { Miss } from '../../repl/rows/miss.ts';
+import { ScriptInTheWay } from '../../repl/rows/paused-view.ts';
 import type { View } from '../../repl/rows/view.ts';
 import { type DenyingServer, denyScript } from '../acl/acl-deny.ts';
 import type { Args } from '../../commands/args.ts';
@@ -97,6 +98,9 @@ export class ScriptRunner {
     this.client.isOfScript = true;
     this.client.database = database;
     const isScript = 'sha' in what;
+    const { busy } = context.server;
+    // The variables of a library are as its function has left them.
+    if (!isScript && busy.isFunction && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
     const rested = this.restedOver(view);
     if (rested !== undefined) this.client.database = rested.database;
     const before = rested?.resting.run.world as CallingScript | undefined;
@@ -108,7 +112,10 @@ export class ScriptRunner {
       else reply = this.host.runFunction(what, keys, argv, world);
       return reply;
     } catch (thrown) {
-      if (thrown instanceof Resting) this.rested = { view, resting: thrown, database: this.client.database };
+      if (!(thrown instanceof Resting)) throw thrown;
+      // One script pauses at a time: this one starts over after the other.
+      if (busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
+      this.rested = { view, resting: thrown, database: this.client.database };
       throw thrown;
     } finally {
       view.database = database;

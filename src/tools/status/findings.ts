@@ -226,7 +226,7 @@ function ofFailure(address: string, failure: string): Finding {
   if (failure.startsWith('BUSY')) {
     return problem(
       `${address} is busy with a script, and serves nobody else`,
-      `${cli(address)} SCRIPT KILL (or FUNCTION KILL) ends it`,
+      `${cli(address)} SCRIPT KILL (or FUNCTION KILL) ends it; KV.KILL if it has written`,
     );
   }
   if (/^(?:NOAUTH|WRONGPASS|NOPERM)/.test(failure)) {

@@ -1,0 +1,34 @@
+/** What a read of this node's own rows leaves behind: its hits and misses are counted, and rows that it found past their deadline end. */
+
+import { EngineError } from '../engine/engine-error.ts';
+import type { Row } from '../repl/rows/row.ts';
+import type { View } from '../repl/rows/view.ts';
+import type { Server } from './server-state.ts';
+
+/** True: a row was past its deadline. */
+export function countHits(server: Pick<Server, 'keyspaceHits' | 'keyspaceMisses'>, { rows, rowCount }: View): boolean {
+  let hasExpired = false;
+  for (let i = 0; i < rowCount; i++) {
+    const row = rows[i] as Row;
+    if (row.live) server.keyspaceHits++;
+    else {
+      server.keyspaceMisses++;
+      if (row.expired) hasExpired = true;
+    }
+  }
+  return hasExpired;
+}
+
+/** They end now, as in Redis, and not when the sweep comes to them. Requires: this node has them alone. */
+export function endExpired({ keyspace, pause }: Server, { rows, rowCount }: View): void {
+  if (pause.mode !== 'none' || keyspace.store.refusal !== undefined || keyspace.held.size > 0) return;
+  try {
+    for (let i = 0; i < rowCount; i++) {
+      const { head, headLength, expired, before } = rows[i] as Row;
+      if (expired) keyspace.expire(head.slice(0, headLength), before);
+    }
+  } catch (thrown) {
+    // A store that takes no writes is no reason to refuse a read; the sweep tries again.
+    if (!(thrown instanceof EngineError)) throw thrown;
+  }
+}
