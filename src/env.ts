@@ -162,10 +162,10 @@ export interface Connection {
   /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly unsentBytes: number;
   /**
-   * Sends bytes. True: the operating system has accepted all, and the caller may reuse the memory. False: the memory
+   * Sends bytes[0, length); by default all. True: the operating system has accepted all, and the caller may reuse the memory. False: the memory
    * belongs to the connection from now on, and `onDrain` will be called when everything is sent.
    */
-  write(bytes: Uint8Array): boolean;
+  write(bytes: Uint8Array, length?: number): boolean;
   /** Stop and resume reading, for backpressure. */
   pause(): void;
   resume(): void;

@@ -129,21 +129,22 @@ class NodeConnection implements Connection {
     return this.#socket.writableLength;
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(bytes: Uint8Array, length = bytes.length): boolean {
     const socket = this.#socket;
     if (!socket.writable) return true;
-    const written = this.#descriptor < 0 || socket.writableLength > 0 ? 0 : this.#writeAtOnce(bytes);
-    if (written === bytes.length) return true;
-    socket.write(this.#copies ? Buffer.from(bytes) : bytes.subarray(written));
+    const written = this.#descriptor < 0 || socket.writableLength > 0 ? 0 : this.#writeAtOnce(bytes, length);
+    if (written === length) return true;
+    const rest = bytes.subarray(written, length);
+    socket.write(this.#copies ? Buffer.from(rest) : rest);
     if (socket.writableLength <= (this.#copies ? TLS_HIGH_WATER_BYTES : 0)) return true;
     this.#askDrain();
     return false;
   }
 
   /** Returns how many bytes were taken. */
-  #writeAtOnce(bytes: Uint8Array): number {
+  #writeAtOnce(bytes: Uint8Array, length: number): number {
     try {
-      return writeSync(this.#descriptor, bytes, 0, bytes.length);
+      return writeSync(this.#descriptor, bytes, 0, length);
     } catch {
       return 0;
     }

@@ -101,8 +101,10 @@ export class Output {
       return;
     }
     const grown = this.pool.take(Math.max(needed, CHUNK_FIRST_BYTES, this.bytes.length * 2));
-    grown.set(this.bytes.subarray(0, this.length));
-    this.pool.give(this.bytes);
+    if (this.bytes !== NOTHING) {
+      grown.set(this.bytes.subarray(0, this.length));
+      this.pool.give(this.bytes);
+    }
     this.bytes = grown;
   }
 

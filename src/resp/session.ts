@@ -487,7 +487,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.lastProgressSeconds = this.host.nowSeconds;
     this.host.stats.bytesOut += length;
     this.host.stats.writes++;
-    const isTaken = this.connection.write(buffer.subarray(0, length));
+    const isTaken = this.connection.write(buffer, length);
     if (!isTaken) this.isDraining = true;
     return isTaken;
   }

@@ -266,7 +266,8 @@ class Side implements Connection {
     for (const run of this.early.splice(0)) run();
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(memory: Uint8Array, length?: number): boolean {
+    const bytes = memory.subarray(0, length);
     if (!this.isOpen || this.isEnding) return true;
     this.underWay.push({ bytes: bytes.slice(), at: 0 });
     this.underWayBytes += bytes.length;

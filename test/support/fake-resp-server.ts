@@ -72,7 +72,8 @@ export class FakeConnection implements Connection {
     this.events = undefined;
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(memory: Uint8Array, length?: number): boolean {
+    const bytes = memory.subarray(0, length);
     this.writes++;
     assert.equal(this.unsentBytes, 0, 'a session waits with more while the connection has unsent bytes');
     if (this.capacity >= bytes.length) {

@@ -74,7 +74,8 @@ export class Endpoint implements Connection {
     return Math.max(0, this.other.inboundBytes - WINDOW_BYTES);
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(memory: Uint8Array, length?: number): boolean {
+    const bytes = memory.subarray(0, length);
     if (!this.isUsable || this.hasEnded || bytes.length === 0 || !this.life.alive) return true;
     const { network, other } = this;
     const slow = network.faults.slowWriteChance > 0 && network.random.chance(network.faults.slowWriteChance);
