@@ -83,6 +83,8 @@ export class VersionReader {
     const levels = this.#levels;
     for (let i = 0; i < levels.length; i++) {
       const level = levels[i] as Level;
+      // A level of one table mostly spans all keys: its filter says more than its bounds, and sooner.
+      if (level.tables.length === 1 && (level.tables[0] as Table).denies(hash)) continue;
       const at = level.uppers.firstAbove(key, 0, keyLength);
       if (at === level.uppers.count) continue;
       const table = level.tables[at] as Table;

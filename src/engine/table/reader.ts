@@ -136,6 +136,14 @@ export class Table {
     return this.find(ordinal, key, keyLength, sequence, hit);
   }
 
+  /** Whether it is known without the disk that the table says nothing of a key with this hash. */
+  denies(hash: number): boolean {
+    const { tail } = this;
+    if (tail === undefined || tail.filterEnd === 0 || this.meta.rangeTombstones.count > 0) return false;
+    this.tailUsed = true;
+    return !mayContain(tail.bytes, tail.filterStart, tail.filterEnd, hash);
+  }
+
   /** The last step of a `get`, in the block that it missed. */
   find(ordinal: number, key: Uint8Array, keyLength: number, sequence: number, hit: BlockHit): TableAnswer {
     const block = this.blocks[ordinal];
