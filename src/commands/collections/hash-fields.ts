@@ -3,7 +3,7 @@
  * has passed that costs one comparison per command.
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { type Bytes, EMPTY } from '../../bytes.ts';
 import {
   DEADLINE,
   earliestDeadline,
@@ -20,7 +20,7 @@ import type { Row } from '../../repl/rows/row.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from './collection-row.ts';
 import type { Walkable } from './collection-steps.ts';
-import { memberKey } from './member-key.ts';
+import { recurringKey } from './member-key.ts';
 
 /** Expired fields that a command removes before it changes the hash; the sweeper removes the rest. */
 const REMOVED_FIRST = 100;
@@ -159,8 +159,8 @@ class LiveSteps implements ElementSteps {
 }
 
 /** The element key of the field in word i, copied. */
-export function fieldKeyAt(args: Args, i: number): Uint8Array {
-  return memberKey(args.bytes, args.starts[i], args.ends[i]);
+export function fieldKeyAt(args: Args, i: number): Bytes {
+  return recurringKey(args.bytes, args.starts[i] as number, args.ends[i] as number);
 }
 
 /** The fields of the hash in word 1, for reading; undefined: the key does not exist. Throws `Miss`, `CommandError`. */

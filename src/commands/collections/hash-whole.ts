@@ -1,6 +1,6 @@
 /** Commands on whole hashes: HGETALL, HKEYS, HVALS, HSCAN. */
 
-import { copyOf } from '../../bytes.ts';
+import { copyOf, pooledCopy } from '../../bytes.ts';
 import { rowType } from '../../repl/rows/head.ts';
 import type { View } from '../../repl/rows/view.ts';
 import { eachStep } from '../../repl/cells/elements.ts';
@@ -12,7 +12,7 @@ import { eachStepSliced } from './collection-steps.ts';
 import type { Command } from '../command.ts';
 import { fieldsAt, HashFields, lastingFieldsAt } from './hash-fields.ts';
 import { hashCommand, hashDoc } from './hash-plain.ts';
-import { memberCopy, memberOf } from './member-key.ts';
+import { memberCopy, memberOf, SCATTER_BYTES } from './member-key.ts';
 import { MapReply, type Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 
@@ -63,7 +63,7 @@ function entries(view: View, args: Args): Reply {
   const found: [Reply, Reply][] = [];
   const fields = fieldsAt(view, args);
   if (fields !== undefined)
-    eachStep(fields.walk({}), (key, value) => void found.push([memberCopy(key), copyOf(value)]));
+    eachStep(fields.walk({}), (key, value) => void found.push([pooledCopy(key, SCATTER_BYTES), pooledCopy(value)]));
   return new MapReply(found);
 }
 

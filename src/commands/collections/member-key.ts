@@ -11,7 +11,7 @@
  * and must never change: FNV-1a over the bytes, then the finalizer of MurmurHash3.
  */
 
-import { copyInto } from '../../bytes.ts';
+import { type Bytes, compareRanges, copyInto } from '../../bytes.ts';
 
 /** Bytes before the member. */
 export const SCATTER_BYTES = 3;
@@ -21,19 +21,42 @@ export const SCATTER_RANGE = 2 ** (8 * SCATTER_BYTES);
 
 /** The key of the member bytes[start, end), in a new array. */
 export function memberKey(bytes: Uint8Array, start = 0, end: number = bytes.length): Uint8Array {
-  const key = new Uint8Array(SCATTER_BYTES + end - start);
-  let hash = 0x811c9dc5;
-  for (let i = start, at = SCATTER_BYTES; i < end; i++) {
-    const byte = bytes[i] as number;
-    key[at++] = byte;
-    hash = Math.imul(hash ^ byte, 0x01000193);
+  return keyWith(hashOf(bytes, start, end), bytes, start, end);
+}
+
+/** Keys of short names that came twice lately, and the hashes of those that came last. */
+const RECURRING = 256;
+const RECURRING_BYTES = 32;
+const recurring = Array.from<Uint8Array | undefined>({ length: RECURRING });
+const lastHashes = new Int32Array(RECURRING);
+
+/** As `memberKey`, for the name of a field: those mostly come again, and making the array takes longer than the look-up that it is for. */
+export function recurringKey(bytes: Uint8Array, start: number, end: number): Bytes {
+  const hash = hashOf(bytes, start, end);
+  const place = hash & (RECURRING - 1);
+  if (lastHashes[place] !== hash || end - start > RECURRING_BYTES) {
+    lastHashes[place] = hash;
+    return keyWith(hash, bytes, start, end);
   }
+  const known = recurring[place];
+  if (known !== undefined && compareRanges(known, SCATTER_BYTES, known.length, bytes, start, end) === 0) return known;
+  return (recurring[place] = keyWith(hash, bytes, start, end));
+}
+
+function hashOf(bytes: Uint8Array, start: number, end: number): number {
+  let hash = 0x811c9dc5;
+  for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  hash ^= hash >>> 16;
+  return hash ^ (hash >>> 16);
+}
+
+function keyWith(hash: number, bytes: Uint8Array, start: number, end: number): Uint8Array {
+  const key = new Uint8Array(SCATTER_BYTES + end - start);
   key[0] = hash >>> 24;
   key[1] = hash >>> 16;
   key[2] = hash >>> 8;
+  copyInto(key, SCATTER_BYTES, bytes, start, end);
   return key;
 }
 

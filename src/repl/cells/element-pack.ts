@@ -125,11 +125,12 @@ function writeElement(target: Uint8Array, start: number, tag: number, key: Uint8
   return at + value.length;
 }
 
-/** The elements of a packed collection: bytes[start, bytes.length). */
+/** The elements of a packed collection: bytes[start, limit). */
 export class PackedElements implements ElementBase {
   static readonly NONE = new PackedElements(EMPTY, 0);
-  readonly bytes: Uint8Array;
+  private readonly bytes: Uint8Array;
   private readonly start: number;
+  private readonly limit: number;
   private places: number[] | undefined = undefined;
 
   // The element that was read last.
@@ -139,9 +140,10 @@ export class PackedElements implements ElementBase {
   private valueStart = 0;
   private valueEnd = 0;
 
-  constructor(bytes: Uint8Array, start: number) {
+  constructor(bytes: Uint8Array, start: number, limit = bytes.length) {
     this.bytes = bytes;
     this.start = start;
+    this.limit = limit;
   }
 
   /**
@@ -149,17 +151,17 @@ export class PackedElements implements ElementBase {
    * packing all elements again. Written to `into` if there is room; returns its length in any case.
    */
   writeChanged(count: number, meta: Uint8Array, { tag, key, value }: ElementChange, into: Uint8Array): number {
-    const { bytes, start } = this;
+    const { bytes, start, limit } = this;
     const at = this.offsetFrom(tag, key);
-    const isThere = at < bytes.length && this.compareAt(at, tag, key) === 0;
+    const isThere = at < limit && this.compareAt(at, tag, key) === 0;
     const after = isThere ? this.valueEnd : at;
     const length = value === undefined ? 0 : elementLength(key, value);
-    const whole = collectionHeadLength(count, meta) + (at - start) + length + (bytes.length - after);
+    const whole = collectionHeadLength(count, meta) + (at - start) + length + (limit - after);
     if (whole > into.length) return whole;
     let end = writeCollectionHead(into, count, meta);
     end = copyInto(into, end, bytes, start, at);
     if (value !== undefined) end = writeElement(into, end, tag, key, value);
-    copyInto(into, end, bytes, after);
+    copyInto(into, end, bytes, after, limit);
     return whole;
   }
 
@@ -173,8 +175,8 @@ export class PackedElements implements ElementBase {
     changes: readonly ElementChange[],
     into: Uint8Array,
   ): number | undefined {
-    const { bytes, start } = this;
-    let most = collectionHeadLength(count, meta) + bytes.length - start;
+    const { bytes, start, limit } = this;
+    let most = collectionHeadLength(count, meta) + limit - start;
     for (const { key, value } of changes) if (value !== undefined) most += elementLength(key, value);
     if (most > into.length) return undefined;
     let end = writeCollectionHead(into, count, meta);
@@ -182,7 +184,7 @@ export class PackedElements implements ElementBase {
     for (const { tag, key, value } of changes) {
       const from = at;
       let isThere = false;
-      while (at < bytes.length) {
+      while (at < limit) {
         const order = this.compareAt(at, tag, key);
         if (order >= 0) {
           isThere = order === 0;
@@ -194,7 +196,7 @@ export class PackedElements implements ElementBase {
       if (isThere) at = this.valueEnd;
       if (value !== undefined) end = writeElement(into, end, tag, key, value);
     }
-    return copyInto(into, end, bytes, at);
+    return copyInto(into, end, bytes, at, limit);
   }
 
   /** As `writeChanged`, in a new array. */
@@ -206,19 +208,19 @@ export class PackedElements implements ElementBase {
 
   /** A copy, for a walk that takes more than one turn. */
   copy(): PackedElements {
-    return new PackedElements(this.bytes.slice(this.start), 0);
+    return new PackedElements(this.bytes.slice(this.start, this.limit), 0);
   }
 
   find(tag: number, key: Uint8Array): Uint8Array | undefined {
-    const { bytes, start } = this;
-    if (bytes.length - start > LINEAR_BYTES) {
+    const { start, limit } = this;
+    if (limit - start > LINEAR_BYTES) {
       const at = this.placeFrom(tag, key);
       const place = this.index()[at];
       if (place === undefined) return undefined;
       this.read(place);
       return this.compare(tag, key) === 0 ? this.value() : undefined;
     }
-    for (let at = start; at < bytes.length; at = this.valueEnd) {
+    for (let at = start; at < limit; at = this.valueEnd) {
       this.read(at);
       if (this.tag === tag && this.keyEnd - this.keyStart === key.length && this.compare(tag, key) === 0) {
         return this.value();
@@ -244,7 +246,7 @@ export class PackedElements implements ElementBase {
 
   /** Reads the element at bytes[at…]. Throws `DamagedError`. */
   read(at: number): void {
-    const { bytes } = this;
+    const { bytes, limit } = this;
     this.tag = bytes[at] as number;
     const keyLength = readVarint(bytes, at + 1);
     this.keyStart = varintEnd;
@@ -252,7 +254,7 @@ export class PackedElements implements ElementBase {
     const valueLength = readVarint(bytes, this.keyEnd);
     this.valueStart = varintEnd;
     this.valueEnd = varintEnd + valueLength;
-    if (this.valueEnd > bytes.length) throw new DamagedError('a collection that is cut');
+    if (this.valueEnd > limit) throw new DamagedError('a collection that is cut');
   }
 
   key(): Uint8Array {
@@ -267,7 +269,7 @@ export class PackedElements implements ElementBase {
     let { places } = this;
     if (places === undefined) {
       places = [];
-      for (let at = this.start; at < this.bytes.length; at = this.valueEnd) {
+      for (let at = this.start; at < this.limit; at = this.valueEnd) {
         this.read(at);
         places.push(at);
       }
@@ -278,10 +280,10 @@ export class PackedElements implements ElementBase {
 
   /** Where the first element at or after (tag, key) stands. */
   private offsetFrom(tag: number, key: Uint8Array): number {
-    const { bytes, start } = this;
-    if (bytes.length - start > LINEAR_BYTES) return this.index()[this.placeFrom(tag, key)] ?? bytes.length;
+    const { start, limit } = this;
+    if (limit - start > LINEAR_BYTES) return this.index()[this.placeFrom(tag, key)] ?? limit;
     let at = start;
-    while (at < bytes.length && this.compareAt(at, tag, key) < 0) at = this.valueEnd;
+    while (at < limit && this.compareAt(at, tag, key) < 0) at = this.valueEnd;
     return at;
   }
 

@@ -253,6 +253,15 @@ export class View {
     const { flags, generation } = before;
     const stands = flags & (headFlag.CELLS | headFlag.APART);
     if (this.source === undefined && stands === headFlag.CELLS) return this.elementsInCells(row);
+    if (stands === 0) {
+      const { count, meta, end } = readCollectionHead(before.bytes as Bytes, before.valueStart, before.valueEnd);
+      return (row.elements = new Elements(
+        row,
+        new PackedElements(before.bytes as Bytes, end, before.valueEnd),
+        count,
+        meta,
+      ));
+    }
     const value = this.stored(row);
     const { count, meta, end } = readCollectionHead(value);
     const base =
