@@ -177,6 +177,11 @@ const gmatch = single(function gmatch(given, givenPattern) {
 /** Growth of a text between two looks at its length. */
 const CHECKED_BYTES = 4096;
 
+/** V8 keeps a text that was joined as a pair, even after it has read it, and each character then takes twice as long to get. */
+function inOnePiece(s: string): string {
+  return s.length < CHECKED_BYTES ? s : Buffer.from(s, 'latin1').toString('latin1');
+}
+
 /** One call of `gsub`: finds match after match, and collects the new text. */
 class Substitution {
   private readonly matcher: Matcher;
@@ -192,7 +197,7 @@ class Substitution {
   private end = -1;
 
   constructor(args: readonly LuaValue[]) {
-    this.s = text(args[0], 1, args.length);
+    this.s = inOnePiece(text(args[0], 1, args.length));
     const pattern = text(args[1], 2, args.length);
     this.most = args[3] === undefined ? this.s.length + 1 : int(args[3], 4, 4);
     const [, , replacement] = args;

@@ -43,6 +43,9 @@ const LIBRARY_CHUNK = '@user_function';
 /** Redis's text, also for functions. */
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...';
 
+/** A script that keeps taking long tries its plain form again after so many runs. */
+const MAX_LONG_RUNS = 8;
+
 /** A compiled script. */
 export interface Script {
   readonly sha: string;
@@ -104,8 +107,9 @@ export class Resting {
 interface Habit {
   /** It has needed the pausable form for another reason than time, and begins with it. */
   isPausable: boolean;
-  /** Its last run took long in the plain form: the next one begins with the other, the one after it tries again. */
-  isLong: boolean;
+  /** After a run that took long in the plain form so many begin with the other: twice as many each time that it happens again. */
+  longRuns: number;
+  longRunsLeft: number;
   /** Of a run that was abandoned: the next one repeats it. */
   seed: number | undefined;
 }
@@ -196,7 +200,8 @@ export class LuaHost {
 
   private habitOf(what: object): Habit {
     let habit = this.habits.get(what);
-    if (habit === undefined) this.habits.set(what, (habit = { isPausable: false, isLong: false, seed: undefined }));
+    if (habit === undefined)
+      this.habits.set(what, (habit = { isPausable: false, longRuns: 0, longRunsLeft: 0, seed: undefined }));
     return habit;
   }
 
@@ -260,12 +265,13 @@ export class LuaHost {
     const state = this.takeState(world, begun.seed);
     const habit = this.habits.get(what);
     if (habit?.isPausable === true || world?.isOverdue === true) return this.startOver(begun, state);
-    if (habit?.isLong === true) {
-      habit.isLong = false;
+    if (habit !== undefined && habit.longRunsLeft > 0) {
+      habit.longRunsLeft--;
       return this.startOver(begun, state);
     }
     try {
       const reply = this.runPlain(begun, state);
+      if (habit !== undefined) habit.longRuns = 0;
       state.end();
       this.spare = state;
       return reply;
@@ -273,7 +279,8 @@ export class LuaHost {
       const change = thrown instanceof RangeError && isStackFull(thrown) ? new FormChange('depth') : thrown;
       if (!(change instanceof FormChange)) return this.failed(begun, thrown);
       if (change.why === 'time') {
-        this.habitOf(what).isLong = true;
+        const long = this.habitOf(what);
+        long.longRuns = long.longRunsLeft = Math.min(2 * long.longRuns || 1, MAX_LONG_RUNS);
         state.awaited = change.awaited;
         state.startOver(begun.seed);
         throw new Resting(begun, state, undefined);

@@ -13,7 +13,7 @@
  * | double, map, set, big number, verbatim, boolean in RESP3 | `{double=}`, `{map=}`, `{set=}`, `{big_number=}`, `{verbatim_string=}`, boolean | the same | the same |
  */
 
-import { bytesOf, latin1, utf8 } from '../../bytes.ts';
+import { bytesOf, latin1, pooledBytes, utf8, writeLatin1 } from '../../bytes.ts';
 import { isAscii } from '../../lua/lib-string.ts';
 import { run } from '../../lua/run-state.ts';
 import { LuaTable, type LuaValue } from '../../lua/values.ts';
@@ -133,7 +133,9 @@ export function replyOf(value: LuaValue, resp: 2 | 3, depth = 0): Reply {
   if (depth > MAX_DEPTH) return new ErrorReply('ERR reached lua stack limit');
   if (typeof value === 'string') {
     if (value.length >= LONG_BYTES) run.watch.take(value.length);
-    return bytesOf(value);
+    const bytes = pooledBytes(value.length);
+    writeLatin1(bytes, 0, value);
+    return bytes;
   }
   if (typeof value === 'number') return integerOf(value);
   if (typeof value === 'boolean') {

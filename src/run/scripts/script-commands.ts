@@ -6,6 +6,7 @@
 import type { Args } from '../../commands/args.ts';
 import { rowType } from '../../repl/rows/head.ts';
 import type { AnyCommand } from '../client.ts';
+import type { CommandStat, CommandStats } from '../observe/command-stats.ts';
 import { type TopicKind, topicKind } from '../pubsub/pubsub-topics.ts';
 import { isWrite, mayReplicate } from '../../commands/command.ts';
 import { readsWhole } from './script-wholes.ts';
@@ -50,10 +51,12 @@ export interface KnownCommand {
   /** It reads streams, and may ask to wait; other blocking commands never wait in a script. */
   readonly mayWait: boolean;
   readonly pace: CallPace;
+  readonly stat: CommandStat;
 }
 
 /** What it needs of the server. */
 export interface TableServer {
+  readonly commandStats: CommandStats;
   /** Finds a command by the full name that clients use. */
   findCommand(name: string): AnyCommand | undefined;
 }
@@ -89,6 +92,7 @@ export class ScriptCommands {
       readsWhole: readsWhole(command),
       mayWait: command.blocks?.type === rowType.STREAM,
       pace: new CallPace(),
+      stat: this.server.commandStats.of(command),
     };
     if (found.subcommands === undefined && this.known.size < MAX_SPELLINGS) this.known.set(name, known);
     return known;

@@ -22,7 +22,6 @@ import { CommandError } from '../../commands/errors.ts';
 import { type LibraryFunction, type LuaHost, Resting, type Script } from './lua-host.ts';
 import { RetryableMiss, type ScriptWorld } from './lua-redis.ts';
 import { NO_CONNECTION } from '../no-connection.ts';
-import type { CommandStats } from '../observe/command-stats.ts';
 import type { MonitorFeed } from '../observe/monitor-feed.ts';
 import type { NotifyFeed } from '../pubsub/notify-feed.ts';
 import type { PubSubFeed } from '../pubsub/pubsub-feed.ts';
@@ -49,7 +48,6 @@ const LOG_LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 interface ScriptServer extends DataServer, DenyingServer, TableServer {
   readonly env: Env;
   readonly busy: BusyScript;
-  readonly commandStats: CommandStats;
   readonly monitors: MonitorFeed;
   readonly notify: NotifyFeed;
   readonly pubsub: PubSubFeed;
@@ -220,8 +218,13 @@ class CallingScript implements ScriptWorld {
       : undefined;
   }
 
-  private note({ command, pace }: KnownCommand, args: Args, tookUs: number, outcome: TracedCall['outcome']): void {
-    const { monitors, commandStats } = this.context.server;
+  private note(
+    { command, pace, stat }: KnownCommand,
+    args: Args,
+    tookUs: number,
+    outcome: TracedCall['outcome'],
+  ): void {
+    const { monitors } = this.context.server;
     const { calls } = this.trace;
     // Its words are the script's, and may be gone when the script has ended.
     const shown = monitors.active ? args.copy() : undefined;
@@ -231,7 +234,6 @@ class CallingScript implements ScriptWorld {
       return;
     }
     const { database } = this.client;
-    const stat = commandStats.of(command);
     pace.notedAt = calls.push({ command, stat, args: shown, database, tookUs, times: 1, outcome }) - 1;
   }
 
