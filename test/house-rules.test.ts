@@ -11,9 +11,7 @@ import { globMatches } from '../src/config/text-glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
 
 /** A file longer than this is several concepts. */
-const MAX_LINES = 850;
-/** Worth a look: printed, not refused. */
-const LONG_LINES = 600;
+const MAX_LINES = 600;
 
 /** Folder → folders under src/ it may import from, besides itself and the root files. */
 const arrows: Readonly<Record<string, readonly string[]>> = {
@@ -173,11 +171,8 @@ void test('the world comes in through env.ts only', () => {
   none(problems, 'clock, timers, randomness, files, sockets and threads only in src/env/');
 });
 
-void test('no file is too long', (context) => {
-  const lengths = everything.map((file) => ({ path: file.path, lines: file.text.split('\n').length }));
-  for (const { path, lines } of lengths) {
-    if (lines > LONG_LINES) context.diagnostic(`long: ${path} has ${lines} lines`);
-  }
+void test('no file is too long', () => {
+  const lengths = everything.map((file) => ({ path: file.path, lines: file.text.trimEnd().split('\n').length }));
   const problems = lengths.filter(({ lines }) => lines > MAX_LINES).map(({ path, lines }) => `${path}: ${lines} lines`);
   none(problems, `no file over ${MAX_LINES} lines`);
 });

@@ -87,9 +87,9 @@ export abstract class Bundle implements PayloadWriter {
   abstract readonly lone: { readonly outgoing: Outgoing; readonly ended: Ended } | undefined;
   /** It is about to leave. */
   abstract seal(): void;
-  abstract write(into: Uint8Array, start: number): void;
+  abstract writePayload(into: Uint8Array, start: number): void;
   /** The requests [from, to) have ended alike; each does so once. */
-  protected abstract end(from: number, to: number, outcome: BusOutcome): void;
+  protected abstract endRequests(from: number, to: number, outcome: BusOutcome): void;
 
   /** Takes answers of the peer to some of the requests. Throws `DamagedError`. */
   parts(message: Message): void {
@@ -116,7 +116,7 @@ export abstract class Bundle implements PayloadWriter {
       const from = ended[place] === 0 ? place : place + 1;
       if (this.isOver || from === to) continue;
       ended.fill(1, from, to);
-      this.end(from, to, { kind: 'answered', message: new PartMessage(message, method, payload, start, end) });
+      this.endRequests(from, to, { kind: 'answered', message: new PartMessage(message, method, payload, start, end) });
     }
   }
 
@@ -137,8 +137,8 @@ export abstract class Bundle implements PayloadWriter {
     if (this.isOver) return;
     this.isOver = true;
     const { endedPlaces } = this;
-    if (endedPlaces === undefined) this.end(0, this.count, outcome);
-    else endedPlaces.forEach((ended, place) => ended === 0 && this.end(place, place + 1, outcome));
+    if (endedPlaces === undefined) this.endRequests(0, this.count, outcome);
+    else endedPlaces.forEach((ended, place) => ended === 0 && this.endRequests(place, place + 1, outcome));
   }
 }
 
@@ -199,7 +199,7 @@ export class Batch extends Bundle {
     if (deadlineMs > this.deadlineMs) this.deadlineMs = deadlineMs;
   }
 
-  write(into: Uint8Array, start: number): void {
+  writePayload(into: Uint8Array, start: number): void {
     let at = start;
     const { payloads } = this;
     for (let i = 0; i < payloads.length; i++) {
@@ -211,7 +211,7 @@ export class Batch extends Bundle {
     this.payloads = [];
   }
 
-  protected end(from: number, to: number, outcome: BusOutcome): void {
+  protected endRequests(from: number, to: number, outcome: BusOutcome): void {
     for (let place = from; place < to; place++) {
       const asker = this.waiting[place];
       this.waiting[place] = undefined;
@@ -348,7 +348,7 @@ class OneAnswer implements PayloadWriter {
     this.payload = payload;
   }
 
-  write(into: Uint8Array, at: number): void {
+  writePayload(into: Uint8Array, at: number): void {
     into[at] = form.ALL;
     writeU16(into, at + 1, this.method);
     into.set(this.payload, at + 3);
@@ -380,7 +380,7 @@ class Answers implements PayloadWriter {
     this.end = end;
   }
 
-  write(into: Uint8Array, start: number): void {
+  writePayload(into: Uint8Array, start: number): void {
     into[start] = form.LIST;
     let at = start + 1;
     for (let i = this.from; i < this.end; i++) {

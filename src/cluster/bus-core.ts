@@ -95,11 +95,11 @@ export const UNKNOWN: BusOutcome = { kind: 'unknown' };
 /** How the core acts. */
 export interface BusPort<T> {
   connect(): void;
-  /** Adds a message to the frame that the next `send` sends. After `send` has returned its memory is free. */
-  add(out: Outbound<T>, timeLeftMs: number): void;
+  /** Adds a message to the frame that the next `sendFrame` sends. After that has returned its memory is free. */
+  addToFrame(out: Outbound<T>, timeLeftMs: number): void;
   /** Sends the frame. True: the connection could not take all of it at once; `drained` is called when it has. */
-  send(): boolean;
-  ended(token: T, outcome: BusOutcome): void;
+  sendFrame(): boolean;
+  requestEnded(token: T, outcome: BusOutcome): void;
   /** Some answers of a batch that has not ended. Throws `DamagedError`. */
   parts(token: T, message: Message): void;
   deliver(inbound: Inbound | undefined, message: Message): void;
@@ -212,7 +212,7 @@ export class BusCore<T> {
    * Answers a request that was delivered; dropped if its connection is gone, it was answered already, or it is
    * overdue.
    */
-  answer(to: Inbound, answered: Answered, nowMs: number): void {
+  queueAnswer(to: Inbound, answered: Answered, nowMs: number): void {
     const { requestId, priority, deadlineMs } = to;
     const { method, epoch, payload, isLast } = answered;
     if (to.connection !== this.connection) return;
@@ -229,7 +229,7 @@ export class BusCore<T> {
     const reachable = this.state === 'up' || this.failures === 0;
     const isRequest = out.token !== undefined;
     if (!fits || out.deadlineMs <= nowMs || !reachable || (isRequest && this.openCount >= MAX_IN_FLIGHT)) {
-      if (out.token !== undefined) this.port.ended(out.token, UNSENT);
+      if (out.token !== undefined) this.port.requestEnded(out.token, UNSENT);
       return;
     }
     if (isRequest) this.openCount++;
@@ -269,8 +269,8 @@ export class BusCore<T> {
     const queued = this.queues.flatMap((queue) => queue.take(() => true));
     this.queuedBytes.fill(0);
     this.reconnectAtMs = nowMs + reconnectMs(this.failures++, this.random());
-    for (const each of sent) if (each !== undefined) this.end(each, UNKNOWN);
-    for (const each of queued) this.end(each, UNSENT);
+    for (const each of sent) if (each !== undefined) this.endOutbound(each, UNKNOWN);
+    for (const each of queued) this.endOutbound(each, UNSENT);
   }
 
   private tickFrom(nowMs: number): void {
@@ -304,21 +304,21 @@ export class BusCore<T> {
     }
     const waits = waiting + this.sentCount + this.unansweredCount > 0;
     this.nextTickMs = waits ? nowMs + BUS_TICK_MS : Number.POSITIVE_INFINITY;
-    for (const each of unsent) this.end(each, UNSENT);
-    for (const each of unknown) this.end(each, UNKNOWN);
+    for (const each of unsent) this.endOutbound(each, UNSENT);
+    for (const each of unknown) this.endOutbound(each, UNKNOWN);
   }
 
   // --- out ---------------------------------------------------------------------------------------------------------
 
   /** A turn of the event loop ends: sends its output, in frames of about FRAME_TARGET_BYTES. */
-  flush(nowMs: number): void {
-    while (this.state === 'up' && !this.blocked && this.fill(nowMs)) this.blocked = this.port.send();
+  sendOutput(nowMs: number): void {
+    while (this.state === 'up' && !this.blocked && this.fill(nowMs)) this.blocked = this.port.sendFrame();
   }
 
   /** The connection has sent everything. */
   drained(nowMs: number): void {
     this.blocked = false;
-    this.flush(nowMs);
+    this.sendOutput(nowMs);
   }
 
   /** Adds messages for one frame; true: there are any. */
@@ -332,7 +332,7 @@ export class BusCore<T> {
         bytes += MESSAGE_HEADER_BYTES + out.payload.length;
         this.leaves(out);
         const leftMs = out.deadlineMs === Number.POSITIVE_INFINITY ? 0 : Math.max(1, Math.ceil(out.deadlineMs - nowMs));
-        this.port.add(out, leftMs);
+        this.port.addToFrame(out, leftMs);
         out.payload = EMPTY;
       }
     }
@@ -366,18 +366,18 @@ export class BusCore<T> {
     this.queuedBytes[out.priority] = left;
   }
 
-  private end(out: Outbound<T>, outcome: BusOutcome): void {
-    if (out.token !== undefined) this.port.ended(out.token, outcome);
+  private endOutbound(out: Outbound<T>, outcome: BusOutcome): void {
+    if (out.token !== undefined) this.port.requestEnded(out.token, outcome);
   }
 
   // --- in ----------------------------------------------------------------------------------------------------------
 
-  received(message: Message, nowMs: number): void {
+  takeMessage(message: Message, nowMs: number): void {
     if (this.state !== 'up') return;
     switch (message.type) {
       case messageType.ANSWER: {
         const out = this.takeSent(message.requestId);
-        if (out !== undefined) this.end(out, { kind: 'answered', message });
+        if (out !== undefined) this.endOutbound(out, { kind: 'answered', message });
         return;
       }
       case messageType.PARTS: {

@@ -43,7 +43,7 @@ export interface LinkOwner {
 export interface LinkPeer {
   /** Some bytes came. */
   heard(): void;
-  received(message: Message): void;
+  onMessage(message: Message): void;
   drained(): void;
 }
 
@@ -60,7 +60,7 @@ export class BusLink implements ConnectionEvents {
   private readonly handshake: Handshake;
   private readonly reader = new FrameReader(MAX_HELLO_FRAME_BYTES);
   private taker: LinkPeer | undefined = undefined;
-  private readonly take = (message: Message): void => this.received(message);
+  private readonly take = (message: Message): void => this.passMessage(message);
 
   constructor(options: { connection: Connection; role: HandshakeRole; owner: LinkOwner; openedMs: number }) {
     const { connection, role, owner } = options;
@@ -100,9 +100,9 @@ export class BusLink implements ConnectionEvents {
   }
 
   /** Sends the writer's frame. True: the connection could not take all of it; `drained` follows. */
-  send(): boolean {
+  writeFrame(): boolean {
     const { counters, writer } = this.owner;
-    const frame = writer.finish();
+    const frame = writer.closeFrame();
     if (this.isClosed) return false;
     counters.framesOut++;
     counters.bytesOut += frame.length;
@@ -150,11 +150,11 @@ export class BusLink implements ConnectionEvents {
     this.close('closed');
   }
 
-  private received(message: Message): void {
+  private passMessage(message: Message): void {
     if (this.isClosed) return;
     if (this.taker !== undefined) {
       this.owner.counters.messagesIn++;
-      this.taker.received(message);
+      this.taker.onMessage(message);
     } else if (message.type === messageType.HELLO && this.peer === undefined) {
       this.follow(this.handshake.take(message));
     } else throw new DamagedError('a message before the end of the handshake');

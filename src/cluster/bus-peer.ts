@@ -46,7 +46,7 @@ export interface PeerOwner {
   /** Connects to the peer, and calls its `met` or `missed`. */
   call(peer: BusPeer): void;
   /** The peer has something to write at the end of the turn. */
-  hasOutput(peer: BusPeer): void;
+  listPeer(peer: BusPeer): void;
   /** When peers are woken next. */
   readonly wakeAtMs: number;
   /** The core wants to be woken at this time. */
@@ -164,7 +164,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   ask<T>(outgoing: Outgoing, asker: Asker<T>, about: T): void {
     if (this.core.isUp && isBatched(outgoing)) {
       this.batchFor(outgoing).add(outgoing, asker, about);
-      if (!this.isListed) this.owner.hasOutput(this);
+      if (!this.isListed) this.owner.listPeer(this);
       return;
     }
     this.core.request(endedOf(asker, about), outgoing, this.owner.nowMs);
@@ -172,9 +172,9 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   /** Sends requests that their maker has put together, with what is added to them until the turn ends. Requires: it is up. */
-  sendTogether(bundle: Bundle): void {
+  queueBundle(bundle: Bundle): void {
     this.batches.push(bundle);
-    if (!this.isListed) this.owner.hasOutput(this);
+    if (!this.isListed) this.owner.listPeer(this);
   }
 
   private batchFor(outgoing: Outgoing): Batch {
@@ -193,10 +193,10 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.updateOutput();
   }
 
-  answer(to: Inbound, said: Said): void {
+  answerRequest(to: Inbound, said: Said): void {
     const { method, epoch, payload } = said;
     this.said.push({ to, answer: { method, epoch, payload, isLast: true } });
-    if (!this.isListed) this.owner.hasOutput(this);
+    if (!this.isListed) this.owner.listPeer(this);
   }
 
   /**
@@ -208,10 +208,10 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     const batch = new ArrivedBatch(message, (count, isFirst) => {
       open.count -= count;
       if (isFirst) this.answered.push({ batch, inbound });
-      if (!this.isListed) this.owner.hasOutput(this);
+      if (!this.isListed) this.owner.listPeer(this);
     });
     if (open.count + batch.count > MAX_UNANSWERED) {
-      this.answer(inbound, { method: METHOD_BUSY, epoch: message.epoch, payload: EMPTY });
+      this.answerRequest(inbound, { method: METHOD_BUSY, epoch: message.epoch, payload: EMPTY });
       return undefined;
     }
     open.count += batch.count;
@@ -220,25 +220,25 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   /** Sends requests before answers: some answers refer to requests of the same turn (repl/coordinator/learner-reply.ts). */
-  flush(): void {
+  flushTurn(): void {
     const { core } = this;
     const { nowMs } = this.owner;
     const { answered, said } = this;
     if (this.batches.length > 0) this.sendBatches(nowMs);
     if (said.length > 0) {
       this.said = [];
-      for (const { to, answer } of said) core.answer(to, answer, nowMs);
+      for (const { to, answer } of said) core.queueAnswer(to, answer, nowMs);
     }
     if (answered.length > 0) {
       this.answered = [];
       const epoch = this.owner.epoch();
       for (const { batch, inbound } of answered) {
         batch.tell((payload, isLast) => {
-          core.answer(inbound, { method: METHOD_ANSWERED, epoch, payload, isLast }, nowMs);
+          core.queueAnswer(inbound, { method: METHOD_ANSWERED, epoch, payload, isLast }, nowMs);
         });
       }
     }
-    core.flush(nowMs);
+    core.sendOutput(nowMs);
   }
 
   private sendBatches(nowMs: number): void {
@@ -260,7 +260,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   private updateOutput(): void {
     const { core, owner } = this;
-    if (!this.isListed && core.isUp) owner.hasOutput(this);
+    if (!this.isListed && core.isUp) owner.listPeer(this);
     if (core.wakeAtMs < owner.wakeAtMs) owner.wakes(core.wakeAtMs);
   }
 
@@ -281,7 +281,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.open = { count: 0 };
     link.give(this);
     this.core.connected();
-    this.owner.hasOutput(this);
+    this.owner.listPeer(this);
     this.ping();
     this.updateForeign(own);
   }
@@ -351,8 +351,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     });
   }
 
-  received(message: Message): void {
-    this.core.received(message, this.owner.nowMs);
+  onMessage(message: Message): void {
+    this.core.takeMessage(message, this.owner.nowMs);
     // The core itself answers if too many requests are waiting.
     if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
   }
@@ -413,17 +413,17 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.owner.call(this);
   }
 
-  add(out: Outbound<Ended | Bundle>, timeLeftMs: number): void {
+  addToFrame(out: Outbound<Ended | Bundle>, timeLeftMs: number): void {
     this.owner.counters.messagesOut++;
     this.owner.writer.add(out, timeLeftMs);
   }
 
-  send(): boolean {
+  sendFrame(): boolean {
     this.sentMs = this.owner.listeningMs();
-    return must(this.link, 'a core that is up has a link').send();
+    return must(this.link, 'a core that is up has a link').writeFrame();
   }
 
-  ended(token: Ended | Bundle, outcome: BusOutcome): void {
+  requestEnded(token: Ended | Bundle, outcome: BusOutcome): void {
     if (outcome.kind === 'unsent') this.owner.counters.requestsUnsent++;
     else if (outcome.kind === 'unknown') this.owner.counters.requestsUnknown++;
     if (token instanceof Bundle) token.ended(outcome);

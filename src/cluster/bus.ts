@@ -231,7 +231,7 @@ export class Bus {
   sendTogether(to: NodeName, bundle: Bundle): boolean {
     const peer = this.peers.get(to);
     if (peer === undefined || !peer.isUp || !this.mayTell(peer, bundle.method)) return false;
-    peer.sendTogether(bundle);
+    peer.queueBundle(bundle);
     return true;
   }
 
@@ -334,7 +334,7 @@ export class Bus {
     else this.request(peer.name, outgoing, (outcome) => ended(outcome, peer.name));
   }
 
-  private hasOutput(peer: BusPeer): void {
+  private listPeer(peer: BusPeer): void {
     if (peer.isListed) return;
     peer.isListed = true;
     this.listed.push(peer);
@@ -351,7 +351,7 @@ export class Bus {
     // Peers that get new output meanwhile join the end of the queue.
     for (let peer = this.listed.shift(); peer !== undefined; peer = this.listed.shift()) {
       peer.isListed = false;
-      peer.flush();
+      peer.flushTurn();
     }
     this.isFlushPlanned = false;
   }
@@ -376,7 +376,7 @@ export class Bus {
       epoch: () => this.options.epoch?.() ?? 0,
       listeningMs: () => this.listening.nowMs,
       call: (peer) => this.meeting.call(peer),
-      hasOutput: (peer) => this.hasOutput(peer),
+      listPeer: (peer) => this.listPeer(peer),
       wakes: (atMs) => this.wakeAt(atMs),
       atTurnEnd: (run) => this.options.env.timers.atTurnEnd(run),
       arrived: (peer, inbound, message) => this.arrived(peer, inbound, message),
@@ -463,7 +463,7 @@ export class Bus {
       return;
     }
     const answer: Answer = (payload, answered = METHOD_ANSWERED) => {
-      peer.answer(inbound, { method: answered, epoch: this.options.epoch?.() ?? 0, payload });
+      peer.answerRequest(inbound, { method: answered, epoch: this.options.epoch?.() ?? 0, payload });
     };
     const handler = this.requestHandlers[method];
     if (message.type === messageType.BATCH && handler !== undefined && this.mayTell(peer, method)) {

@@ -64,7 +64,7 @@ export interface PayloadWriter {
   /** Bytes. */
   readonly length: number;
   /** Writes the payload to into[at…]; called once. */
-  write(into: Uint8Array, at: number): void;
+  writePayload(into: Uint8Array, at: number): void;
 }
 
 /** The parts of a message to be written; its payload is copied. */
@@ -98,7 +98,7 @@ export class FrameWriter {
     writeU32(memory, start + 16, Math.min(0xffff_ffff, timeLeftMs));
     writeU64(memory, start + 20, epoch);
     if (payload instanceof Uint8Array) memory.set(payload, payloadStart);
-    else payload.write(memory, payloadStart);
+    else payload.writePayload(memory, payloadStart);
     this.end = end;
   }
 
@@ -106,7 +106,7 @@ export class FrameWriter {
    * Returns the frame of the added messages, and begins the next one. It is valid until the next `add`, unless the
    * caller takes the buffer over with `give`. Requires: at least one message.
    */
-  finish(): Uint8Array {
+  closeFrame(): Uint8Array {
     const { memory, end } = this;
     const length = end - FRAME_HEADER_BYTES;
     assert(length > 0 && length <= MAX_FRAME_BYTES, 'a frame of bounded length');
@@ -139,7 +139,7 @@ export class FrameWriter {
 export function encodeFrame(messages: readonly Message[]): Uint8Array {
   const writer = new FrameWriter();
   for (const message of messages) writer.add(message, message.timeLeftMs);
-  return writer.finish().slice();
+  return writer.closeFrame().slice();
 }
 
 /** A received message. Its payload is created on demand: most answers are recognized by one byte. */

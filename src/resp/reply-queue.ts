@@ -23,7 +23,7 @@ export class ReplyQueue {
     return this.length >= MAX_PENDING_REPLIES;
   }
 
-  add(pending: PendingReply): void {
+  addPending(pending: PendingReply): void {
     this.entries.push(pending);
   }
 

@@ -163,7 +163,7 @@ export class RespServer<Client> implements SessionHost {
     this.listed = [];
     for (const session of listed) {
       session.isListed = false;
-      this.flush(session, durableSequence);
+      this.flushSession(session, durableSequence);
     }
   }
 
@@ -173,11 +173,11 @@ export class RespServer<Client> implements SessionHost {
     this.waiting = [];
     for (const session of waiting) {
       session.isWaiting = false;
-      this.flush(session, durableSequence);
+      this.flushSession(session, durableSequence);
     }
   }
 
-  private flush(session: AnySession, durableSequence: number): void {
+  private flushSession(session: AnySession, durableSequence: number): void {
     if (session.flush(durableSequence) || session.isWaiting) return;
     session.isWaiting = true;
     this.waiting.push(session);

@@ -135,7 +135,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private deferred: Args | undefined = undefined;
   private readonly onReply = (reply: Reply): void => this.settle(reply);
   private readonly onPendingSettled = (): void => this.settlePending();
-  private readonly writeReady = (reply: Reply, sequence: number): void => this.write(reply, sequence);
+  private readonly writeReady = (reply: Reply, sequence: number): void => this.putReply(reply, sequence);
 
   constructor(connection: Connection, portKind: PortKind, port: CommandPort<Client>, host: SessionHost) {
     this.connection = connection;
@@ -179,7 +179,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   push(reply: Reply, sequence = 0): void {
     if (this.isClosing()) return;
     if (this.isExecuting) this.behind.push(ownBytes(reply));
-    else this.write(reply, sequence);
+    else this.putReply(reply, sequence);
   }
 
   pushBehind(reply: Reply): void {
@@ -187,7 +187,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (this.underWay.length > 0) this.underWay.addReady(reply, 0);
     else if (this.isExecuting || ((this.halted & halt.AWAITING) !== 0 && !this.isBlocked))
       this.behind.push(ownBytes(reply));
-    else this.write(reply, 0);
+    else this.putReply(reply, 0);
   }
 
   closeAfterReply(): void {
@@ -278,7 +278,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
 
   /** The layer above has refused the connection. */
   refuse(reply: Reply): void {
-    this.write(reply, 0);
+    this.putReply(reply, 0);
     this.closeAfterReply();
   }
 
@@ -353,7 +353,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (reply instanceof Promise) {
       this.halted |= halt.AWAITING;
       void reply.then(this.onReply);
-    } else if (reply instanceof PendingReply) this.follow(reply);
+    } else if (reply instanceof PendingReply) this.awaitPending(reply);
     else if (reply instanceof AfterPending) this.defer(args);
     else this.answer(reply);
     if (this.behind.length > 0) this.sendBehind();
@@ -366,24 +366,24 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private settle(reply: Reply): void {
     if (this.isEnded) return;
     this.answer(reply);
-    for (const push of this.behind.splice(0)) this.write(push, 0);
+    for (const push of this.behind.splice(0)) this.putReply(push, 0);
     this.unhalt(halt.AWAITING);
   }
 
   private answer(reply: Reply): void {
     if (this.replyMode !== 'on' && !this.isReplyWanted() && !isPush(reply)) return;
     if (this.underWay.length > 0) this.underWay.addReady(reply, this.port.sequenceToAwait());
-    else this.write(reply, this.port.sequenceToAwait());
+    else this.putReply(reply, this.port.sequenceToAwait());
   }
 
   /** The next commands may run meanwhile, unless the order matters for the reply mode. */
-  private follow(pending: PendingReply): void {
+  private awaitPending(pending: PendingReply): void {
     if (this.replyMode !== 'on') {
       this.halted |= halt.AWAITING;
       pending.onSettled = (): void => this.settle(pending.reply as Reply);
       return;
     }
-    this.underWay.add(pending);
+    this.underWay.addPending(pending);
     pending.onSettled = this.onPendingSettled;
     if (pending.reply !== undefined) this.underWay.sendReady(this.writeReady);
     if (this.underWay.isFull) this.halted |= halt.FULL;
@@ -418,7 +418,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     return false;
   }
 
-  private write(reply: Reply, sequence: number): void {
+  private putReply(reply: Reply, sequence: number): void {
     if ((this.halted & halt.CLOSED) !== 0) return;
     const { output } = this;
     if (sequence > output.sequence) {
@@ -454,7 +454,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
         return false;
       }
       this.host.outputGrew(-chunk.length);
-      const isTaken = this.send(chunk.buffer, chunk.length);
+      const isTaken = this.sendBytes(chunk.buffer, chunk.length);
       output.shift(isTaken);
       if (!isTaken) return true;
     }
@@ -463,7 +463,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       this.sealLater();
       return false;
     }
-    output.currentSent(this.send(output.bytes, output.length));
+    output.currentSent(this.sendBytes(output.bytes, output.length));
     return true;
   }
 
@@ -482,7 +482,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   /** True: the buffer may be reused. */
-  private send(buffer: Buffer, length: number): boolean {
+  private sendBytes(buffer: Buffer, length: number): boolean {
     this.bytesOut += length;
     this.lastProgressSeconds = this.host.nowSeconds;
     this.host.stats.bytesOut += length;

@@ -15,7 +15,7 @@ function outgoing(payload: Uint8Array, rest: Partial<Outgoing> = {}): Outgoing {
 
 function written(payload: PayloadWriter): Uint8Array {
   const bytes = new Uint8Array(payload.length + 2);
-  payload.write(bytes, 1);
+  payload.writePayload(bytes, 1);
   assert.deepEqual([bytes[0], bytes[bytes.length - 1]], [0, 0], 'it writes within its length');
   return bytes.subarray(1, bytes.length - 1);
 }

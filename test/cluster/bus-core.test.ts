@@ -53,21 +53,21 @@ class End implements BusPort<string> {
     this.other.push('connect');
   }
 
-  add(out: Outbound<string>, timeLeftMs: number): void {
+  addToFrame(out: Outbound<string>, timeLeftMs: number): void {
     const { type, requestId, method, epoch } = out;
     const payload = new Uint8Array(out.payload.length);
     if (out.payload instanceof Uint8Array) payload.set(out.payload);
-    else out.payload.write(payload, 0);
+    else out.payload.writePayload(payload, 0);
     this.frame.push({ type, requestId, method, epoch, payload, timeLeftMs, priority: out.priority });
   }
 
-  send(): boolean {
+  sendFrame(): boolean {
     this.written.push(this.frame);
     this.frame = [];
     return this.full;
   }
 
-  ended(token: string, outcome: BusOutcome): void {
+  requestEnded(token: string, outcome: BusOutcome): void {
     this.ends.push(`${token} ${outcome.kind}`);
     if (this.again-- > 0) this.request(`${this.asked++}`, { deadlineMs: this.nowMs + 20 });
   }
@@ -92,15 +92,15 @@ class End implements BusPort<string> {
     if (deed === 'connected') this.core.connected();
     else if (deed === 'disconnected') this.core.disconnected(this.nowMs);
     else if (deed === 'drained') this.core.drained(this.nowMs);
-    else this.core.flush(this.nowMs);
+    else this.core.sendOutput(this.nowMs);
   }
 
   takes(message: Message): void {
-    this.core.received(message, this.nowMs);
+    this.core.takeMessage(message, this.nowMs);
   }
 
   answers(to: Inbound): void {
-    this.core.answer(to, { ...outgoing(), isLast: true }, this.nowMs);
+    this.core.queueAnswer(to, { ...outgoing(), isLast: true }, this.nowMs);
   }
 
   at(nowMs: number): void {

@@ -203,7 +203,7 @@ export class TestNode {
       bundle.seal();
       if (bundle.count === 0) return;
       const payload = new Uint8Array(bundle.length);
-      bundle.write(payload, 0);
+      bundle.writePayload(payload, 0);
       kernel.after(bundle.deadlineMs - kernel.nowMs, () => bundle.ended({ kind: 'unknown' }));
       this.send(target, () => target.takeTogether(this, bundle, payload));
     });
@@ -225,7 +225,7 @@ export class TestNode {
   private tellTogether(from: TestNode, bundle: Bundle, arrived: ArrivedBatch): void {
     arrived.tell((writer, isLast) => {
       const payload = new Uint8Array(writer.length);
-      writer.write(payload, 0);
+      writer.writePayload(payload, 0);
       const message = messageOf(0, 0, payload);
       this.send(from, () => (isLast ? bundle.ended({ kind: 'answered', message }) : bundle.parts(message)));
     });

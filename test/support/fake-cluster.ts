@@ -183,7 +183,7 @@ export class FakeNode {
       tellPlain: () => undefined,
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,
-      proposals: { begin: () => undefined, end: () => undefined },
+      proposals: { promise: () => undefined, conclude: () => undefined },
       refusesAll: () => false,
       ahead: { expect: () => undefined, touchExpected: () => undefined },
       whole: (_row: RowName, state: Uint8Array) => state,

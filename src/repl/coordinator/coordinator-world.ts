@@ -49,7 +49,7 @@ export interface CoordinatorOwner {
   held(row: RowName): Held<Uint8Array> | undefined;
   /** As `Owner.baseFor`. */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
-  readonly proposals: Pick<OwnProposals, 'begin' | 'end'>;
+  readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
   /** Whether this owner has promised to refuse the ballot for all rows of the slot, and so probably the others too. */
   refusesAll(slot: number, ballot: Version): boolean;
   readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;

@@ -141,17 +141,17 @@ export class Turn implements DurableGroup {
     return this.end + MAX_REQUEST_BYTES > BATCH_BYTES || this.count >= BATCH_PARTS;
   }
 
-  /** Writes its request behind the others; without `add` the next one takes its place. Requires: it is short. */
-  write(sent: Sent): void {
+  /** Writes its request behind the others; without `enlist` the next one takes its place. Requires: it is short. */
+  writeRequest(sent: Sent): void {
     sent.start = this.end + REQUEST_HEADER;
     sent.end = writeAccept(this.bytes, sent.start, sent);
   }
 
   /** The other owners are to be asked for what was written last. */
-  add(sent: Sent): void {
+  enlist(sent: Sent): void {
     const { bundles } = sent.route;
     writeU32(this.bytes, this.end, sent.end - sent.start);
-    for (let i = 0; i < bundles.length; i++) (bundles[i] as TurnBundle).add(sent, this.end, sent.end);
+    for (let i = 0; i < bundles.length; i++) (bundles[i] as TurnBundle).include(sent, this.end, sent.end);
     this.end = sent.end;
     this.count++;
   }
@@ -166,7 +166,7 @@ export class Turn implements DurableGroup {
 /** Who hears what becomes of a turn's bundles. */
 export interface TurnListener {
   /** The requests of the turn are about to leave. */
-  leaves(turn: Turn): void;
+  sealed(turn: Turn): void;
   answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void;
 }
 
@@ -196,11 +196,11 @@ export class TurnBundle extends Bundle {
     const { start, end } = this.sent[0] as Sent;
     const { method, priority, deadlineMs, epoch } = this;
     const outgoing = { method, priority, deadlineMs, epoch, payload: this.turn.bytes.subarray(start, end) };
-    return { outgoing, ended: (outcome) => this.end(0, 1, outcome) };
+    return { outgoing, ended: (outcome) => this.endRequests(0, 1, outcome) };
   }
 
   /** Adds the request in bytes[start, end) of the turn. */
-  add(sent: Sent, start: number, end: number): void {
+  include(sent: Sent, start: number, end: number): void {
     const { ranges } = this;
     const last = ranges.length - 1;
     this.sent.push(sent);
@@ -210,10 +210,10 @@ export class TurnBundle extends Bundle {
   }
 
   seal(): void {
-    this.listener.leaves(this.turn);
+    this.listener.sealed(this.turn);
   }
 
-  write(into: Uint8Array, start: number): void {
+  writePayload(into: Uint8Array, start: number): void {
     const { ranges, turn } = this;
     let at = start;
     for (let i = 0; i < ranges.length; i += 2) {
@@ -223,7 +223,7 @@ export class TurnBundle extends Bundle {
     }
   }
 
-  protected end(from: number, to: number, outcome: BusOutcome): void {
+  protected endRequests(from: number, to: number, outcome: BusOutcome): void {
     this.listener.answered(this.sent.slice(from, to), this.owner, outcome);
   }
 }

@@ -110,8 +110,8 @@ export class Turns implements TurnListener {
     if (!sent.isShort || !register.reserve()) return false;
     sent.direct = task;
     sent.builtOn = held.version;
-    owner.proposals.begin(row, ballot);
-    route.turn.write(sent);
+    owner.proposals.promise(row, ballot);
+    route.turn.writeRequest(sent);
     this.addToGroup(sent);
     return true;
   }
@@ -163,7 +163,7 @@ export class Turns implements TurnListener {
     sent.value = change.nextState(held.value, modified, this.options.wholeOf(row));
     const { turn, tally } = route;
     const { isShort } = sent;
-    if (isShort) turn.write(sent);
+    if (isShort) turn.writeRequest(sent);
     if (isShort && this.takeHere(sent, turn)) {
       turn.taken.push(sent);
       this.addToGroup(sent);
@@ -184,7 +184,7 @@ export class Turns implements TurnListener {
 
   private addToGroup(sent: Sent): void {
     const { turn } = sent.route;
-    turn.add(sent);
+    turn.enlist(sent);
     if (turn.dueMs < this.wakeAtMs) this.wakeAtMs = turn.dueMs;
     this.underWay.insert(sent);
   }
@@ -225,7 +225,7 @@ export class Turns implements TurnListener {
     return route;
   }
 
-  leaves(turn: Turn): void {
+  sealed(turn: Turn): void {
     if (turn.isSealed) return;
     turn.isSealed = true;
     turn.close();
@@ -282,7 +282,7 @@ export class Turns implements TurnListener {
   private takeSecond(sent: Sent, group: DurableGroup): boolean {
     sent.builtOn = undefined;
     const isTaken = this.takeHere(sent, group);
-    if (isTaken) this.options.owner.proposals.end(slotOfRow(sent.row));
+    if (isTaken) this.options.owner.proposals.conclude(slotOfRow(sent.row));
     else this.askHere(sent);
     if ((sent.refused | sent.unable) === 0) return isTaken;
     const { tally } = sent.route;
@@ -296,7 +296,7 @@ export class Turns implements TurnListener {
     const { owner, view } = this.options;
     this.leave(sent, this.options.nowMs());
     owner.ask(sent, sent.route.turn.epoch, (answer) => {
-      owner.proposals.end(slotOfRow(sent.row));
+      owner.proposals.conclude(slotOfRow(sent.row));
       if (answer.kind !== 'accepted') this.noteLack(sent, view.self);
       this.options.tellCore(sent.attempt, view.self, answer);
     });
@@ -327,7 +327,7 @@ export class Turns implements TurnListener {
     const isVoid = sent.unable === 0 && sent.attempt === NO_ATTEMPT;
     if (isVoid) this.forget(sent);
     else this.leave(sent, this.options.nowMs());
-    owner.proposals.end(slot);
+    owner.proposals.conclude(slot);
     if (sent.unable === 0) counts.collisions++;
     for (const member of tally.members) if ((tally.bitOf(member) & sent.unable) !== 0) giveUp(member, slot);
     if (isVoid) {

@@ -25,7 +25,7 @@ export class DurableAnswers<A> {
   }
 
   /** A read may wait for less than the writes before it, so its place is searched from the end. */
-  add(sequence: number, answer: A, give: (answer: A) => void): void {
+  hold(sequence: number, answer: A, give: (answer: A) => void): void {
     const { waiting } = this;
     let at = waiting.length;
     while (at > this.first && (waiting[at - 1] as Waiting<A>).sequence > sequence) at--;

@@ -59,7 +59,7 @@ export class OwnProposals {
   }
 
   /** Promises the ballot. Requires: `smallCopy` gave it, and nothing was promised or written since. */
-  begin(row: RowName, ballot: Version): void {
+  promise(row: RowName, ballot: Version): void {
     const slot = slotOfRow(row);
     this.promises.raise(row, ballot);
     this.actor = ballot.actor;
@@ -67,7 +67,7 @@ export class OwnProposals {
   }
 
   /** This node has taken the change, or will not. */
-  end(slot: number): void {
+  conclude(slot: number): void {
     const left = (this.open[slot] as number) - 1;
     this.open[slot] = left;
     const waiting = left > 0 || this.waiting.size === 0 ? undefined : this.waiting.get(slot);

@@ -245,7 +245,7 @@ export class Owner {
   /** Calls `run` once every record up to this sequence is durable, at once if it is. */
   whenDurable(sequence: number, run: () => void): void {
     if (sequence <= this.store.durableSequence) run();
-    else this.answers.add(sequence, ACCEPTED, run);
+    else this.answers.hold(sequence, ACCEPTED, run);
   }
 
   /** Calls `run` once everything that was written until now is durable. */
@@ -563,7 +563,7 @@ export class Owner {
       if (sequence > group.sequence) group.sequence = sequence;
       answer(told);
     } else if (sequence <= this.store.durableSequence) answer(told);
-    else this.answers.add(sequence, told, answer);
+    else this.answers.hold(sequence, told, answer);
   }
 
   /** Fetches what is needed to look the row up. */

@@ -84,7 +84,7 @@ export class RowHasher {
   toggle(key: Bytes, start: number, end: number, head: Head, base: number): void {
     const name = nameHash(key, start, end);
     const hash = firstWord(name, head);
-    this.change(base + 2 * (name >>> LEAF_SHIFT), hash, secondWord(name, hash));
+    this.noteChange(base + 2 * (name >>> LEAF_SHIFT), hash, secondWord(name, hash));
   }
 
   /** The row had the one version and now has the other. */
@@ -92,10 +92,10 @@ export class RowHasher {
     const name = nameHash(key, start, end);
     const was = firstWord(name, before);
     const is = firstWord(name, after);
-    this.change(base + 2 * (name >>> LEAF_SHIFT), was ^ is, secondWord(name, was) ^ secondWord(name, is));
+    this.noteChange(base + 2 * (name >>> LEAF_SHIFT), was ^ is, secondWord(name, was) ^ secondWord(name, is));
   }
 
-  private change(at: number, first: number, second: number): void {
+  private noteChange(at: number, first: number, second: number): void {
     const { changes, end } = this;
     changes[end] = at;
     changes[end + 1] = first;

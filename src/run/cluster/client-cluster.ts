@@ -49,11 +49,11 @@ export class ClientCluster {
     return this.underWay.includes(row);
   }
 
-  begin(row: RowName): void {
+  noteBegun(row: RowName): void {
     this.underWay.push(row);
   }
 
-  end(row: RowName): void {
+  noteEnded(row: RowName): void {
     const { underWay } = this;
     const at = underWay.indexOf(row);
     const last = underWay.pop();

@@ -114,11 +114,11 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     if (startUs !== undefined) {
       this.startUs = startUs;
       this.mayBeLong = true;
-      client.cluster.begin(row);
+      client.cluster.noteBegun(row);
       if (!isRead) host.writes.underWay++;
     }
     const level = (this.level = levels.levelOf(client, row, isRead));
-    levels.follow(host.handler);
+    levels.tellPolicies(host.handler);
     const mistake = levels.mistakeIn(level, row);
     if (mistake !== undefined) this.finish(new ErrorReply(mistake));
     else if (isRead) this.read();
@@ -369,7 +369,7 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
   private finish(reply: Reply): void {
     const { host, client, command, startUs } = this;
     if (startUs !== undefined) {
-      client.cluster.end(this.row);
+      client.cluster.noteEnded(this.row);
       if (command.access !== 'read') host.writes.underWay--;
       host.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
     }

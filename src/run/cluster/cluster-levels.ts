@@ -133,7 +133,7 @@ export class ClusterLevels {
   }
 
   /** Tells the handler the present policies: deadlines of rows, siblings. */
-  follow(handler: RowHandler): void {
+  tellPolicies(handler: RowHandler): void {
     const { policies } = this;
     if (policies === this.followed) return;
     this.followed = policies;

@@ -442,7 +442,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     planOf(command, words, planned);
     if (planned.kind === plan.ROWS) return this.several.change(client, command, words, beyond);
     const run = this.part(client, command, words, planned.keyAt);
-    this.levels.follow(this.handler);
+    this.levels.tellPolicies(this.handler);
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
     else run.change();

@@ -176,7 +176,7 @@ export class ForwardServer implements ServedHost {
       run.passOn();
       return;
     }
-    levels.follow(this.handler);
+    levels.tellPolicies(this.handler);
     run.deadlineMs = coordinator.nowMs() + run.leftMs;
     const mayBeDirect = run.exec === undefined && this.handler.mayBeDirect(run.args);
     if (!mayBeDirect || !coordinator.changeDirectly(run.row, run, run.deadlineMs)) this.submit(run);

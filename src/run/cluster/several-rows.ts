@@ -468,7 +468,7 @@ export class SeveralRows {
         },
         scouts: calls.some((call) => isScript(call.command) && this.roaming.has(call)),
         body: (states, guess) => {
-          this.runs.levels.follow(handler);
+          this.runs.levels.tellPolicies(handler);
           const ran = handler.runRows(calls, client, states, ZERO_VERSION, guess);
           const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
           if (isOfOthers && states.size > 0) this.noteRoaming(calls);
