@@ -317,12 +317,11 @@ export class Dispatcher {
     let slow: View | undefined;
     try {
       for (let round = 0; round < MAX_ROUNDS; round++) {
-        // A script that waited for held rows would wait for ever: a long change does not begin beside one, nor wait for it.
-        while (busy.isOn && long === undefined && (isInTheWay || isLong)) {
-          const refused = this.refusals.ofBusyScript(command);
-          if (refused !== undefined) return { reply: refuseQueued(client, command, refused), sequence: 0 };
-          await busy.whenWoken();
-        }
+        // A script that waited for held rows would wait for ever: a long change does not begin beside one.
+        const waits = isInTheWay || (isLong && long === undefined);
+        if (waits) while (busy.isOn && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
+        const refused = long === undefined ? this.refusals.ofBusyScript(command) : undefined;
+        if (refused !== undefined) return { reply: refuseQueued(client, command, refused), sequence: 0 };
         const view = isLong ? this.keyspace.newView() : this.view;
         view.long = long;
         if (round >= SLOW_ROUNDS && !busy.isOn) busy.slowView = slow = view;
@@ -343,7 +342,11 @@ export class Dispatcher {
             load = long?.run(this.pace);
           } else if (thrown instanceof Miss) {
             isInTheWay = thrown instanceof ScriptInTheWay;
-            load = isInTheWay ? undefined : thrown.load();
+            if (isInTheWay) {
+              long?.end();
+              long = undefined;
+            }
+            load = thrown.load();
           } else throw thrown;
         }
         await load;
@@ -401,6 +404,8 @@ export class Dispatcher {
         // This turn may have read nothing since the slice, and sends its replies only at its end.
         await turnEnd(env.timers);
         keyspace.paused = undefined;
+        // What others have left of runs that they had to abandon.
+        this.forgetRun();
         busy.checkGoOn();
         let load: Promise<void>;
         try {

@@ -161,6 +161,8 @@ function subcommand(
 
 function evaluate(view: View, args: Args, context: ServerContext, isBySha: boolean, isReadOnly: boolean): Reply {
   const { scripts } = context.server;
+  const resumed = scripts.runner.resume(view, context);
+  if (resumed !== undefined) return resumed;
   const trace = scripts.runner.trace(view, args, context);
   const keyCount = keyCountOf(args);
   const script = isBySha ? findByDigest(scripts, luaWord(args, 1)) : scripts.loadWord(args, 1);

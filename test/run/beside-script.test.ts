@@ -99,6 +99,78 @@ void test('nobody finds a row past its deadline that the script may still keep',
   await done;
 });
 
+void test('nor one that it has not looked at yet, nor a field', async () => {
+  const [other, third] = [await connect(), await connect()];
+  await other.set('unseen', 'there', 'PX', 300);
+  await other.call('HSETEX', 'fields', 'PX', 300, 'FIELDS', 1, 'f', 'there');
+  const keep = "redis.call('PERSIST', 'unseen') redis.call('HPERSIST', 'fields', 'FIELDS', 1, 'f')";
+  const done = (await connect()).eval(`${SPIN} spin(900) ${keep}`, 0);
+  await sleep(450);
+  const seen = await Promise.all([other.multi().get('unseen').exec(), third.hget('fields', 'f')]);
+  assert.deepEqual(seen, [[[null, 'there']], 'there']);
+  await done;
+});
+
+void test('a script goes on though it is forgotten meanwhile', async () => {
+  const [runner, other] = [await connect(), await connect()];
+  const sha = await other.script('LOAD', `${SPIN} redis.call('SET', 'a', 1) spin(400) return redis.call('INCR', 'a')`);
+  const done = runner
+    .multi()
+    .evalsha(sha as string, 0)
+    .eval("return redis.call('INCR', 'a')", 0)
+    .exec();
+  await sleep(150);
+  await other.script('FLUSH');
+  assert.deepEqual(await done, [
+    [null, 2],
+    [null, 3],
+  ]);
+});
+
+void test('a long change that began before a script does not change what that has seen', async () => {
+  const [copier, runner] = [await connect(), await connect()];
+  await runner.eval("for i = 1, 100000 do redis.call('SADD', 'large', i) end", 0);
+  const copied = copier.copy('large', 'copy');
+  await sleep(10);
+  const sizes = await runner.eval(
+    `${SPIN} local n = redis.call('DBSIZE') spin(1500) return redis.call('DBSIZE') - n`,
+    0,
+  );
+  assert.deepEqual([sizes, await copied, await runner.scard('copy')], [0, 1, 100_000]);
+});
+
+void test('what has to wait takes effect once, and not before', async () => {
+  const [other, watcher, listener] = [await connect(), await connect(), await connect()];
+  const library =
+    "local n = 0 redis.register_function('count', function() n = n + 1 redis.call('SET', 's', n) return n end)";
+  await other.function('LOAD', `#!lua name=counter\n${library}`);
+  await other.config('RESETSTAT');
+  const messages: string[] = [];
+  await listener.on('message', (_channel, message: string) => messages.push(message)).subscribe('news');
+  const [caller, counter] = [await connect(), await connect()];
+  await watcher.watch('w');
+  const done = other.eval(`${SPIN} redis.call('GET', 's') spin(600) redis.call('SET', 'w', 'script')`, 0);
+  await sleep(100);
+  const replies = await Promise.all([
+    watcher.multi().publish('news', 'early').unwatch().set('s', 1).exec(),
+    caller.fcall('count', 0),
+    counter.multi().decrby('once', 1).set('s', 2).exec(),
+  ]);
+  await done;
+  assert.deepEqual([replies[0], replies[1], messages], [null, 1, []]);
+  assert.match(await other.info('commandstats'), /cmdstat_decrby:calls=1,/);
+});
+
+void test('whoever waits is told BUSY at the threshold', async () => {
+  const other = await connect();
+  await other.multi().rpush('order', 1).set('weight:1', 1).exec();
+  await other.config('SET', 'busy-reply-threshold', 600);
+  const kill = await endless("redis.call('GET', 'weight:1')");
+  await assert.rejects(other.sort('order', 'BY', 'weight:*', 'STORE', 'sorted'), /BUSY/);
+  await kill();
+  await other.config('SET', 'busy-reply-threshold', 60_000);
+});
+
 void test('a list that others keep changing is theirs only until the script has looked at it', async () => {
   const other = await connect();
   await other.rpush('long', ...Array.from({ length: 500 }, () => 'element'));

@@ -4,6 +4,7 @@
  * might change it is stopped before it has written anything, and runs again when the script is over.
  */
 
+import { fieldDeadlines } from './deadline-index.ts';
 import { Miss } from './miss.ts';
 import type { Row } from './row.ts';
 
@@ -11,7 +12,7 @@ import type { Row } from './row.ts';
 export class ScriptInTheWay extends Miss {}
 
 export class PausedView {
-  private readonly view: { hasSeen(row: Row): boolean };
+  private readonly view: { readonly nowMs: number; hasSeen(row: Row): boolean };
   private readonly whenWoken: () => Promise<void>;
 
   constructor(view: PausedView['view'], whenWoken: () => Promise<void>) {
@@ -19,9 +20,16 @@ export class PausedView {
     this.whenWoken = whenWoken;
   }
 
-  /** Another view has looked this row up. To find it past its deadline is a change too: the script's clock stands still. */
-  checkRow(row: Row, mayWrite: boolean): void {
-    if (!(mayWrite || row.expired) || !this.view.hasSeen(row)) return;
+  /**
+   * Another view has looked this row up. The script's clock stands still: it may yet keep a row or a field that is past its deadline
+   * by now, so nobody may find that gone.
+   */
+  checkRow(row: Row, by: { readonly nowMs: number; readonly waitsForHeld: boolean }): void {
+    const { view } = this;
+    const fieldDueMs = row.live ? fieldDeadlines.dueMs(row.before) : 0;
+    const mayBeKept = row.expired ? row.before.expiresAtMs > view.nowMs : fieldDueMs !== 0 && fieldDueMs <= by.nowMs;
+    // A reader ends what has expired.
+    if (!mayBeKept && !((by.waitsForHeld || row.expired) && view.hasSeen(row))) return;
     // Its view will use it for another key.
     row.reset();
     this.stop();

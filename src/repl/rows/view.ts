@@ -179,7 +179,7 @@ export class View {
     const known = isNew ? undefined : this.known(row);
     if (known !== undefined) return known;
     this.lookUp(row);
-    if (this.long === undefined) this.keyspace.paused?.checkRow(row, this.waitsForHeld);
+    this.keyspace.paused?.checkRow(row, this);
     this.add(row);
     this.byHead?.set(headText(row), row);
     if (row === this.pool[this.taken]) this.taken++;

@@ -60,10 +60,6 @@ export class BusyScript {
     return this.resting !== undefined;
   }
 
-  get isFunction(): boolean {
-    return this.resting?.isFunction === true;
-  }
-
   /** Whether a script over this view may be paused and resumed. */
   mayRest(view: View): boolean {
     return view === this.view || view === this.restingView;
@@ -109,7 +105,7 @@ export class BusyScript {
 
   /** The error that other clients get meanwhile. Requires: isOn. */
   get text(): string {
-    return this.isFunction ? BUSY_FUNCTION : BUSY_SCRIPT;
+    return this.resting?.isFunction === true ? BUSY_FUNCTION : BUSY_SCRIPT;
   }
 
   refusal(command: CommandRow, nowUs: number): ErrorReply | undefined {
@@ -125,7 +121,7 @@ export class BusyScript {
     if (command.flags.includes('allow_busy')) return false;
     if (keptBytes > MAX_KEPT_BYTES) return true;
     return command.runs === 'queue'
-      ? queue?.some((queued) => isBeyondViews(queued.command)) === true
+      ? queue?.some((queued) => isBeyondViews(queued.command) || actsAtOnce(queued.command)) === true
       : isBeyondViews(command);
   }
 
@@ -178,4 +174,9 @@ export class BusyScript {
 /** Whether it may change what no view would notice: the server, its users and functions, or rows as MIGRATE does. */
 function isBeyondViews({ flags, access, systemRow }: CommandRow): boolean {
   return flags.includes('admin') || systemRow !== undefined || (access === 'none' && flags.includes('write'));
+}
+
+/** Whether it would have taken effect by the time that its EXEC has to start over: PUBLISH, UNWATCH. */
+function actsAtOnce({ access, selectsDatabase }: CommandRow): boolean {
+  return access === 'none' && selectsDatabase !== true;
 }

@@ -68,6 +68,13 @@ export interface ScriptCall {
   readonly trace: ScriptTrace;
 }
 
+interface Rested {
+  readonly view: View;
+  readonly what: Script | LibraryFunction;
+  readonly resting: Resting;
+  readonly database: number;
+}
+
 /** What all scripts of a server share. */
 export class ScriptRunner {
   private readonly host: LuaHost;
@@ -75,7 +82,7 @@ export class ScriptRunner {
   private client: Client | undefined = undefined;
   private commands: ScriptCommands | undefined = undefined;
   /** The paused script, and its view. */
-  private rested: { readonly view: View; readonly resting: Resting; readonly database: number } | undefined = undefined;
+  private rested: Rested | undefined = undefined;
 
   constructor(host: LuaHost) {
     this.host = host;
@@ -97,8 +104,8 @@ export class ScriptRunner {
     this.client.database = database;
     const isScript = 'sha' in what;
     const { busy } = context.server;
-    // The variables of a library are as its function has left them.
-    if (!isScript && busy.isFunction && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
+    // The variables of a library may be in use, and would keep what a run that has to start over has done to them.
+    if (!isScript && busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
     const rested = this.restedOver(view);
     if (rested !== undefined) this.client.database = rested.database;
     const before = rested?.resting.run.world as CallingScript | undefined;
@@ -113,11 +120,23 @@ export class ScriptRunner {
       if (!(thrown instanceof Resting)) throw thrown;
       // One script pauses at a time: this one starts over after the other.
       if (busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
-      this.rested = { view, resting: thrown, database: this.client.database };
+      this.rested = { view, what, resting: thrown, database: this.client.database };
       throw thrown;
     } finally {
       view.database = database;
     }
+  }
+
+  /** Resumes what has paused over this view, whatever has become of its name meanwhile; undefined: nothing has. */
+  resume(view: View, context: ScriptContext): Reply | undefined {
+    const { rested } = this;
+    if (rested?.view !== view) return undefined;
+    return this.run(
+      rested.what,
+      { view, context, isReadOnly: false, trace: (rested.resting.run.world as CallingScript).trace },
+      [],
+      [],
+    );
   }
 
   /**
@@ -125,16 +144,13 @@ export class ScriptRunner {
    * it in MONITOR.
    */
   trace(view: View, args: Args, { client, server }: ScriptContext): ScriptTrace {
-    const rested =
-      this.rested?.view === view ? (this.rested.resting.run.world as CallingScript | undefined) : undefined;
-    if (rested !== undefined) return rested.trace;
     const isShown = server.monitors.active && !view.isGiven;
     const trace = { line: isShown ? { client, args: args.copy() } : undefined, calls: [] };
     server.notify.keep(trace);
     return trace;
   }
 
-  private restedOver(view: View): ScriptRunner['rested'] {
+  private restedOver(view: View): Rested | undefined {
     const { rested } = this;
     if (rested?.view !== view) return undefined;
     this.rested = undefined;
