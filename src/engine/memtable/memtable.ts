@@ -336,6 +336,9 @@ export class Memtable {
     const mask = this.#slotMask;
     const wrap = (mask << 1) | 1;
     const words = this.arena.words;
+    let sum = 0;
+    // First without a branch on what is read: each wrong guess of the processor would end the reads that it has begun.
+    for (let i = 0; i < count; i++) sum ^= slots[((hashes[i] as number) & mask) << 1] as number;
     for (let i = 0; i < count; i++) {
       const hash = hashes[i] as number;
       let slot = (hash & mask) << 1;
@@ -344,7 +347,6 @@ export class Memtable {
     }
     const last = words.length - 1;
     let absent = 0;
-    let sum = 0;
     for (let i = 0; i < count; i++) {
       const place = places[i] as number;
       if (place === 0) hashes[absent++] = hashes[i] as number;

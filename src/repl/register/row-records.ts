@@ -186,13 +186,15 @@ export class RowRecords {
   touchExpected(): void {
     const { expected, expectedCount, index, numbers, width } = this;
     const mask = index.length - 1;
+    let sum = 0;
+    // First without a branch, as in `Memtable.touch`.
+    for (let i = 0; i < expectedCount; i++) sum += index[(expected[i] as number) & mask] as number;
     for (let i = 0; i < expectedCount; i++) {
       const wanted = expected[i] as number;
       let at = wanted & mask;
       while (index[at] !== 0 && !mayBe(index[at] as number, wanted)) at = (at + 1) & mask;
       expected[i] = (index[at] as number) & PLACE_MASK;
     }
-    let sum = 0;
     for (let i = 0; i < expectedCount; i++) {
       const place = expected[i] as number;
       if (place !== 0) sum += (numbers[(place - 1) * width] as number) + (numbers[place * width - 1] as number);
