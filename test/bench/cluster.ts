@@ -15,6 +15,7 @@ import { fixed, machine, markdownTable, median, rate } from './statistics.ts';
 
 const HELP = `npm run bench -- cluster [options]
   --rounds N       rounds of each row (default 3)
+  --warm N         rounds before them, in which the nodes' code for that row is compiled (default 1)
   --requests N     operations of one round at P1; at P16 four times as many (default 60000)
   --clients N      connections in all (default 50)
   --keys N         size of the key space (default 100000)
@@ -74,6 +75,7 @@ export async function run(words: readonly string[]): Promise<void> {
     args: words,
     options: {
       rounds: { type: 'string', default: '3' },
+      warm: { type: 'string', default: '1' },
       requests: { type: 'string', default: '60000' },
       clients: { type: 'string', default: '50' },
       keys: { type: 'string', default: '100000' },
@@ -122,15 +124,27 @@ export async function run(words: readonly string[]): Promise<void> {
       const requests = Number(values.requests) * (row.pipeline === 1 ? 1 : 4);
       const wanted = { ...row, ...load, keys: row.hot ? 1 : load.keys, requests };
       const samples = contenders.map((): Measured[] => []);
-      for (let round = 0; round < Number(values.rounds); round++) {
-        for (const [i, contender] of contenders.entries()) samples[i]?.push(await measureAll(contender, wanted));
+      for (let round = -Number(values.warm); round < Number(values.rounds); round++) {
+        for (const [i, contender] of contenders.entries()) {
+          const measured = await measureAll(contender, wanted);
+          if (round >= 0) samples[i]?.push(measured);
+        }
       }
       all.push({ row, samples });
-      for (const [i, contender] of contenders.entries()) lines.push(lineOf(row.name, contender.name, samples[i] ?? []));
+      for (const [i, { name }] of contenders.entries()) {
+        const others = samples[contenders.findIndex((each) => each.name === name.replace('kvorum', 'other'))];
+        const share =
+          others === undefined || others === samples[i] ? '' : fixed(cpuOf(samples[i] ?? []) / cpuOf(others), 2);
+        lines.push([...lineOf(row.name, name, samples[i] ?? []), share]);
+      }
     }
     const memory = nodes.map((node) => (residentBytes(node.pid) / 2 ** 20).toFixed(0));
-    console.log(markdownTable(['row', 'who', 'op/s', 'p50 ms', 'p99 ms', 'CPU µs/op, all servers'], lines));
-    console.log(`\nMedians of interleaved rounds. Resident memory of the nodes at the end: ${memory.join(', ')} MiB`);
+    console.log(
+      markdownTable(['row', 'who', 'op/s', 'p50 ms', 'p99 ms', 'CPU µs/op, all servers', 'share of the other'], lines),
+    );
+    console.log(
+      `\nMedians of interleaved rounds; a share is of the CPU in all of them. Resident memory of the nodes at the end: ${memory.join(', ')} MiB`,
+    );
     if (values.json !== undefined) writeFileSync(values.json, JSON.stringify(all, undefined, 1));
   } finally {
     await Promise.all(started.map((server) => server.stop()));
@@ -151,6 +165,11 @@ async function measureAll({ asked, servers }: Contender, load: Load): Promise<Me
     p99Ms: Math.max(...parts.map((part) => part.p99Ms)),
     cpuUs: used / (requests * asked.length),
   };
+}
+
+/** Not a median: flushes and compactions fall into a few of the rounds, and belong to the price. */
+function cpuOf(samples: readonly Measured[]): number {
+  return samples.reduce((sum, sample) => sum + sample.cpuUs, 0);
 }
 
 function lineOf(row: string, who: string, samples: readonly Measured[]): string[] {
