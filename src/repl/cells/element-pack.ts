@@ -14,7 +14,7 @@
  */
 
 import { assert } from '../../assert.ts';
-import { type Bytes, compareRanges, copyInto, EMPTY, pooledBytes, Viewer } from '../../bytes.ts';
+import { type Bytes, compareRanges, copyInto, copyOf, EMPTY, pooledBytes, Viewer } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { varintBytes, writeVarint } from '../../engine/varint.ts';
 import { readStamp } from '../rows/row-key.ts';
@@ -208,7 +208,7 @@ export class PackedElements implements ElementBase {
 
   /** A copy, for a walk that takes more than one turn. */
   copy(): PackedElements {
-    return new PackedElements(this.bytes.slice(this.start, this.limit), 0);
+    return new PackedElements(copyOf(this.bytes.subarray(this.start, this.limit)), 0);
   }
 
   find(tag: number, key: Uint8Array): Uint8Array | undefined {
