@@ -7,10 +7,11 @@ import { writeFileSync } from 'node:fs';
 
 import { commandLine } from '../support/command-line.ts';
 import { startCluster } from '../support/cluster-process.ts';
-import { redisServerVersion, startRedis } from '../support/redis-process.ts';
+import { redisServerVersion } from '../support/redis-process.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { cpuUs, residentBytes } from './process-cpu.ts';
 import { type Load, measure, type Measured, type Workload } from './redis-benchmark.ts';
+import { startReference } from './reference.ts';
 import { fixed, machine, markdownTable, median, rate } from './statistics.ts';
 
 const HELP = `npm run bench -- cluster [options]
@@ -89,7 +90,6 @@ export async function run(words: readonly string[]): Promise<void> {
   });
   const count = Number(values.nodes);
   const flags = ['--appendfsync', values.appendfsync];
-  const redisFlags = ['--appendonly', 'yes', '--auto-aof-rewrite-percentage', '0', ...flags];
   console.log(`${await machine()}; redis-server ${redisServerVersion() ?? 'missing'}`);
   console.log(`${values.clients} clients, ${values.keys} keys, ${values.bytes}-byte values, ${flags.join(' ')}\n`);
   const started: { stop(): Promise<unknown> }[] = [];
@@ -99,7 +99,7 @@ export async function run(words: readonly string[]): Promise<void> {
     const filled: ServerProcess[] = [];
     if (values.beside === undefined) {
       const redis: ServerProcess[] = [];
-      for (let i = 0; i < count; i++) started.push((redis[i] = await startRedis({ flags: redisFlags })));
+      for (let i = 0; i < count; i++) started.push((redis[i] = await startReference(flags)));
       contenders.push({ name: 'redis', asked: redis.slice(0, 1), servers: redis.slice(0, 1) });
       contenders.push({ name: `${count} redis`, asked: redis, servers: redis });
       filled.push(...redis);

@@ -1,5 +1,5 @@
 /**
- * A job queue: BullMQ adds jobs, 50 at a time, and then works them off with 50 workers. At redis-server, one node, and three nodes with
+ * A job queue: BullMQ adds jobs, 50 at a time, and then works them off with 50 workers. At redis-server without and with a log, one node, and three nodes with
  * and without a hash tag; they take turns, round by round, and medians are printed.
  */
 
@@ -8,6 +8,7 @@ import { startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { startRedis } from '../support/redis-process.ts';
 import { startKvorum } from '../support/server-process.ts';
+import { startReference } from './reference.ts';
 import { fixed, machine, markdownTable, median, rate, ratios } from './statistics.ts';
 
 const HELP = `npm run bench -- queue [options]
@@ -64,6 +65,7 @@ export async function run(words: readonly string[]): Promise<void> {
   try {
     const contenders = [
       { name: 'redis-server', prefix: 'bull', port: kept(await startRedis()).port },
+      { name: 'with a log', prefix: 'bull', port: kept(await startReference(['--appendfsync', 'everysec'])).port },
       { name: 'one node', prefix: 'bull', port: kept(await startKvorum()).port },
       { name: 'three nodes', prefix: 'bull', port: kept(await startCluster({ nodes: 3 })).node(0).port },
       { name: 'three nodes, one hash tag', prefix: '{b}', port: kept(await startCluster({ nodes: 3 })).node(0).port },

@@ -7,8 +7,8 @@
 import { writeFileSync } from 'node:fs';
 
 import { commandLine } from '../support/command-line.ts';
-import { redisServerVersion, startRedis } from '../support/redis-process.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { BESIDE_HELP, referenceText, startReference } from './reference.ts';
 import { residentBytes } from './process-cpu.ts';
 import { type Load, measure, type Measured, type Workload, WORKLOADS } from './redis-benchmark.ts';
 import { fixed, machine, markdownTable, median, rate, ratios } from './statistics.ts';
@@ -20,6 +20,7 @@ const HELP = `npm run bench -- single [options]
   --keys N         size of the key space (default 100000)
   --bytes N        size of a value (default 100)
   --only LIST      rows, as set,get,p1,p16,everysec,always (default all)
+${BESIDE_HELP}
   --json FILE      also writes every single measurement
 `;
 
@@ -67,9 +68,9 @@ function chosenRows(only: string | undefined): BenchRow[] {
   return rows;
 }
 
-async function startPair(fsync: Fsync): Promise<Pair> {
+async function startPair(fsync: Fsync, beside: string | undefined): Promise<Pair> {
   const flags = ['--appendfsync', fsync];
-  const redis = await startRedis({ flags: ['--appendonly', 'yes', '--auto-aof-rewrite-percentage', '0', ...flags] });
+  const redis = await startReference(flags, beside);
   try {
     return { redis, kvorum: await startKvorum({ flags }) };
   } catch (error) {
@@ -88,6 +89,7 @@ export async function run(words: readonly string[]): Promise<void> {
       keys: { type: 'string', default: '100000' },
       bytes: { type: 'string', default: '100' },
       only: { type: 'string' },
+      beside: { type: 'string' },
       json: { type: 'string' },
     },
   });
@@ -98,12 +100,12 @@ export async function run(words: readonly string[]): Promise<void> {
   };
   const rows = chosenRows(values.only);
   const all: Samples[] = [];
-  console.log(`${await machine()}; redis-server ${redisServerVersion() ?? 'missing'}`);
+  console.log(`${await machine()}; ${referenceText(values.beside)}`);
   console.log(`${load.clients} clients, ${load.keys} keys, ${load.valueBytes}-byte values, ${values.rounds} rounds\n`);
   for (const fsync of ['everysec', 'always'] as const) {
     const chosen = rows.filter((row) => row.fsync === fsync);
     if (chosen.length === 0) continue;
-    const pair = await startPair(fsync);
+    const pair = await startPair(fsync, values.beside);
     try {
       await fill(pair, load);
       for (const row of chosen) {

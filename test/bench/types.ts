@@ -8,8 +8,8 @@ import { writeFileSync } from 'node:fs';
 import { commandLine } from '../support/command-line.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { redisServerVersion, startRedis } from '../support/redis-process.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { BESIDE_HELP, referenceText, startReference } from './reference.ts';
 import { cpuUs } from './process-cpu.ts';
 import { type Measured, measureWords, type Shape } from './redis-benchmark.ts';
 import { fixed, machine, markdownTable, median, rate, ratios } from './statistics.ts';
@@ -24,6 +24,7 @@ const HELP = `npm run bench -- types [options]
   --keys N         random keys and members below N, as redis-benchmark's -r (default 0: none; with nodes 10000)
   --bytes N        size of a value (default 3, as redis-benchmark's)
   --only LIST      lines, as lpush,zadd,p1,p16 (default all)
+${BESIDE_HELP}
   --json FILE      also writes every single measurement
 `;
 
@@ -60,6 +61,7 @@ export async function run(words: readonly string[]): Promise<void> {
       keys: { type: 'string' },
       bytes: { type: 'string', default: '3' },
       only: { type: 'string', default: '' },
+      beside: { type: 'string' },
       json: { type: 'string' },
     },
   });
@@ -71,14 +73,14 @@ export async function run(words: readonly string[]): Promise<void> {
     valueBytes: Number(values.bytes),
   };
   const requests = Number(values.requests ?? (isCluster ? 20_000 : 50_000));
-  console.log(`${await machine()}; redis-server ${redisServerVersion() ?? 'missing'}`);
+  console.log(`${await machine()}; ${referenceText(values.beside)}`);
   console.log(
     `${nodes} node(s), ${shape.clients} clients, -r ${shape.keys}, -d ${shape.valueBytes}, ${values.rounds} rounds\n`,
   );
   const all: Samples[] = [];
   const started: { stop(): Promise<unknown> }[] = [];
   try {
-    const contenders = await startContenders(nodes, started);
+    const contenders = await startContenders(nodes, values.beside, started);
     for (const { line, pipeline } of chosen(isCluster ? CLUSTER_LINES : ONE_NODE_LINES, values.only)) {
       const count = Math.ceil((requests * (pipeline === 1 ? 1 : 4) * (line.share ?? 100)) / 100);
       const samples = await sample(contenders, line, { ...shape, pipeline, requests: count }, Number(values.rounds));
@@ -94,10 +96,11 @@ export async function run(words: readonly string[]): Promise<void> {
 
 async function startContenders(
   nodes: number,
+  beside: string | undefined,
   started: { stop(): Promise<unknown> }[],
 ): Promise<readonly [Contender, Contender]> {
   const flags = ['--appendfsync', 'everysec'];
-  const redis = await startRedis({ flags: ['--appendonly', 'yes', '--auto-aof-rewrite-percentage', '0', ...flags] });
+  const redis = await startReference(flags, beside);
   started.push(redis);
   const name = 'kvorum';
   const reference = { name: 'redis', asked: [redis], servers: [redis] };
