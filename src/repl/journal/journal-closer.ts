@@ -1,5 +1,6 @@
 /** Closes journals that this node does not write, or no longer: those of dead nodes, and those that were left open. */
 
+import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
 import { decodeJournal, encodeJournal, nearerToClosed } from './journal-state.ts';
 import type { Version } from '../register/version.ts';
@@ -14,9 +15,15 @@ const MOST_CALM = 4_096;
 /** Steps in which a journal is closed, with those that fail. */
 const MOST_STEPS = 12;
 
+/** Steps that fail one after another before every second one goes without this node's promise. */
+const STEPS_WITH_SELF = 3;
+
 export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
 
 export interface CloserWorld {
+  readonly view: Pick<ClusterView, 'owners' | 'self' | 'isHealthy'>;
+  /** As `OwnerJournals.abstaining`. */
+  readonly abstaining: Set<number>;
   nowMs(): number;
   /** Whether this node writes the journal with this home, or is about to. */
   isOwn(home: number): boolean;
@@ -60,9 +67,11 @@ export class JournalCloser {
     /** The entry that is known to be chosen. */
     let known: Version | undefined;
     let isOver = false;
+    let failed = 0;
     for (let tries = 0; !isOver && tries < MOST_STEPS && !this.world.isOwn(home); tries++) {
       let proposed: Version | undefined;
       const before = known;
+      if (failed >= STEPS_WITH_SELF && failed % 2 === 1) this.abstain(home);
       const outcome = await this.world.change(home, (state, ballot) => {
         proposed = undefined;
         const journal = decodeJournal(state);
@@ -73,9 +82,21 @@ export class JournalCloser {
         if (next.isOpen) proposed = ballot;
         return encodeJournal(next, ballot);
       });
+      this.world.abstaining.delete(home);
+      failed = outcome.kind === 'done' ? 0 : failed + 1;
       known = outcome.kind === 'done' ? proposed : undefined;
       if (outcome.kind !== 'done') isOver = false;
     }
     return wasOpen;
+  }
+
+  /**
+   * This node alone may have taken an entry again that the others refuse for good, since one of them has seen the journal closed and
+   * they have changed its rows (`EntryRows.canRepeat`). Its version is the highest, so only a majority without this node finds theirs.
+   */
+  private abstain(home: number): void {
+    const { view, abstaining } = this.world;
+    const others = view.owners(home).current.filter((member) => member !== view.self);
+    if (others.length >= 2 && others.every((member) => view.isHealthy(member))) abstaining.add(home);
   }
 }

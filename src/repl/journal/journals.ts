@@ -135,6 +135,8 @@ export class Journals implements RowJournals {
       until: (ms, isSo) => this.untilAsked(ms, isSo),
     });
     this.closer = new JournalCloser({
+      view,
+      abstaining: owner.journals.abstaining,
       nowMs: () => this.nowMs(),
       isOwn: (home) => this.kept.has(home),
       change: (home, change) => this.change(home, change),

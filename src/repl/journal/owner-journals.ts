@@ -79,6 +79,8 @@ export class OwnerJournals implements RowListener {
   /** Slots below this one are known not to be the home of another wide journal. */
   private homesKnown = 0;
   private isWriting = false;
+  /** Homes of journals for which this owner promises nothing at the moment, as if it were away (journal-closer.ts). */
+  readonly abstaining = new Set<number>();
   /** Somebody waits for rows of the slot, whose journal was opened by this change. Set by who can have it closed. */
   wanted: (slot: number, id: Version) => void = () => undefined;
   /** Somebody waits for the pending entry of the journal with this home. Set by the same. */

@@ -41,6 +41,7 @@ import { HeldRows } from './held-rows.ts';
 import type { Hlc } from '../register/hlc.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import {
+  isJournalRow,
   isMarkRow,
   slotOfRow,
   type OwnerAnswer,
@@ -529,7 +530,8 @@ export class Owner {
       return;
     }
     // A change that could not be written here had better not begin: its outcome would be unknown.
-    if (this.store.refusal !== undefined) {
+    const abstains = isJournalRow(request.row) && this.journals.abstaining.has(slotOfRow(request.row));
+    if (this.store.refusal !== undefined || abstains) {
       this.counts.refused++;
       answer(REFUSED);
       return;

@@ -21,6 +21,8 @@ export interface Mutant extends Patch {
   readonly schedule?: ScheduleName;
   /** The first seed from 1 on that catches it; found anew with `npm run sim -- --mutant all --seeds 200`. */
   readonly seed: number;
+  /** As `--slots`, if the seed needs it. */
+  readonly slots?: number;
 }
 
 const crashing = { appendfsync: 'always', powerCuts: true, kills: true, fullDisks: false, joins: false } as const;
@@ -399,6 +401,16 @@ export const mutants = {
     swarm: {},
     schedule: 'journalAmongDirect',
     seed: 9,
+  },
+  closesOnlyWithItself: {
+    why: 'a node proposes for ever an entry that only it has taken again, and that the others have gone beyond',
+    file: 'repl/journal/journal-closer.js',
+    find: 'abstaining.add(home);',
+    replace: ';',
+    nodes: 3,
+    swarm: {},
+    seed: 303_761,
+    slots: 256,
   },
   repairsAtAMajority: {
     why: 'a repair builds on the first owners that answer, and overwrites a write that only the last one has',
