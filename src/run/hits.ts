@@ -1,4 +1,4 @@
-/** What a read of this node's own rows leaves behind: its hits and misses are counted, and rows that it found past their deadline end. */
+/** What a read leaves behind: its hits and misses are counted, and rows of this node alone that it found past their deadline end. */
 
 import { EngineError } from '../engine/engine-error.ts';
 import type { Row } from '../repl/rows/row.ts';

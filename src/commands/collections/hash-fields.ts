@@ -158,7 +158,7 @@ class LiveSteps implements ElementSteps {
   }
 }
 
-/** The element key of the field in word i, copied. */
+/** The element key of the field in word i: no view of the words, but perhaps shared with other commands. */
 export function fieldKeyAt(args: Args, i: number): Bytes {
   return recurringKey(args.bytes, args.starts[i] as number, args.ends[i] as number);
 }

@@ -34,7 +34,6 @@ import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
 import { loneRowNameOf, rowNameOf } from '../../repl/coordinator/row-namer.ts';
 import type { Version } from '../../repl/register/version.ts';
 import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import { isWrite } from '../../commands/command.ts';
 import type { AnyCommand, Client } from '../client.ts';
@@ -46,6 +45,7 @@ import { type Beyond, type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from 
 import { ClusterTransactions } from './cluster-transactions.ts';
 import { FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED, WRITTEN_IN_PART } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, planExec } from './exec-run.ts';
+import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
 import { unknownCommand } from '../refusals.ts';
@@ -239,11 +239,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
 
   // --- for runs ----------------------------------------------------------------------------------------------------
 
-  countHits({ rows, rowCount }: View = this.handler.view): void {
-    for (let i = 0; i < rowCount; i++) {
-      if ((rows[i] as Row).live) this.server.keyspaceHits++;
-      else this.server.keyspaceMisses++;
-    }
+  countHits(view: View = this.handler.view): void {
+    countHits(this.server, view);
   }
 
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void {
