@@ -123,6 +123,16 @@ test('a stamp given elsewhere is noted up to the bound ahead of the wall clock, 
   assert.ok(persisted >= ahead);
 });
 
+test('the bound for stamps given elsewhere follows a wall clock that is set back', () => {
+  let wall = 1_000_000;
+  const clock = new Hlc({ wallMs: () => wall, ceiling: 0, persist: () => undefined });
+  const stamp = (wall + 1) * STAMPS_PER_MS;
+  assert.equal(clock.observe(stamp), true);
+  wall -= 60_000;
+  clock.keepAhead();
+  assert.equal(clock.observe(stamp + STAMPS_PER_MS), false);
+});
+
 test('a stamp above a ceiling that cannot be raised in time is refused for now', () => {
   const wall = 1_000_000;
   const waiting: (() => void)[] = [];

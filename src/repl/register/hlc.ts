@@ -133,6 +133,8 @@ export class Hlc {
 
   /** Persists a higher ceiling when the clock gets near it; to be called from a timer. */
   keepAhead(): void {
+    // The wall clock may have been set back.
+    this.nearEnough = 0;
     const wall = Math.max(this.last, this.wallMs() * STAMPS_PER_MS);
     if (wall + this.ceilingMarginMs * STAMPS_PER_MS > this.ceiling) this.tryToRaise();
   }
