@@ -69,6 +69,22 @@ for (const [when, written, answer] of [
   });
 }
 
+for (const [who, modified, closings] of [
+  ['a move or a repair', OPEN.id, [[SLOT, OPEN.id]]],
+  ['its writer', ballot(9), []],
+] as const) {
+  void test(`an owner that cannot take an open journal from ${who} asks ${closings.length} times to close it`, async () => {
+    const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
+    const wanted: [number, Version][] = [];
+    owner.journals.wanted = (home, id) => void wanted.push([home, id]);
+    assert.equal(accept(owner, ROW, stringState('later', ballot(3)), ballot(3)), 'accepted');
+    const state = encodeJournal({ ...OPEN, last: undefined }, modified);
+    assert.equal(accept(owner, journalRowOf(SLOT), state, ballot(9)), 'need');
+    assert.deepEqual(wanted, closings);
+    await owner.close();
+  });
+}
+
 void test('an entry keeps its first version, however often it is proposed again', () => {
   let journal = OPEN;
   for (let count = 10; count < 10 + 3 * MOST_PAST; count++) journal = nearerToClosed(journal, undefined, ballot(count));

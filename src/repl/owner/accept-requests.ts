@@ -166,11 +166,15 @@ export class AcceptRequests {
     const { row, ballot, value } = request;
     const slot = slotOfRow(row);
     if (state === undefined || promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return true;
+    const journal = decodeJournal(value);
     const hindrance = journals.learn(slot)
-      ? journals.prepare(slot, decodeJournal(value), (each) => this.options.votesOn(each, epoch))
+      ? journals.prepare(slot, journal, (each) => this.options.votesOn(each, epoch))
       : journals.load(slot);
-    if (hindrance === 'lacking') answer(NEED);
-    else if (hindrance === undefined) {
+    if (hindrance === 'lacking') {
+      // Moves and repairs propose a state as they found it, until it is taken: this owner may never take it while it is open.
+      if (journal?.isOpen === true && !equalVersions(state.modified, ballot)) journals.wanted(slot, journal.id);
+      answer(NEED);
+    } else if (hindrance === undefined) {
       if (rows.lookUp(row) !== lookup.MISS) return true;
       if (group === undefined) deferred.fetch(request, epoch, answer);
     } else if (group === undefined) deferred.until(request, epoch, answer, hindrance);

@@ -412,6 +412,16 @@ export const mutants = {
     seed: 303_761,
     slots: 256,
   },
+  leavesRefusedJournalOpen: {
+    why: 'a move proposes for ever an open journal that one of the two owners who are left cannot take',
+    file: 'repl/owner/accept-requests.js',
+    find: 'journals.wanted(slot, journal.id);',
+    replace: ';',
+    nodes: 3,
+    swarm: {},
+    seed: 310_517,
+    slots: 256,
+  },
   repairsAtAMajority: {
     why: 'a repair builds on the first owners that answer, and overwrites a write that only the last one has',
     file: 'repl/register/register-attempt.js',
