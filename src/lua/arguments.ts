@@ -4,7 +4,7 @@ import { numberText } from './number-text.ts';
 import { fail, toNumber, typeName } from './operators.ts';
 import { run } from './run-state.ts';
 import { siteAt } from './sites.ts';
-import { CALLS_BACK, LuaFunction, LuaTable, type LuaValue, type Pausable, type Plain, SINGLE } from './values.ts';
+import { LuaFunction, LuaTable, type LuaValue, type Pausable, type Plain, SINGLE } from './values.ts';
 
 /** Fails with the name that the caller uses for the function. */
 export function argumentError(i: number, why: string): never {
@@ -74,7 +74,7 @@ export function single(plain: Plain): LuaFunction {
 /** A library function that runs code of the script. */
 export function calling(plain: Plain, pausable?: Pausable): LuaFunction {
   const made = new LuaFunction(plain, pausable);
-  CALLS_BACK.add(made);
+  made.callsBack = true;
   return made;
 }
 

@@ -14,7 +14,7 @@ import { isNumber } from './numbers-known.ts';
 import { isMulti } from './parser.ts';
 import type { Operand, Sites } from './sites.ts';
 import type { Binary, Call, Expression, FunctionBody, Global, Index, Table, Variable } from './syntax.ts';
-import { CALLS_BACK, FEW_KEYS, LuaFunction, LuaTable, type LuaValue, SINGLE } from './values.ts';
+import { FEW_KEYS, LuaFunction, LuaTable, type LuaValue, SINGLE } from './values.ts';
 
 /** What all functions of a chunk share while they are compiled. */
 export interface ChunkText {
@@ -417,9 +417,9 @@ export class ExpressionWriter {
       const name: Operand | undefined = method === undefined ? this.describe(callee) : { what: 'method', name: method };
       const site = this.chunk.sites.add(line, [name], true);
       const isKnown = constant instanceof LuaFunction;
-      const isAlwaysPlain = !this.isPausable || (isKnown && !CALLS_BACK.has(constant));
+      const isAlwaysPlain = !this.isPausable || (isKnown && !constant.callsBack);
       if (!isAlwaysPlain || !isKnown) this.home.isBrief = false;
-      if (isKnown && CALLS_BACK.has(constant)) this.home.isBrief = false;
+      if (isKnown && constant.callsBack) this.home.isBrief = false;
       const apply = (more: string): string => {
         const all = [...given, more].filter(Boolean).join();
         if (isKnown && isAlwaysPlain) {
@@ -427,7 +427,9 @@ export class ExpressionWriter {
         }
         if (!this.isPausable)
           return `(${target} instanceof LuaFunction?${target}:callable(${target},${site})).plain(${all})`;
-        const now = as === 'tail' ? `(run.tail=m.pausable(${all}),TAIL)` : `yield m.pausable(${all})`;
+        // A function of a library never takes the place of its caller, whose line `error` may ask for.
+        const steps = `m.pausable(${all})`;
+        const now = as === 'tail' ? `(run.tail=${steps},m.callsBack?yield run.tail:TAIL)` : `yield ${steps}`;
         const found = isKnown ? target : `${target} instanceof LuaFunction?${target}:callable(${target},${site})`;
         return `((m=${found}).pausable===undefined?m.plain(${all}):${now})`;
       };

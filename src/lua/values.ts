@@ -24,8 +24,10 @@ export const NONE: readonly LuaValue[] = Object.freeze([]);
 export class LuaFunction {
   /** Runs it to its end. */
   readonly plain: Plain;
-  /** Runs it so that it can pause; undefined: `plain` is short. Only functions in `CALLS_BACK` may change it. */
+  /** Runs it so that it can pause; undefined: `plain` is short. Only a function that `callsBack` may change it. */
   pausable: Pausable | undefined;
+  /** It is of a library, and may run code of the script, or pause. */
+  callsBack = false;
   /** As `plain`, for a call whose results nobody takes; of some functions of libraries. */
   forEffect: Plain | undefined = undefined;
 
@@ -56,9 +58,6 @@ export class Coroutine {
 
 /** Functions of libraries that always return one value. */
 export const SINGLE: WeakSet<LuaFunction> = new WeakSet();
-
-/** Functions of libraries that may run code of the script, or pause. */
-export const CALLS_BACK: WeakSet<LuaFunction> = new WeakSet();
 
 /** Light userdata. */
 export class Pointer {
