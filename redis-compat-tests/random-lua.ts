@@ -102,9 +102,11 @@ class Lane {
     const start = performance.now();
     for (let restartMs = start + PATIENCE_MS; restartMs - start < READY_MS; await sleep(50)) {
       const connection = await TestConnection.open(port).catch(() => undefined);
-      const [, ...replies] = (await connection?.sendAll([['SCRIPT', 'KILL'], ...greeting], PATIENCE_MS)) ?? [];
+      const replies = (await connection?.sendAll(greeting, PATIENCE_MS)) ?? [];
       const isReady = replies.every(({ kind }) => kind === 'array' || kind === 'map' || kind === 'simple');
       if (connection !== undefined && isReady) return connection;
+      // Only now: a server that answers may be in the middle of the other lane's script.
+      await connection?.sendAll([['SCRIPT', 'KILL']], PATIENCE_MS);
       connection?.close();
       if (performance.now() < restartMs) continue;
       // Some scripts cannot be ended otherwise.
