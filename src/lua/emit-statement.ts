@@ -68,6 +68,17 @@ class FunctionWriter extends ExpressionWriter {
     return this.isPausable ? `if(--run.fuel<0&&run.isDue(${site}))yield;` : `if(--run.fuel<0)run.look(${site});`;
   }
 
+  /**
+   * In a loop that may yield V8 keeps all numbers in boxes, and takes five times as long. So one that has no other reason to yield is
+   * left whenever the fuel is used up, and entered again.
+   */
+  private loop([start, isOn, next]: readonly [string, string, string], body: string, line: number): string {
+    if (!this.isPausable || `${isOn}${body}`.includes('yield'))
+      return `for(${start};${isOn};${next}){${body}${this.fuel(line)}}`;
+    const rounds = `for(;${isOn};${next}){${body}if(--run.fuel<0){${next};isOver=false;break}}`;
+    return `for(${start};;){let isOver=true;${rounds}if(isOver)break;if(run.isDue(${this.chunk.sites.add(line)}))yield}`;
+  }
+
   private declaration(variable: Variable, value: string): string {
     return `let v${variable.id}=${isBoxed(variable) ? `{v:${value}}` : value};`;
   }
@@ -94,7 +105,7 @@ class FunctionWriter extends ExpressionWriter {
         return `{${this.block(statement.block)}}`;
       case 'while': {
         const condition = this.within(() => this.condition(statement.condition));
-        return `while(${condition}){${this.block(statement.block)}${this.fuel(statement.line)}}`;
+        return this.loop(['', condition, ''], this.block(statement.block), statement.line);
       }
       case 'repeat': {
         const last = statement.block.at(-1)?.kind;
@@ -248,7 +259,7 @@ class FunctionWriter extends ExpressionWriter {
       ? `${counter}=${first},n${id}=${last},s${id}=${by}`
       : // As in Lua, which takes a step back before the first one.
         `a${id}=${first},n${id}=${last},s${id}=${by},${counter}=a${id}-s${id}+s${id}`;
-    return `${head}for(let ${start};${isOn};${next}){${body}${this.fuel(line)}}`;
+    return head + this.loop([`let ${start}`, isOn, next], body, line);
   }
 
   /** `pairs` and `ipairs` are known to the loop, which then calls nothing. */
