@@ -142,7 +142,7 @@ function subcommand(
 
 function call(view: View, args: Args, context: ServerContext, isReadOnly: boolean): Reply {
   const { functions, scripts } = context.server;
-  const resumed = scripts.runner.resume(view, context);
+  const resumed = scripts.runner.resume(view);
   if (resumed !== undefined) return resumed;
   const trace = scripts.runner.trace(view, args, context);
   if (!view.isGiven) functions.followView(view);

@@ -161,7 +161,7 @@ function subcommand(
 
 function evaluate(view: View, args: Args, context: ServerContext, isBySha: boolean, isReadOnly: boolean): Reply {
   const { scripts } = context.server;
-  const resumed = scripts.runner.resume(view, context);
+  const resumed = scripts.runner.resume(view);
   if (resumed !== undefined) return resumed;
   const trace = scripts.runner.trace(view, args, context);
   const keyCount = keyCountOf(args);

@@ -70,7 +70,7 @@ export interface ScriptCall {
 
 interface Rested {
   readonly view: View;
-  readonly what: Script | LibraryFunction;
+  readonly client: Client;
   readonly resting: Resting;
   readonly database: number;
 }
@@ -88,55 +88,50 @@ export class ScriptRunner {
     this.host = host;
   }
 
-  /** Runs a script or function, or resumes the one that has paused over this view. Throws `Miss`, `Resting`. */
+  /** Runs a script or function. Throws `Miss`, `Resting`. */
   run(what: Script | LibraryFunction, call: ScriptCall, keys: readonly string[], argv: readonly string[]): Reply {
     const { view, context } = call;
-    const { database } = view;
-    this.commands ??= new ScriptCommands(context.server);
-    this.client ??= new Client({
-      id: 0,
-      server: context.server,
-      connection: NO_CONNECTION,
-      nowMs: 0,
-      authenticated: true,
-    });
+    const { server } = context;
+    this.commands ??= new ScriptCommands(server);
+    this.client ??= new Client({ id: 0, server, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
     this.client.isOfScript = true;
-    this.client.database = database;
+    this.client.database = view.database;
     const isScript = 'sha' in what;
-    const { busy } = context.server;
     // The variables of a library may be in use, and would keep what a run that has to start over has done to them.
-    if (!isScript && busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
-    const rested = this.restedOver(view);
-    if (rested !== undefined) this.client.database = rested.database;
-    const before = rested?.resting.run.world as CallingScript | undefined;
-    const world = before ?? new CallingScript(this.client, call, keys, this.commands);
+    if (!isScript) giveWay(server.busy, view);
+    const world = new CallingScript(this.client, call, keys, this.commands);
+    const { database } = view;
     try {
-      let reply: Reply;
-      if (rested !== undefined) reply = this.host.resume(rested.resting);
-      else if (isScript) reply = this.host.run(what, keys, argv, world);
-      else reply = this.host.runFunction(what, keys, argv, world);
-      return reply;
+      return isScript ? this.host.run(what, keys, argv, world) : this.host.runFunction(what, keys, argv, world);
     } catch (thrown) {
-      if (!(thrown instanceof Resting)) throw thrown;
       // One script pauses at a time: this one starts over after the other.
-      if (busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
-      this.rested = { view, what, resting: thrown, database: this.client.database };
-      throw thrown;
+      if (thrown instanceof Resting) giveWay(server.busy, view);
+      throw this.noted(thrown, view, this.client);
     } finally {
       view.database = database;
     }
   }
 
-  /** Resumes what has paused over this view, whatever has become of its name meanwhile; undefined: nothing has. */
-  resume(view: View, context: ScriptContext): Reply | undefined {
+  /** Resumes what has paused over this view, whatever has become of its name meanwhile; undefined: nothing has. Throws as `run`. */
+  resume(view: View): Reply | undefined {
     const { rested } = this;
     if (rested?.view !== view) return undefined;
-    return this.run(
-      rested.what,
-      { view, context, isReadOnly: false, trace: (rested.resting.run.world as CallingScript).trace },
-      [],
-      [],
-    );
+    this.rested = undefined;
+    rested.client.database = rested.database;
+    const { database } = view;
+    try {
+      return this.host.resume(rested.resting);
+    } catch (thrown) {
+      throw this.noted(thrown, view, rested.client);
+    } finally {
+      view.database = database;
+    }
+  }
+
+  /** Remembers the script, if what it has thrown says that it pauses. */
+  private noted(thrown: unknown, view: View, client: Client): unknown {
+    if (thrown instanceof Resting) this.rested = { view, client, resting: thrown, database: client.database };
+    return thrown;
   }
 
   /**
@@ -149,13 +144,11 @@ export class ScriptRunner {
     server.notify.keep(trace);
     return trace;
   }
+}
 
-  private restedOver(view: View): Rested | undefined {
-    const { rested } = this;
-    if (rested?.view !== view) return undefined;
-    this.rested = undefined;
-    return rested;
-  }
+/** Throws `ScriptInTheWay` if a script pauses over another view. */
+function giveWay(busy: BusyScript, view: View): void {
+  if (busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
 }
 
 /** Whether a read of streams asks to wait. Invalid words are reported when it runs. */
@@ -178,7 +171,7 @@ class CallingScript implements ScriptWorld {
   private readonly view: View;
   private readonly context: ScriptContext;
   private readonly isReadOnly: boolean;
-  readonly trace: ScriptTrace;
+  private readonly trace: ScriptTrace;
   private readonly commands: ScriptCommands;
   /** The keys that the caller declared. */
   private readonly keys: readonly string[];
