@@ -67,9 +67,17 @@ function shortText(b: Uint8Array, i: number, length: number): string {
       return characters(b[i] as number, b[i + 1] as number);
     case 3:
       return characters(b[i] as number, b[i + 1] as number, b[i + 2] as number);
+    case 4:
+      return characters(b[i] as number, b[i + 1] as number, b[i + 2] as number, b[i + 3] as number);
     default: {
-      const four = characters(b[i] as number, b[i + 1] as number, b[i + 2] as number, b[i + 3] as number);
-      return length === 4 ? four : four + shortText(b, i + 4, length - 4);
+      const five = characters(
+        b[i] as number,
+        b[i + 1] as number,
+        b[i + 2] as number,
+        b[i + 3] as number,
+        b[i + 4] as number,
+      );
+      return length === 5 ? five : five + shortText(b, i + 5, length - 5);
     }
   }
 }

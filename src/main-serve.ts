@@ -23,6 +23,7 @@ import { importAtStart } from './node/start-import.ts';
 import { readMachine } from './node/machine.ts';
 import { CONTENT_TYPE } from './server/metrics/exposition.ts';
 import { keepPrintsSecret } from './repl/register/row-records.ts';
+import { warmUpLua } from './run/scripts/lua-warm-up.ts';
 import { NodeDisk } from './env/disk.ts';
 
 /** Where a process in the background writes its id unless `pidfile` says otherwise. */
@@ -123,6 +124,7 @@ class Service {
     tuneV8();
     const env = createNodeEnv({ log });
     keepPrintsSecret(env.random);
+    warmUpLua(env.clock);
     env.disk.makeDirectory(config.get('dir'));
     await boundClients(config, readFileLimit(), log);
     this.lock = await lockDirectory(config.get('dir'));

@@ -2,6 +2,7 @@
  * Lua scripts beside the real redis-server: loops, strings, sorting, cjson, cmsgpack and many `redis.call`. The servers
  * take turns; medians of the time until the reply are printed, and of the processor's time of the thread that runs
  * scripts. The ratios are those of the latter: on a busy machine the former tells mostly how long a server had to wait.
+ * Then what others notice of scripts: script-waits.ts.
  */
 
 import { readFileSync } from 'node:fs';
@@ -9,11 +10,12 @@ import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { startRedis } from '../support/redis-process.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { printWaits } from './script-waits.ts';
 import { fixed, machine, markdownTable, median, ratios } from './statistics.ts';
 
 const HELP = `npm run bench -- scripts [options]
   --rounds N       runs of each script at each server (default 15)
-  --only TEXT      scripts whose name contains this
+  --only TEXT      scripts whose name contains this; "waits": only the first run of a script, and others beside a long one
 `;
 
 /** Some 100 kB as JSON. */
@@ -67,16 +69,21 @@ export async function run(words: readonly string[]): Promise<void> {
     { args: words, options: { rounds: { type: 'string', default: '15' }, only: { type: 'string', default: '' } } },
     ['rounds'],
   );
+  console.log(await machine());
+  if (values.only !== 'waits') await compare(values.only, Number(values.rounds));
+  if ('waits'.includes(values.only)) await printWaits();
+}
+
+async function compare(only: string, rounds: number): Promise<void> {
   const servers = await Promise.all([startRedis(), startKvorum()]);
   const clients = await Promise.all(servers.map(({ port }) => RawClient.connect({ port })));
   const rows: string[][] = [];
   const all: number[] = [];
-  console.log(await machine());
   try {
     for (const [name, script] of Object.entries(SCRIPTS)) {
-      if (!name.includes(values.only)) continue;
+      if (!name.includes(only)) continue;
       const samples = servers.map((): Samples => ({ elapsedMs: [], cpuMs: [] }));
-      for (let round = 0; round < Number(values.rounds); round++) {
+      for (let round = 0; round < rounds; round++) {
         const replies: string[] = [];
         for (const [i, server] of servers.entries()) {
           replies.push(await measure(clients[i] as RawClient, server, script, samples[i] as Samples));

@@ -15,7 +15,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */
-const PLAIN_MS = 7;
+const PLAIN_MS = 6;
 
 /** The same by the clock, if the process gets little of the processor. */
 const MAX_PLAIN_MS = 100;
@@ -24,7 +24,7 @@ const MAX_PLAIN_MS = 100;
 const BRIEF_US = 1_000;
 
 /** How long a pausing script runs in between. */
-const SLICE_MS = 2;
+const SLICE_MS = 1;
 
 /** How long a script may run on where it cannot pause, once it should. */
 const STUCK_MS = 5_000;
