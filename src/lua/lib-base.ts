@@ -249,7 +249,7 @@ const next = new LuaFunction(function next(given, key) {
 const inext = new LuaFunction(function inext(given, position) {
   const i = int(position, 2, arguments.length) + 1;
   const value = table(given, 1, arguments.length).get(i);
-  return value === undefined ? undefined : [i, value];
+  return value === undefined ? NONE : [i, value];
 });
 
 iterators.next = next;

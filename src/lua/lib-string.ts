@@ -166,7 +166,7 @@ const gmatch = single(function gmatch(given, givenPattern) {
     const end = matcher.find(from);
     if (end < 0) {
       from = s.length + 1;
-      return undefined;
+      return NONE;
     }
     const { start } = matcher;
     from = end === start ? end + 1 : end;
