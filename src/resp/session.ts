@@ -133,8 +133,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private readonly behind: Reply[] = [];
   /** A command that waits for the replies under way. */
   private deferred: Args | undefined = undefined;
-  private readonly onReply = (reply: Reply): void => this.settle(reply);
-  private readonly onPendingSettled = (): void => this.settlePending();
+  private readonly onReply = (reply: Reply): void => this.answerAwaited(reply);
+  private readonly onPendingSettled = (): void => this.answerSettled();
   private readonly writeReady = (reply: Reply, sequence: number): void => this.putReply(reply, sequence);
 
   constructor(connection: Connection, portKind: PortKind, port: CommandPort<Client>, host: SessionHost) {
@@ -363,7 +363,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     for (const push of this.behind.splice(0)) this.pushBehind(push);
   }
 
-  private settle(reply: Reply): void {
+  private answerAwaited(reply: Reply): void {
     if (this.isEnded) return;
     this.answer(reply);
     for (const push of this.behind.splice(0)) this.putReply(push, 0);
@@ -380,7 +380,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private awaitPending(pending: PendingReply): void {
     if (this.replyMode !== 'on') {
       this.halted |= halt.AWAITING;
-      pending.onSettled = (): void => this.settle(pending.reply as Reply);
+      pending.onSettled = (): void => this.answerAwaited(pending.reply as Reply);
       return;
     }
     this.underWay.addPending(pending);
@@ -395,7 +395,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.halted |= halt.AWAITING;
   }
 
-  private settlePending(): void {
+  private answerSettled(): void {
     if (this.isEnded) return;
     this.underWay.sendReady(this.writeReady);
     const { deferred } = this;

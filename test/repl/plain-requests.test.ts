@@ -33,7 +33,7 @@ class Side {
     const padded = new Uint8Array(bytes.length + 7).fill(0xee);
     padded.set(bytes, 3);
     const group = { sequence: 0 };
-    const plain = mayBePlain ? this.owner.tellPlain(padded, 3, 3 + bytes.length, EPOCH, group) : undefined;
+    const plain = mayBePlain ? this.owner.answerPlain(padded, 3, 3 + bytes.length, EPOCH, group) : undefined;
     if (plain === undefined) return hex(encodeAnswer(askNow(this.owner, request, EPOCH) as Told));
     this.plain++;
     return hex(plain);

@@ -100,7 +100,7 @@ void test('what an owner accepts is heard, also by the short way for strings', (
     const row = rowOf(`key ${random.below(KEYS)}`);
     const request = { kind: 'accept', row, ballot: version, value, next: version } as const;
     const bytes = encodeRequest(request);
-    if (owner.tellPlain(bytes, 0, bytes.length, 1_000, { sequence: 0 }) !== undefined) plain++;
+    if (owner.answerPlain(bytes, 0, bytes.length, 1_000, { sequence: 0 }) !== undefined) plain++;
     else assert.equal(askNow(owner, request).kind, 'accepted');
     assert.equal(tree.sum, treeOf(store, state), `after step ${step}`);
   }

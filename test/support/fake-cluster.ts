@@ -179,8 +179,8 @@ export class FakeNode {
         loop.post(0, () => answer(owner.answer(request)));
       },
       held: (row: RowName) => owner.held(row),
-      tell: () => undefined,
-      tellPlain: () => undefined,
+      answerNow: () => undefined,
+      answerPlain: () => undefined,
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,
       proposals: { promise: () => undefined, conclude: () => undefined },

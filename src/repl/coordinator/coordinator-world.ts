@@ -42,9 +42,15 @@ export interface CoordinatorOwner {
   whole(row: RowName, state: Uint8Array): Uint8Array;
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
   /** Answers at once, or does nothing; the answer must not leave before the group is durable. */
-  tell(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
-  /** As `Owner.tellPlain`. */
-  tellPlain(bytes: Uint8Array, start: number, end: number, epoch: number, group: DurableGroup): Uint8Array | undefined;
+  answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
+  /** As `Owner.answerPlain`. */
+  answerPlain(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    epoch: number,
+    group: DurableGroup,
+  ): Uint8Array | undefined;
   whenDurable(sequence: number, run: () => void): void;
   held(row: RowName): Held<Uint8Array> | undefined;
   /** As `Owner.baseFor`. */

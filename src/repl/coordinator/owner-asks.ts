@@ -51,7 +51,7 @@ export interface OwnerAsksOptions {
     isHealthy(id: MemberId): boolean;
   };
   readonly bus: CoordinatorBus;
-  readonly owner: Pick<CoordinatorOwner, 'ask' | 'tellPlain' | 'whenDurable'>;
+  readonly owner: Pick<CoordinatorOwner, 'ask' | 'answerPlain' | 'whenDurable'>;
 }
 
 export class OwnerAsks {
@@ -91,7 +91,7 @@ export class OwnerAsks {
   /** Whether this node's owner takes the ACCEPT from its bytes; else nothing was done. */
   private takePlain(request: Uint8Array, answered: Answered): boolean {
     const group = { sequence: 0 };
-    if (this.owner.tellPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
+    if (this.owner.answerPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
     this.owner.whenDurable(group.sequence, () => answered(ACCEPTED));
     return true;
   }

@@ -178,10 +178,11 @@ export class Turns implements TurnListener {
   private takeHere(sent: Sent, group: DurableGroup): boolean {
     const { owner } = this.options;
     const { bytes, epoch } = sent.route.turn;
-    if (owner.tellPlain(bytes, sent.start, sent.end, epoch, group) === ACCEPTED_BYTES) return true;
-    return owner.tell(sent, epoch, group)?.kind === 'accepted';
+    if (owner.answerPlain(bytes, sent.start, sent.end, epoch, group) === ACCEPTED_BYTES) return true;
+    return owner.answerNow(sent, epoch, group)?.kind === 'accepted';
   }
 
+  /** The bus has the group's bundles already (`newRoute`), and sends them when the turn ends. */
   private addToGroup(sent: Sent): void {
     const { turn } = sent.route;
     turn.enlist(sent);
@@ -262,7 +263,7 @@ export class Turns implements TurnListener {
     for (let i = 0; i < changes.length; i++) {
       if (i % EXPECTED_ROWS === 0 && changes.length - i >= EXPECTED_MIN) this.expect(changes, i);
       const sent = changes[i] as Sent;
-      if (sent.builtOn !== undefined && this.takeSecond(sent, group)) taken.push(sent);
+      if (sent.builtOn !== undefined && this.acceptAfterPeer(sent, group)) taken.push(sent);
       this.countVote(sent, from);
     }
     if (taken.length > 0) this.voteWhenDurable(taken, group);
@@ -279,7 +280,7 @@ export class Turns implements TurnListener {
   }
 
   /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */
-  private takeSecond(sent: Sent, group: DurableGroup): boolean {
+  private acceptAfterPeer(sent: Sent, group: DurableGroup): boolean {
     sent.builtOn = undefined;
     const isTaken = this.takeHere(sent, group);
     if (isTaken) this.options.owner.proposals.conclude(slotOfRow(sent.row));

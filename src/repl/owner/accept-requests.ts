@@ -52,7 +52,7 @@ export class AcceptRequests {
     this.options = options;
   }
 
-  /** `group`: as in `Owner.tell`; then nothing waits. */
+  /** `group`: as in `Owner.answerNow`; then nothing waits. */
   take(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { store, rows, copies, deferred, counts, acceptor, marks } = this.options;
     if (store.refusal !== undefined) {

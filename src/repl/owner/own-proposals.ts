@@ -43,7 +43,7 @@ export class OwnProposals {
   }
 
   /** A copy of the row, if it is small and a direct change of it may have this ballot. Throws `EngineError`. */
-  smallCopy(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
+  baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
     if (rows.lookUpWhole(row) === lookup.MISS || rows.standsApart || rows.isLocked) return undefined;
@@ -58,7 +58,7 @@ export class OwnProposals {
     return stamp - this.promises.of(row).stamp < BUSY_ROW_MS * STAMPS_PER_MS;
   }
 
-  /** Promises the ballot. Requires: `smallCopy` gave it, and nothing was promised or written since. */
+  /** Promises the ballot. Requires: `baseForDirect` gave it, and nothing was promised or written since. */
   promise(row: RowName, ballot: Version): void {
     const slot = slotOfRow(row);
     this.promises.raise(row, ballot);

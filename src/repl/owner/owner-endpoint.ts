@@ -113,7 +113,7 @@ export class OwnerEndpoint {
     const { owner } = this;
     const group = { sequence: 0 };
     try {
-      const plain = owner.tellPlain(payload, 0, payload.length, epoch, group);
+      const plain = owner.answerPlain(payload, 0, payload.length, epoch, group);
       if (plain !== undefined) owner.whenDurable(group.sequence, () => answer(plain));
       else owner.ask(decodeRequest(payload), epoch, (told) => answer(bytesOf(told)));
     } catch (error) {
@@ -136,14 +136,14 @@ export class OwnerEndpoint {
       const start = batch.start(place);
       const end = batch.end(place);
       try {
-        const plain = owner.tellPlain(payload, start, end, epoch, group);
+        const plain = owner.answerPlain(payload, start, end, epoch, group);
         if (plain !== undefined) {
           told[place] = plain;
           if (plain === ACCEPTED_BYTES) accepted++;
           continue;
         }
         const request = decodeRequest(payload, start, end);
-        const answer = owner.tell(request, epoch, group);
+        const answer = owner.answerNow(request, epoch, group);
         if (answer === undefined) owner.ask(request, epoch, (late) => batch.answer(place, bytesOf(late)));
         else told[place] = bytesOf(answer);
       } catch (error) {

@@ -1,6 +1,6 @@
 /**
  * An owner of rows: the shell of `acceptor` over this node's engine. Every request may come through `ask`, whichever
- * node sent it, this one included, and whatever it is for (client, hint, read repair, move). `tell` and `tellPlain` are
+ * node sent it, this one included, and whatever it is for (client, hint, read repair, move). `answerNow` and `answerPlain` are
  * shorter ways for those that can be answered at once.
  *
  * ```
@@ -120,7 +120,7 @@ export class Owner {
   readonly source: CopySource;
   private readonly copies: RowCopies | undefined;
   private isClosed = false;
-  /** The answer that `tell` is waiting for. */
+  /** The answer that `answerNow` is waiting for. */
   private told: OwnerAnswer<Uint8Array> | undefined = undefined;
   private readonly noteTold = (told: OwnerAnswer<Uint8Array>): void => {
     this.told = told;
@@ -326,7 +326,11 @@ export class Owner {
    * answer may reveal what is not durable yet: it must not leave before `group.sequence`, which this raises, is
    * durable.
    */
-  tell(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined {
+  answerNow(
+    request: OwnerRequest<Uint8Array>,
+    epoch: number,
+    group: DurableGroup,
+  ): OwnerAnswer<Uint8Array> | undefined {
     if (isMarkRow(request.row)) return undefined;
     const refusal = this.refusalOf(request.row, epoch);
     if (refusal === REFUSED) return undefined;
@@ -341,10 +345,16 @@ export class Owner {
   }
 
   /**
-   * As `tell`, for the request in bytes[start, end), if it is plain (plain-requests.ts): returns the encoded answer.
-   * undefined: it is for `tell`, and no row was changed.
+   * As `answerNow`, for the request in bytes[start, end), if it is plain (plain-requests.ts): returns the encoded answer.
+   * undefined: it is for `answerNow`, and no row was changed.
    */
-  tellPlain(bytes: Uint8Array, start: number, end: number, epoch: number, group: DurableGroup): Uint8Array | undefined {
+  answerPlain(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    epoch: number,
+    group: DurableGroup,
+  ): Uint8Array | undefined {
     const { plain } = this;
     if (!this.speaksFor(slotOfRequest(bytes, start), epoch)) return undefined;
     const digest = plain.digest(bytes, start, end);
@@ -392,13 +402,13 @@ export class Owner {
     return { version: rows.held, value: rows.stateRead };
   }
 
-  /** As `OwnProposals.smallCopy`, if this node could take the change now. */
+  /** As `OwnProposals.baseForDirect`, if this node could take the change now. */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
     if (!this.takesWrites || !this.owns(slot)) return undefined;
     try {
       const isFree = this.journals.learn(slot) && this.journals.isFree(slot);
-      return isFree ? this.proposals.smallCopy(row, ballot, wanted) : undefined;
+      return isFree ? this.proposals.baseForDirect(row, ballot, wanted) : undefined;
     } catch (error) {
       this.unableFor(error);
       return undefined;
@@ -486,7 +496,7 @@ export class Owner {
     return !this.slots.isOwned(slotOfRow(request.row)) && this.deferred.forEpoch(request, epoch, answer);
   }
 
-  /** `group`: as in `tell`; without one each answer waits until it is durable. */
+  /** `group`: as in `answerNow`; without one each answer waits until it is durable. */
   private take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     if (!this.journals.isFree(slotOfRow(request.row)) && this.deferred.forJournal(request, epoch, answer, group))
       return;

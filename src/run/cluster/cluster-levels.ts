@@ -113,7 +113,7 @@ export class ClusterLevels {
   /** Whether a command may be sent to the owners without reading the old value. */
   mayOverwrite(level: Level, row: RowName, command: AnyCommand, args: Args): boolean {
     // A blind write would remove siblings that its client has not seen.
-    return this.isBelow(level, row) && isBlind(command, args) && !this.keepsSiblings(row);
+    return this.isBelow(level, row) && ignoresOldValue(command, args) && !this.keepsSiblings(row);
   }
 
   /** Whether a write at this level needs fewer owners than a majority. */
@@ -186,7 +186,7 @@ export class ClusterLevels {
 }
 
 /** Whether the command ignores the old value. */
-function isBlind(command: AnyCommand, args: Args): boolean {
+function ignoresOldValue(command: AnyCommand, args: Args): boolean {
   if (command.access !== 'overwrite') return false;
   try {
     return command.looksAtOldValue?.(args) !== true;
