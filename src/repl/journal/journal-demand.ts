@@ -1,6 +1,8 @@
 /** Where transactions come often enough for a journal, and at which node: what journals.ts decides by. */
 
 import type { MemberId } from '../../cluster/member.ts';
+import { msOfStamp } from '../register/hlc.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 import { AWAITED_AGAIN_MS } from './chosen-notices.ts';
 import type { Span } from './span.ts';
 
@@ -27,6 +29,8 @@ interface Count {
   lastMs: number;
   restUntilMs: number;
   restMs: number;
+  /** The last journal that had to be closed. */
+  disturbed: Version;
   /** The node that most of those in its journal have come from lately. */
   leader: MemberId;
   lead: number;
@@ -77,10 +81,13 @@ export class JournalDemand {
     return true;
   }
 
-  /** The journal has to be closed after it was open for so long. */
-  disturbed(span: Counted, openMs: number, nowMs: number): void {
-    const { restMs } = this.countOf(span, nowMs);
-    this.rest(span, openMs < LONGEST_REST_MS ? Math.min(2 * restMs, LONGEST_REST_MS) : REST_MS, nowMs);
+  /** The journal that was opened by this change has to be closed. That counts once, however many wait for it. */
+  disturbed(span: Counted, id: Version, wallMs: number, nowMs: number): void {
+    const count = this.countOf(span, nowMs);
+    const isBrief = wallMs - msOfStamp(id.stamp) < LONGEST_REST_MS;
+    const restMs = equalVersions(id, count.disturbed) ? count.restMs : 2 * count.restMs;
+    count.disturbed = id;
+    this.rest(span, isBrief ? Math.min(restMs, LONGEST_REST_MS) : REST_MS, nowMs);
   }
 
   rest(span: Counted, restMs: number, nowMs: number): void {
@@ -100,6 +107,7 @@ export class JournalDemand {
         lastMs: nowMs,
         restUntilMs: 0,
         restMs: REST_MS,
+        disturbed: ZERO_VERSION,
         leader: 0,
         lead: 0,
         staysUntilMs: 0,

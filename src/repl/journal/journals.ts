@@ -458,8 +458,7 @@ export class Journals implements RowJournals {
   /** Somebody waits for rows of a journal with this home, opened by this change. */
   private want(home: number, id: Version): void {
     const kept = this.kept.get(home);
-    const nowMs = this.nowMs();
-    this.demand.disturbed(kept?.span ?? spanOfSlot(home), nowMs - (kept?.sinceMs ?? nowMs), nowMs);
+    this.demand.disturbed(kept?.span ?? spanOfSlot(home), id, this.options.env.clock.wallMs(), this.nowMs());
     if (kept !== undefined) {
       void this.closeOwn(home);
       return;
