@@ -1,6 +1,6 @@
 /**
  * Expiry of rows that are shared: a row past its deadline, or a hash with such fields, is changed by the first healthy
- * owner of its slot, as by any client. The other owners have it in their indexes too (rows/deadline-index.ts) and leave
+ * owner of its slot, or by the writer of its journal, as by any client. The other owners have it in their indexes too (rows/deadline-index.ts) and leave
  * it alone; their entries go when the change reaches them.
  *
  * Readers do not wait for this: to them what is past its deadline is gone (commands/), at every level.
@@ -10,6 +10,7 @@
 
 import { latin1 } from '../../bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Store } from '../../engine/store.ts';
 import { packCollection, PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { Elements } from '../cells/elements.ts';
@@ -49,6 +50,8 @@ export interface ClusterExpiryOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'isHealthy'>;
+  /** The node that writes the journal which covers the slot: a change by any other would have it closed. */
+  writerOf?(slot: number): MemberId | undefined;
   readonly change: Change;
   /** As `change`, without the elements of large collections. */
   readonly changeHead: Change;
@@ -95,7 +98,7 @@ export class ClusterExpiry {
   private expire(row: RowName, change: Change, expired: Expire, ended: (row: RowName) => void): Ended {
     const { underWay, options } = this;
     if (underWay.size >= MAX_UNDER_WAY) return 'stop';
-    if (underWay.has(row) || !isFirstHealthyOwner(options.view, row)) return 'on';
+    if (underWay.has(row) || !isSweeper(options, slotOfRow(row))) return 'on';
     underWay.add(row);
     const apply = (state: Uint8Array | undefined): { state: Uint8Array | undefined; reply: boolean } => {
       const after = expired(state, options.nowMs());
@@ -109,10 +112,13 @@ export class ClusterExpiry {
   }
 }
 
-/** Whether this node is the first healthy owner of the row's slot. */
-function isFirstHealthyOwner(view: ClusterExpiryOptions['view'], row: RowName): boolean {
+/** Whether the expiries of the slot are up to this node. */
+function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
+  const { view } = options;
   if (view.topology === undefined) return false;
-  for (const owner of view.owners(slotOfRow(row)).current) {
+  const writer = options.writerOf?.(slot);
+  if (writer !== undefined) return writer === view.self;
+  for (const owner of view.owners(slot).current) {
     if (owner === view.self) return true;
     if (view.isHealthy(owner)) return false;
   }

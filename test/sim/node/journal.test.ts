@@ -145,6 +145,16 @@ void test('the journal goes to the node whose clients send its transactions, and
   assert.deepEqual(stage.violations, []);
 });
 
+void test('a key that expires in a journal that was lent does not close it', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 45 });
+  const client = ((await withJournal(stage)).writer + 1) % 3;
+  for (let i = 0; i < 2 * worth.lending; i++) await move(stage, client);
+  assert.equal(await stage.ask(client, 'SET', '{slot}lock', 'x', 'PX', '100'), '+OK');
+  await stage.loop.advance(2_000);
+  const fields = ['journals_borrowed', 'journals', 'expired_keys'];
+  for (const field of fields) assert.equal(await infoOf(stage, client, field), 1, field);
+});
+
 void test('it stays with the coordinator while transactions come from all nodes', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 46 });
   const { moved } = await withJournal(stage);
