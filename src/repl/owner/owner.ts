@@ -69,7 +69,8 @@ import type { SlotRange } from './slot-list.ts';
 import { ceilingVersion, equalVersions, maxVersion, ZERO_VERSION, type Version } from '../register/version.ts';
 import type { RoomLimits } from './waiting-room.ts';
 
-export type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
+type Answer = OwnerAnswer<Uint8Array>;
+export type Answered = (answer: Answer) => void;
 
 export interface OwnerOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
@@ -108,7 +109,7 @@ export class Owner {
   private readonly promises: PromiseTable;
   private readonly acceptor: Acceptor;
   private readonly marks: MarkApply;
-  private readonly answers = new DurableAnswers<OwnerAnswer<Uint8Array>>();
+  private readonly answers = new DurableAnswers<Answer>();
   private readonly slots: OwnerSlots;
   readonly recall: OwnerRecall;
   readonly proposals: OwnProposals;
@@ -121,8 +122,8 @@ export class Owner {
   private readonly copies: RowCopies | undefined;
   private isClosed = false;
   /** The answer that `answerNow` is waiting for. */
-  private told: OwnerAnswer<Uint8Array> | undefined = undefined;
-  private readonly noteTold = (told: OwnerAnswer<Uint8Array>): void => {
+  private told: Answer | undefined = undefined;
+  private readonly noteTold = (told: Answer): void => {
     this.told = told;
   };
   private readonly deferred: DeferredRequests;
@@ -326,11 +327,7 @@ export class Owner {
    * answer may reveal what is not durable yet: it must not leave before `group.sequence`, which this raises, is
    * durable.
    */
-  answerNow(
-    request: OwnerRequest<Uint8Array>,
-    epoch: number,
-    group: DurableGroup,
-  ): OwnerAnswer<Uint8Array> | undefined {
+  answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): Answer | undefined {
     if (isMarkRow(request.row)) return undefined;
     const refusal = this.refusalOf(request.row, epoch);
     if (refusal === REFUSED) return undefined;
@@ -468,7 +465,7 @@ export class Owner {
 
   // --- requests ----------------------------------------------------------------------------------------------------
 
-  private refusalOf(row: RowName, epoch: number, isAlone = false): OwnerAnswer<Uint8Array> | undefined {
+  private refusalOf(row: RowName, epoch: number, isAlone = false): Answer | undefined {
     const { topology } = this.view;
     if (topology === undefined) return REFUSED;
     if (topology !== this.slots.topology) this.slots.follow();
@@ -570,7 +567,7 @@ export class Owner {
   }
 
   /** Answers once this sequence is durable; with a group at once, and the group waits. */
-  private give(sequence: number, told: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup): void {
+  private give(sequence: number, told: Answer, answer: Answered, group?: DurableGroup): void {
     if (group !== undefined) {
       if (sequence > group.sequence) group.sequence = sequence;
       answer(told);
@@ -587,7 +584,7 @@ export class Owner {
   // --- documents ---------------------------------------------------------------------------------------------------
 
   /** The answer for an error of the engine, or for a damaged request. Rethrows what is a bug. */
-  private unableFor(error: unknown): OwnerAnswer<Uint8Array> {
+  private unableFor(error: unknown): Answer {
     if (error instanceof EngineError && error.code === 'corruption') {
       this.counts.amnesia++;
       return AMNESIA;
