@@ -66,6 +66,8 @@ export interface WriterWorld extends NoticeWorld {
   readonly notChosen: NotChosen;
   /** Whether the journal is for rows of this slot. */
   covers(slot: number): boolean;
+  /** Whether all owners are healthy. */
+  areAllThere(): boolean;
   /** This node's copy; undefined: it must be loaded. */
   held(row: RowName): Held<Uint8Array> | undefined;
   load(row: RowName): Promise<void>;
@@ -304,8 +306,9 @@ export class JournalWriter {
     const before = writes.has(row) ? writes.get(row) : held.value;
     const tasks = changes.map(({ task }) => task);
     const { value: after } = runTasks(tasks, before, ballot, whole);
-    // Whoever only looks has met owners with different versions: all get this one.
-    const isSettling = after !== undefined && !isDelta(after) && tasks.some((task) => task.looks === true);
+    // Whoever only looks has met owners with different versions: all get this one. An owner that has to copy a large collection first
+    // refuses the whole entry, so that is left while its vote is needed.
+    const isSettling = tasks.some((task) => task.looks === true) && (!isDelta(after) || world.areAllThere());
     if (after !== before || isSettling) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
     for (const change of changes) change.version = version;

@@ -546,6 +546,7 @@ export class Journals implements RowJournals {
       home,
       notChosen: coordinator.notChosen,
       covers: has,
+      areAllThere: () => view.owners(home).current.every((member) => view.isHealthy(member)),
       held: (row) => owner.held(row),
       load: (row) => owner.load(row),
       whole: (row, state) => owner.whole(row, state),

@@ -161,3 +161,45 @@ void test('it stays with the coordinator while transactions come from all nodes'
   for (let more = 1; more <= 6 * worth.lending; more++) assert.equal(await move(stage, more % 3), `:${moved + more}`);
   for (const index of [0, 1, 2]) assert.equal(await infoOf(stage, index, 'journals_borrowed'), 0);
 });
+
+/** Keeps the journal in use for so long, and sees that the owners have the same of this key by then, and know it. */
+async function expectHealed(stage: Stage, writer: number, key: string): Promise<void> {
+  // Often at first: a journal that was closed is open again before the owners are compared.
+  for (let i = 0; i < 400; i++) {
+    assert.match((await move(stage, writer)) ?? '', /^:\d+$/);
+    await stage.loop.advance(i < 250 ? 20 : 500);
+  }
+  assert.equal(await infoOf(stage, writer, 'journals'), 1);
+  for (const index of [0, 1, 2]) {
+    assert.equal(await stage.versionAt(index, key), await stage.versionAt(writer, key));
+    assert.equal(await infoOf(stage, index, 'rows_to_copy'), 0);
+  }
+  assert.deepEqual(stage.violations, []);
+}
+
+void test('a version of an absent row that one owner alone has is repaired while the journal stays open', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 47 });
+  const key = '{slot}never';
+  const { coordinator, owner } = must(
+    clusterOf(must(stage.machines[stage.ownersOf(key)[2] ?? 0]?.node, 'an owner')),
+    'its cluster',
+  ).rows;
+  const ballot = { stamp: coordinator.newestStamp + 1, actor: 1 };
+  const request = { kind: 'accept', row: rowOf(key), ballot, next: ballot, value: undefined } as const;
+  await stage.loop.advance(5_000);
+  const answer = await stage.loop.settle(new Promise<{ kind: string }>((done) => owner.ask(request, Infinity, done)));
+  assert.equal(answer.kind, 'accepted');
+  await expectHealed(stage, (await withJournal(stage)).writer, key);
+});
+
+void test('an owner that has missed changes of a large list gets them while the journal stays open', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 48 });
+  const { writer } = await withJournal(stage);
+  const behind = must(stage.machines[(writer + 1) % 3], 'an owner');
+  behind.end('killed');
+  for (let length = 1; length <= 5; length++)
+    assert.equal(await stage.ask(writer, 'RPUSH', '{slot}list', 'x'.repeat(800)), `:${length}`);
+  await move(stage, writer);
+  behind.start();
+  await expectHealed(stage, writer, '{slot}list');
+});
