@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JournalDemand, LONGEST_REST_MS, worth } from '../../src/repl/journal/journal-demand.ts';
+import { JournalDemand, LONGEST_REST_MS, RECENT_MS, worth } from '../../src/repl/journal/journal-demand.ts';
 import { spanOfSlot } from '../../src/repl/journal/span.ts';
 import { STAMPS_PER_MS } from '../../src/repl/register/hlc.ts';
 
@@ -22,4 +22,12 @@ void test('the rest doubles with each brief journal, and is short again after a 
   assert.equal(restAfter(demand, 1_000, 1_100), 200);
   assert.equal(restAfter(demand, 2_000, 2_100), 400);
   assert.equal(restAfter(demand, 3_000, 3_000 + LONGEST_REST_MS), 100);
+});
+
+void test('a journal that was in use is due again with the next transaction, unless that comes late', () => {
+  const demand = new JournalDemand();
+  demand.used(SPAN, 1_000);
+  assert.equal(demand.note(SPAN, 1_010), true);
+  demand.used(SPAN, 2_000);
+  assert.equal(demand.note(SPAN, 2_001 + RECENT_MS), false);
 });

@@ -56,6 +56,13 @@ export class JournalDemand {
     return true;
   }
 
+  /** A journal is over whose last transaction came at this time. If they go on the next one is due at once: with locks they are too slow to show that soon. */
+  used(span: Counted, lastMs: number): void {
+    const count = this.countOf(span, lastMs);
+    count.times = worth.wide;
+    count.lastMs = lastMs;
+  }
+
   /** A transaction in the span's journal has come from this node. True: that one should write it. */
   leads(span: Counted, from: MemberId, nowMs: number): boolean {
     const count = this.countOf(span, nowMs);

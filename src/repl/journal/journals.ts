@@ -132,7 +132,7 @@ export class Journals implements RowJournals {
       ...options,
       spans: this.spans,
       ask: (to, message) => this.ask(to, message),
-      until: (ms, isSo) => this.untilAsked(ms, isSo),
+      until: (ms, isSo) => this.until(ms, isSo),
     });
     this.closer = new JournalCloser({
       view,
@@ -562,6 +562,7 @@ export class Journals implements RowJournals {
       stuck: () => void this.closeOwn(home),
       over: () => {
         const kept = this.kept.get(home);
+        if (kept?.id !== undefined) this.demand.used(kept.span, kept.writer.usedMs);
         this.kept.delete(home);
         this.wide = this.wide.filter((each) => each !== kept);
       },
@@ -584,12 +585,8 @@ export class Journals implements RowJournals {
     return monotonicMs(this.options.env.clock);
   }
 
-  private async until(ms: number, isSo: () => boolean): Promise<boolean> {
-    return await this.untilAsked(ms, () => Promise.resolve(isSo()));
-  }
-
   /** Asks again and again; false: it is not so after this time. */
-  private async untilAsked(ms: number, isSo: () => Promise<boolean>): Promise<boolean> {
+  private async until(ms: number, isSo: () => boolean | Promise<boolean>): Promise<boolean> {
     const untilMs = this.nowMs() + ms;
     while (!(await isSo())) {
       if (this.nowMs() >= untilMs || this.isClosed) return false;
