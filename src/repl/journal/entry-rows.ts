@@ -3,7 +3,7 @@
 import { lookup } from '../../engine/store.ts';
 import type { BaseSource, OwnerRows } from '../owner/owner-rows.ts';
 import type { RowCopies } from '../owner/row-copies.ts';
-import { decodeRowState } from '../owner/row-state.ts';
+import { decodeRowState, isDelta } from '../owner/row-state.ts';
 import { type RowName, slotOfRow } from '../register/owner-message.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 import type { Entry } from './journal-state.ts';
@@ -96,9 +96,15 @@ export class EntryRows {
     return undefined;
   }
 
-  /** Whether the entry could be written after those before it: the bases of its deltas are here. */
+  /** Keeps the deltas of an entry that is refused: without them a copy that is under way would never reach the base of a later one. */
+  keepRefused({ version, writes }: Entry): void {
+    for (const [row, state] of writes) if (isDelta(state)) this.parts.copies?.deltas.add(row, version, state);
+  }
+
+  /** Whether the entry could be written after those before it: the bases of its deltas are here. All that are not begin to be copied. */
   canWrite({ version, was, writes }: Entry): Hindrance | undefined {
     const { rows, copies } = this.parts;
+    let hindrance: Hindrance | undefined;
     for (const [row, value] of writes) {
       const base = value === undefined ? undefined : decodeRowState(value).cells?.base;
       if (base === undefined) continue;
@@ -108,9 +114,10 @@ export class EntryRows {
       if (equalVersions(base, rows.held) && rows.takesDelta()) continue;
       if (copies?.at(row, base) !== undefined) continue;
       const found = this.wayTo(row, base, base, was);
-      if (found === undefined || 'then' in found) return found ?? 'lacking';
+      if (found === undefined) hindrance = 'lacking';
+      else if ('then' in found) return found;
     }
-    return undefined;
+    return hindrance;
   }
 }
 

@@ -283,6 +283,15 @@ export class OwnerJournals implements RowListener {
     return this.entries.canRepeat(entry) ?? this.entries.canWrite(entry);
   }
 
+  /**
+   * This state of the journal of `slot` is refused. `isFound`: a move or a repair proposes it as it has found it, until it is taken;
+   * but who has missed the opening may never take it. Throws `DamagedError`.
+   */
+  refused(slot: number, { isOpen, id, last }: Journal, isFound: boolean): void {
+    if (last !== undefined) this.entries.keepRefused(decodeEntry(last));
+    if (isFound && isOpen && !this.has(slot, id)) this.wanted(slot, id);
+  }
+
   /** A journal that only proposes an entry again covers the slots of that entry, though they may have begun to move. */
   private spanOf(home: number, { isWide }: Journal, entry: Entry | undefined): Span | undefined {
     if (!isWide) return spanOfSlot(home);

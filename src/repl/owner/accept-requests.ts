@@ -171,9 +171,7 @@ export class AcceptRequests {
       ? journals.prepare(slot, journal, (each) => this.options.votesOn(each, epoch))
       : journals.load(slot);
     if (hindrance === 'lacking') {
-      // Moves and repairs propose a state as they found it, until it is taken: but who has missed the opening may never take it.
-      const isMissed = journal?.isOpen === true && !journals.has(slot, journal.id);
-      if (isMissed && !equalVersions(state.modified, ballot)) journals.wanted(slot, journal.id);
+      if (journal !== undefined) journals.refused(slot, journal, !equalVersions(state.modified, ballot));
       answer(NEED);
     } else if (hindrance === undefined) {
       if (rows.lookUp(row) !== lookup.MISS) return true;

@@ -203,3 +203,25 @@ void test('an owner that has missed changes of a large list gets them while the 
   behind.start();
   await expectHealed(stage, writer, '{slot}list');
 });
+
+void test('an owner that has missed entries takes part again, though each of them changes a large list', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 49 });
+  const { writer } = await withJournal(stage);
+  const behind = (writer + 1) % 3;
+  const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], i) end return redis.call('INCR', KEYS[2])`;
+  const push = (count: number): Promise<unknown> =>
+    stage.ask(writer, 'EVAL', script, '2', '{slot}list', RIGHT, String(count));
+  must(stage.machines[behind], 'an owner').end('killed');
+  await push(5_000);
+  must(stage.machines[behind], 'an owner').start();
+  for (let i = 0; i < 1_000; i++) {
+    await push(1);
+    await stage.loop.advance(5);
+  }
+  const lagging = await stage.versionAt(writer, RIGHT);
+  await push(1);
+  await push(1);
+  assert.ok((await stage.versionAt(behind, RIGHT)) >= lagging, 'it follows');
+  assert.equal(await infoOf(stage, behind, 'rows_copied'), 1);
+  assert.deepEqual(stage.violations, []);
+});

@@ -414,9 +414,9 @@ export const mutants = {
   },
   leavesRefusedJournalOpen: {
     why: 'a move proposes for ever an open journal that one of the two owners who are left cannot take',
-    file: 'repl/owner/accept-requests.js',
-    find: 'journals.wanted(slot, journal.id);',
-    replace: ';',
+    file: 'repl/journal/owner-journals.js',
+    find: 'isFound && isOpen',
+    replace: 'false',
     nodes: 3,
     swarm: {},
     seed: 310_517,
