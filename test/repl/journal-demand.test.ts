@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JournalDemand, LONGEST_REST_MS, RECENT_MS, worth } from '../../src/repl/journal/journal-demand.ts';
+import { IDLE_MS, JournalDemand, LONGEST_REST_MS, worth } from '../../src/repl/journal/journal-demand.ts';
 import { spanOfSlot } from '../../src/repl/journal/span.ts';
 import { STAMPS_PER_MS } from '../../src/repl/register/hlc.ts';
 
@@ -27,7 +27,7 @@ void test('the rest doubles with each brief journal, and is short again after a 
 void test('a journal that was in use is due again with the next transaction, unless that comes late', () => {
   const demand = new JournalDemand();
   demand.used(SPAN, 1_000);
-  assert.equal(demand.note(SPAN, 1_010), true);
-  demand.used(SPAN, 2_000);
-  assert.equal(demand.note(SPAN, 2_001 + RECENT_MS), false);
+  assert.equal(demand.note(SPAN, 2_500), true);
+  demand.used(SPAN, 3_000);
+  assert.equal(demand.note(SPAN, 3_000 + IDLE_MS), false);
 });

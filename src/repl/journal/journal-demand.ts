@@ -13,6 +13,9 @@ import type { Span } from './span.ts';
 export const worth = { oneSlot: 4, wide: 32, lending: 16, lendingRestMs: 10_000 };
 export const RECENT_MS = 1_000;
 
+/** A journal that nobody has used for so long is closed. */
+export const IDLE_MS = 5_000;
+
 /** A transaction of another node takes so much off the lead: only a node with over three quarters of all keeps it. */
 const LEAD_LOST = 3;
 
@@ -27,6 +30,7 @@ export const LONGEST_REST_MS = 10_000;
 interface Count {
   times: number;
   lastMs: number;
+  dueUntilMs: number;
   restUntilMs: number;
   restMs: number;
   /** The last journal that had to be closed. */
@@ -50,17 +54,19 @@ export class JournalDemand {
     const count = this.countOf(span, nowMs);
     count.times = nowMs - count.lastMs > RECENT_MS ? 1 : count.times + 1;
     count.lastMs = nowMs;
-    if (count.times < (span.isWide ? worth.wide : worth.oneSlot) || nowMs < count.restUntilMs) return false;
+    const isWorth = count.times >= (span.isWide ? worth.wide : worth.oneSlot) || nowMs < count.dueUntilMs;
+    if (!isWorth || nowMs < count.restUntilMs) return false;
     // In case it cannot be opened.
     count.restUntilMs = nowMs + count.restMs;
     return true;
   }
 
-  /** A journal is over whose last transaction came at this time. If they go on the next one is due at once: with locks they are too slow to show that soon. */
+  /**
+   * A journal is over whose last transaction came at this time. Unless it was idle the next one is due at once: with locks
+   * transactions are too slow to show that soon.
+   */
   used(span: Counted, lastMs: number): void {
-    const count = this.countOf(span, lastMs);
-    count.times = worth.wide;
-    count.lastMs = lastMs;
+    this.countOf(span, lastMs).dueUntilMs = lastMs + IDLE_MS;
   }
 
   /** A transaction in the span's journal has come from this node. True: that one should write it. */
@@ -112,6 +118,7 @@ export class JournalDemand {
       count = {
         times: 0,
         lastMs: nowMs,
+        dueUntilMs: 0,
         restUntilMs: 0,
         restMs: REST_MS,
         disturbed: ZERO_VERSION,

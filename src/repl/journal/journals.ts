@@ -33,7 +33,7 @@ import { memberWithActor, type Version, ZERO_VERSION } from '../register/version
 import type { HashTrees } from '../repair/hash-trees.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import { type JournalChange, JournalCloser } from './journal-closer.ts';
-import { JournalDemand, LONGEST_REST_MS, RECENT_MS } from './journal-demand.ts';
+import { IDLE_MS, JournalDemand, LONGEST_REST_MS, RECENT_MS } from './journal-demand.ts';
 import { decodeMessage, encodeMessage, type JournalMessage, kind } from './journal-message.ts';
 import { decodeJournal, encodeJournal, type Journal, MOST_PAST, pastWith } from './journal-state.ts';
 import type { JournalOutcome } from './journal-turn.ts';
@@ -42,9 +42,6 @@ import { SameRows } from './same-rows.ts';
 import { type Span, spanOfSlot, type WideSpans } from './span.ts';
 
 const MOST_JOURNALS = 256;
-
-/** A journal that nobody has used for so long is closed. */
-const IDLE_MS = 5_000;
 
 /** A wide journal is closed if a transaction comes only with so many changes of single rows. */
 const MOST_SINGLE = 50;
