@@ -14,7 +14,7 @@ void test('who looks in a change of others is told the state that its version ha
     if (outcome.kind === 'done')
       told.push(`${outcome.version.stamp - ballot(0).stamp} ${latin1(outcome.state ?? utf8(''))}`);
   };
-  const look = new Settle(reader, () => false);
+  const look = new Settle(reader, () => false, assert.fail);
   const change: RowTask = {
     elements: 'whole',
     nextState: (_state, version) => stringState('after', version),

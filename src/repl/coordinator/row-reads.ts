@@ -138,7 +138,8 @@ export class RowReads {
       if (outcome.kind === 'done') done(readOutcome(outcome.version, outcome.state, elements));
       else if (outcome.kind === 'overloaded' || !again()) done(outcome);
     });
-    if (isElsewhere !== true) this.options.change(row, new Settle(done, again), deadlineMs);
+    const passOn = (): void => this.settle(row, { elements, done }, deadlineMs);
+    if (isElsewhere !== true) this.options.change(row, new Settle(done, again, passOn), deadlineMs);
   }
 
   private readerOf(id: number): Reader {

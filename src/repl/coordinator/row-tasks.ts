@@ -125,11 +125,14 @@ export class Settle implements RowTask {
   private readonly reader: ReadDone;
   /** Reads again; false: it is too late. */
   private readonly again: () => boolean;
+  /** Made here after another node has opened a journal, it would have that closed. */
+  readonly passOn: () => void;
   private state: Uint8Array | undefined = undefined;
 
-  constructor(reader: ReadDone, again: () => boolean) {
+  constructor(reader: ReadDone, again: () => boolean, passOn: () => void) {
     this.reader = reader;
     this.again = again;
+    this.passOn = passOn;
   }
 
   nextState(state: Uint8Array | undefined): Uint8Array | undefined {

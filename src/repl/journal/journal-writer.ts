@@ -155,7 +155,8 @@ export class JournalWriter {
   }
 
   change(row: RowName, task: RowTask, deadlineMs: number): void {
-    this.came.changes++;
+    // Repairs come in floods, and end by themselves.
+    if (task.looks !== true) this.came.changes++;
     this.changes.push({ row, task: this.world.watched(row, task), deadlineMs, version: ZERO_VERSION });
     this.schedule();
   }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
 import { differingRows } from './equality.ts';
 import { Stage } from './stage.ts';
-import { idOf } from './inside.ts';
+import { clusterOf, idOf, rowOf } from './inside.ts';
 
 const LEFT = 'left';
 const RIGHT = 'right';
@@ -139,5 +139,23 @@ void test('an owner that was cut off from the journal has its rows soon, though 
   stage.network.mendAll();
   await stage.loop.advance(12_000);
   assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
+  assert.deepEqual(stage.violations, []);
+});
+
+void test('repairs close no journal: neither those that were held back while it was opened, nor a flood of them', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 55 });
+  const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster').rows;
+  let next = 0;
+  const repair = (): void => coordinator.bringTogether(rowOf(`row${next++ % 100}`));
+  const timers = stage.loop.life();
+  const steady = timers.every(1, repair);
+  const { writer } = await withJournal(stage);
+  steady.cancel();
+  for (let i = 0; i < 10; i++) {
+    for (let row = 0; row < 100; row++) repair();
+    await move(stage, writer);
+    await stage.loop.advance(400);
+  }
+  assert.deepEqual([await infoOf(stage, writer, 'journals_opened'), await infoOf(stage, writer, 'journals')], [1, 1]);
   assert.deepEqual(stage.violations, []);
 });
