@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { EngineError } from '../../src/engine/engine-error.ts';
-import { CEILING_STEP_MS, Hlc, MAX_AHEAD_MS, msOfStamp, STAMPS_PER_MS } from '../../src/repl/register/hlc.ts';
+import {
+  CEILING_STEP_MS,
+  Hlc,
+  MAX_AHEAD_MS,
+  msOfStamp,
+  SHORT_STEP_MS,
+  STAMPS_PER_MS,
+} from '../../src/repl/register/hlc.ts';
 
 test('stamps grow whatever the wall clock does, through restarts, and never pass what was persisted', () => {
   const steps = fc.array(fc.record({ jumpMs: fc.integer({ min: -10_000, max: 10_000 }), restart: fc.boolean() }), {
@@ -254,4 +261,22 @@ test('while no ceiling can be made durable, stamps run out with an error for wri
   broken = false;
   await new Promise((resolve) => setImmediate(resolve));
   assert.equal(clock.next(), last + 1, 'no stamp was used up by those that were refused');
+});
+
+test('a loop of crashes does not put the clock further and further ahead, and it still gives any number of stamps', () => {
+  let wall = 1_000_000;
+  let persisted = 0;
+  const start = (): Hlc =>
+    new Hlc({ wallMs: () => wall, ceiling: persisted, persist: (ceiling) => void (persisted = ceiling) });
+  for (let life = 0; life < 100; life++, wall += SHORT_STEP_MS) {
+    const clock = start();
+    clock.next();
+    clock.keepAhead();
+    assert.ok(clock.aheadMs <= 2 * CEILING_STEP_MS, `${clock.aheadMs} ms in life ${life}`);
+  }
+  const clock = start();
+  const short = persisted;
+  for (let i = 0; i < (SHORT_STEP_MS / 4) * STAMPS_PER_MS; i++) clock.next();
+  clock.keepAhead();
+  assert.ok(persisted - short > (CEILING_STEP_MS / 2) * STAMPS_PER_MS, 'a whole step, long before they are used up');
 });

@@ -18,6 +18,12 @@ export const CLOCK_CEILING = 'clock-ceiling';
 /** How far ahead of the last stamp the ceiling is persisted: one durable write per this time, not per stamp. */
 export const CEILING_STEP_MS = 3_000;
 
+/**
+ * The same at a start that finds the ceiling more than a step ahead, as in a loop of crashes. It is less than a start takes: otherwise
+ * each would put the clock further ahead, and the node would be of no use to its cluster until the wall clock had caught up.
+ */
+export const SHORT_STEP_MS = 250;
+
 /** Persist when the clock comes this near to the ceiling, so that nobody waits for the disk. */
 const CEILING_MARGIN_MS = 1_000;
 
@@ -35,6 +41,8 @@ export class Hlc {
   /** The highest foreign stamp that was acceptable when the wall clock was last read for one. */
   private nearEnough = 0;
   private raising: Promise<void> | undefined = undefined;
+  /** A short step is enough until stamps pass this one, or the wall clock comes near. */
+  private shortUpTo = 0;
   private readonly wallMs: () => number;
   private readonly persist: (ceiling: number) => void | Promise<void>;
   private readonly ceilingStepMs: number;
@@ -63,7 +71,9 @@ export class Hlc {
     this.reserved = this.ceilingMarginMs * STAMPS_PER_MS;
     this.ceiling = options.ceiling;
     this.last = Math.max(options.ceiling, this.wallMs() * STAMPS_PER_MS);
-    this.ready = this.raiseCeiling();
+    const isShort = this.aheadMs > this.ceilingStepMs && SHORT_STEP_MS < this.ceilingStepMs;
+    if (isShort) this.shortUpTo = this.last + (SHORT_STEP_MS / 8) * STAMPS_PER_MS;
+    this.ready = this.raiseCeiling(0, isShort ? SHORT_STEP_MS : this.ceilingStepMs);
     // Whoever awaits `ready` sees the failure; for all others `keepAhead` tries again.
     this.ready.catch(() => {});
   }
@@ -124,7 +134,7 @@ export class Hlc {
 
   /**
    * How far the last stamp is ahead of the wall clock, in ms; 0 if it is not. After a quick restart that is up to
-   * `CEILING_STEP_MS`, and other nodes refuse ballots so far ahead: a node coordinates only once this is below half
+   * `CEILING_STEP_MS`, after several twice that, and other nodes refuse ballots so far ahead: a node coordinates only once this is below half
    * of `MAX_AHEAD_MS`. As an owner it may answer from the start.
    */
   get aheadMs(): number {
@@ -135,7 +145,7 @@ export class Hlc {
   keepAhead(): void {
     // The wall clock may have been set back.
     this.nearEnough = 0;
-    const wall = Math.max(this.last, this.wallMs() * STAMPS_PER_MS);
+    const wall = Math.max(this.last < this.shortUpTo ? 0 : this.last, this.wallMs() * STAMPS_PER_MS);
     if (wall + this.ceilingMarginMs * STAMPS_PER_MS > this.ceiling) this.tryToRaise();
   }
 
@@ -144,9 +154,9 @@ export class Hlc {
     if (this.raising === undefined) this.raiseCeiling(above).catch(() => {});
   }
 
-  private raiseCeiling(above = 0): Promise<void> {
+  private raiseCeiling(above: number, stepMs = this.ceilingStepMs): Promise<void> {
     const from = Math.max(above, this.last, this.wallMs() * STAMPS_PER_MS);
-    const ceiling = from + this.ceilingStepMs * STAMPS_PER_MS;
+    const ceiling = from + stepMs * STAMPS_PER_MS;
     const persisted = this.persist(ceiling);
     if (persisted === undefined) {
       this.ceiling = ceiling;
