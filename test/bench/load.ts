@@ -9,7 +9,7 @@ import { connect, type Socket } from 'node:net';
 import { commandLine } from '../support/command-line.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { cpuUs, residentBytes } from './process-cpu.ts';
-import { fixed, machine, markdownTable, rate } from './statistics.ts';
+import { fixed, machine, markdownTable, quantile, rate } from './statistics.ts';
 
 const HELP = `npm run bench -- load [options] [-- words for the server]
   --keys N         keys to write (default 1000000)
@@ -297,8 +297,7 @@ async function readFor(seconds: number, port: number, values: Values, progress: 
 function report(phases: readonly Phase[]): string {
   const header = ['phase', 'writes/s', 'reads/s', 'CPU µs/op', 'single read p50 ms', 'p99', 'max', 'resident MiB'];
   const rows = phases.map((one) => {
-    const at = (share: number): string =>
-      fixed(one.latencies[Math.min(one.latencies.length - 1, Math.floor(one.latencies.length * share))] ?? NaN, 2);
+    const at = (share: number): string => fixed(quantile(one.latencies, share), 2);
     return [
       one.name,
       one.writes === 0 ? '–' : rate(one.writes / one.seconds),

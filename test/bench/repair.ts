@@ -31,7 +31,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { cpuUs } from './process-cpu.ts';
-import { fixed, machine } from './statistics.ts';
+import { fixed, machine, quantile } from './statistics.ts';
 
 const HELP = `npm run bench -- repair [options]
   --keys N         keys (default 1000000)
@@ -167,7 +167,7 @@ class Load {
     this.isOver = true;
     await this.running;
     const sorted = this.latencies.sort((a, b) => a - b);
-    const p99 = sorted[Math.floor(sorted.length * 0.99)] ?? NaN;
+    const p99 = quantile(sorted, 0.99);
     return `${sorted.length} requests, ${this.errors} errors, ${this.wrong} wrong values, p99 ${fixed(p99, 1)} ms`;
   }
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { RawClient } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
-import { fixed, markdownTable } from './statistics.ts';
+import { fixed, markdownTable, quantile } from './statistics.ts';
 
 const SECONDS = 10;
 const NEW_SCRIPTS = 200;
@@ -31,7 +31,7 @@ function readAndWrite(client: RawClient): Promise<number[]> {
 
 function rowOf(name: string, times: readonly number[]): string[] {
   const sorted = times.toSorted((a, b) => a - b);
-  const quantiles = [0.5, 0.99, 1].map((share) => fixed(sorted[Math.ceil(share * sorted.length) - 1] ?? 0, 1));
+  const quantiles = [0.5, 0.99, 1].map((share) => fixed(quantile(sorted, share), 1));
   return [name, String(times.length), ...quantiles, String(times.filter((ms) => ms > 10).length)];
 }
 

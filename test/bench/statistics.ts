@@ -9,6 +9,11 @@ export function median(values: readonly number[]): number {
   return ((sorted[middle - 1] as number) + (sorted[middle] as number)) / 2;
 }
 
+/** The value that this share of them, which must ascend, is below; at 1 the largest. NaN of nothing. */
+export function quantile(sorted: readonly number[], share: number): number {
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
+}
+
 /** Element-wise quotients of two series that were measured in turns. */
 export function ratios(above: readonly number[], below: readonly number[]): number[] {
   return above.map((value, i) => value / (below[i] ?? Number.NaN));
