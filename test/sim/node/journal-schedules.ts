@@ -1,6 +1,11 @@
 /** Directed schedules (schedules.ts) about journals: rows that change together, without locks. */
 
 import { must } from '../../../src/assert.ts';
+import { decodeJournal, type Journal } from '../../../src/repl/journal/journal-state.ts';
+import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { clusterOf, repairOf } from './inside-repair.ts';
+import { rowOf } from './inside.ts';
+import type { Machine } from './machine.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
@@ -8,6 +13,7 @@ import { Stage } from './stage.ts';
 const ROW = '{slot}a';
 const OTHER = '{slot}b';
 const COUNT = '{slot}c';
+const SLOT = slotOfRow(rowOf(ROW));
 
 /** Transactions in quick succession, by which the slot has a journal at the latest. */
 const ENOUGH = 400;
@@ -15,6 +21,9 @@ const ENOUGH = 400;
 /** Until what is under way has arrived. */
 const TOLD_MS = 100;
 const TAKEN_OVER_MS = 500;
+
+/** Of a write while nodes connect again. */
+const TRIES = 5;
 
 /** A script with one row would be a change of that row alone. */
 const INCR = `redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])`;
@@ -89,4 +98,55 @@ export async function restartedWriter(seed: number): Promise<string | undefined>
   const tookMs = (stage.loop.nowUs - sinceUs) / 1000;
   const isRight = reply === `:${added + 1}` && tookMs < TAKEN_OVER_MS;
   return stage.violations[0] ?? (isRight ? undefined : `it was told ${reply} after ${Math.round(tookMs)} ms`);
+}
+
+/** The journal of the slot, as this machine has it. */
+function journalAt(stage: Stage, index: number): Journal | undefined {
+  const { owner } = clusterOf(must(stage.machines[index], 'a machine'));
+  return decodeJournal(owner.held(journalRowOf(SLOT))?.value);
+}
+
+/**
+ * Two nodes close a journal, each at itself alone; the third has missed all of it, and changes a row with the writer. The entry that
+ * the closer has taken again would undo that change, and has the highest version: the closer must come to an end by itself.
+ */
+export async function twoClosers(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const { network, loop } = stage;
+  const [writer, closer, third] = stage.ownersOf(ROW) as [number, number, number];
+  const machineAt = (index: number): Machine => must(stage.machines[index], 'a machine');
+  await loop.advance(TAKEN_OVER_MS);
+  network.cut(machineName(writer), machineName(third));
+  await openJournal(stage, writer);
+  await increment(stage, writer, ROW);
+  const opener = must(journalAt(stage, closer), 'a journal').id.actor;
+
+  network.cut(machineName(writer), machineName(closer));
+  network.cut(machineName(third), machineName(closer));
+  const { prepares } = stage.ownerCounts(third);
+  clusterOf(machineAt(closer)).owner.journals.end(SLOT);
+  await stage.until(() => stage.ownerCounts(third).prepares > prepares, 'the closer asks for promises');
+  stage.isolate(closer, 'out');
+  network.mend(machineName(third), machineName(closer));
+  await stage.until(() => journalAt(stage, closer)?.id.actor !== opener, 'the closer takes the entry again');
+  stage.isolate(closer, 'both');
+  if (journalAt(stage, writer)?.isOpen !== false) return 'the writer has not closed its journal';
+
+  // The writer's next try, its hints or a comparison might find the majority that the closer is to find.
+  const restarted = machineAt(writer);
+  for (const _ of restarted.host.endpoints) network.resetBetween(restarted.host, machineAt(third).host);
+  restarted.end('killed');
+  restarted.start();
+  await stage.until(() => restarted.node !== undefined, 'it serves again', 1);
+  for (const machine of stage.machines) repairOf(machine).pause(true);
+  network.mend(machineName(writer), machineName(third));
+  let reply: string | undefined;
+  for (let tries = 0; tries < TRIES && reply !== '+OK'; tries++) reply = await stage.ask(third, 'SET', ROW, 'later');
+  if (reply !== '+OK' || journalAt(stage, third) !== undefined) return 'the row was not changed beside the journal';
+
+  network.mendAll();
+  await loop.advance(TAKEN_OVER_MS);
+  if (journalAt(stage, closer)?.isOpen === true) return 'the journal stays open';
+  const seen = await stage.ask(closer, 'GET', ROW);
+  return stage.violations[0] ?? (seen === '$later' ? undefined : `the closer says ${seen ?? 'nothing'}`);
 }

@@ -403,14 +403,14 @@ export const mutants = {
     seed: 9,
   },
   closesOnlyWithItself: {
-    why: 'a node proposes for ever an entry that only it has taken again, and that the others have gone beyond',
+    why: 'a node proposes again and again an entry that only it has taken again, and that the others have gone beyond',
     file: 'repl/journal/journal-closer.js',
     find: 'abstaining.add(home);',
     replace: ';',
     nodes: 3,
     swarm: {},
-    seed: 303_761,
-    slots: 256,
+    schedule: 'twoClosers',
+    seed: 1,
   },
   leavesRefusedJournalOpen: {
     why: 'a move proposes for ever an open journal that one of the two owners who are left cannot take',

@@ -15,7 +15,7 @@ import {
 } from './direct-schedules.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf } from './inside.ts';
-import { journalOfOldRows, lonelyJournal, restartedWriter, untoldEntry } from './journal-schedules.ts';
+import { journalOfOldRows, lonelyJournal, restartedWriter, twoClosers, untoldEntry } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
 import {
   changedRows,
@@ -566,6 +566,7 @@ export const schedules = {
   journalOfOldRows,
   untoldEntry,
   restartedWriter,
+  twoClosers,
   slowDisks,
   collidingChanges,
   staleProposer,
