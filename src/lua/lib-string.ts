@@ -299,9 +299,9 @@ const gsub = (look: LuaFunction): LuaFunction =>
     (...args) => {
       const work = new Substitution(args);
       const { site } = run;
+      const callee = replacer(work, look);
       while (work.next()) {
-        if (addKnown(work)) continue;
-        const callee = replacer(work, look);
+        if (callee !== work.replacement && addKnown(work)) continue;
         const { only } = work;
         const value = first(only === undefined ? invoke(callee, ...work.captures()) : invoke(callee, only));
         run.site = site;

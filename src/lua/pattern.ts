@@ -207,6 +207,8 @@ export class Matcher {
   private steps = 0;
   /** What the first byte of a match must be among; undefined: it may have none. */
   private readonly head: ByteSet | undefined;
+  /** The pattern is some bytes of one set and nothing else, as `%w+` or `[^,]+`: the usual way to split a text. */
+  private readonly isRun: boolean;
   /** Where the match that `find` has found begins. */
   start = 0;
 
@@ -218,6 +220,7 @@ export class Matcher {
     const [head] = this.parts;
     const hasByte = head?.kind === kind.ONE || (head?.kind === kind.LONGEST && head.a > 0);
     this.head = hasByte && !this.isAnchored ? head?.set : undefined;
+    this.isRun = this.parts.length === 1 && head?.kind === kind.LONGEST;
   }
 
   /** The end of the first match that begins at `from` or later, and `start`; -1: there is none. */
@@ -231,6 +234,10 @@ export class Matcher {
         this.steps += start - before;
         if (this.steps > 1000) this.rest();
         if (start === length) return -1;
+        if (this.isRun) {
+          this.start = start;
+          return this.endOfRun(start + 1, head);
+        }
       }
       const end = this.match(start);
       if (end >= 0) {
@@ -304,11 +311,17 @@ export class Matcher {
     if (run.fuel < 0) run.look();
   }
 
-  private longest(start: number, p: number, set: ByteSet, least: number): number {
+  private endOfRun(start: number, set: ByteSet): number {
     const { text } = this;
+    const { length } = text;
     let s = start;
-    while (s < text.length && set[text.charCodeAt(s)] === 1) s++;
+    while (s < length && set[text.charCodeAt(s)] === 1) s++;
     this.steps += s - start;
+    return s;
+  }
+
+  private longest(start: number, p: number, set: ByteSet, least: number): number {
+    let s = this.endOfRun(start, set);
     if (p + 1 === this.parts.length) return s - start >= least ? s : -1;
     for (; s >= start + least; s--) {
       const result = this.run(s, p + 1);
