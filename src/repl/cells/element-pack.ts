@@ -183,17 +183,9 @@ export class PackedElements implements ElementBase {
     let at = start;
     for (const { tag, key, value } of changes) {
       const from = at;
-      let isThere = false;
-      while (at < limit) {
-        const order = this.compareAt(at, tag, key);
-        if (order >= 0) {
-          isThere = order === 0;
-          break;
-        }
-        at = this.valueEnd;
-      }
+      at = this.offsetFrom(tag, key, from);
       end = copyInto(into, end, bytes, from, at);
-      if (isThere) at = this.valueEnd;
+      if (at < limit && this.compareAt(at, tag, key) === 0) at = this.valueEnd;
       if (value !== undefined) end = writeElement(into, end, tag, key, value);
     }
     return copyInto(into, end, bytes, at, limit);
@@ -213,7 +205,7 @@ export class PackedElements implements ElementBase {
 
   find(tag: number, key: Uint8Array): Uint8Array | undefined {
     const { start, limit } = this;
-    if (limit - start > LINEAR_BYTES) {
+    if (this.isIndexed) {
       const at = this.placeFrom(tag, key);
       const place = this.index()[at];
       if (place === undefined) return undefined;
@@ -231,7 +223,7 @@ export class PackedElements implements ElementBase {
 
   steps(tag: number, range: TagRange): ElementSteps {
     const places = this.index();
-    const first = range.lower === undefined ? this.placeFrom(tag, EMPTY) : this.placeFrom(tag, range.lower);
+    const first = this.placeFrom(tag, range.lower ?? EMPTY);
     const end = range.upper === undefined ? this.placeFrom(tag + 1, EMPTY) : this.placeFrom(tag, range.upper);
     return new PackedSteps(this, places, first, end, range.reverse === true);
   }
@@ -248,13 +240,26 @@ export class PackedElements implements ElementBase {
   read(at: number): void {
     const { bytes, limit } = this;
     this.tag = bytes[at] as number;
-    const keyLength = readVarint(bytes, at + 1);
+    const keyLength = bytes[at + 1] as number;
+    const keyEnd = at + 2 + keyLength;
+    const valueLength = keyLength < GROUP && keyEnd < limit ? (bytes[keyEnd] as number) : GROUP;
+    if (valueLength < GROUP) {
+      this.keyStart = at + 2;
+      this.keyEnd = keyEnd;
+      this.valueStart = keyEnd + 1;
+      this.valueEnd = keyEnd + 1 + valueLength;
+    } else this.readLong(at);
+    if (this.valueEnd > limit) throw new DamagedError('a collection that is cut');
+  }
+
+  /** For lengths of more than one byte. */
+  private readLong(at: number): void {
+    const keyLength = readVarint(this.bytes, at + 1);
     this.keyStart = varintEnd;
     this.keyEnd = varintEnd + keyLength;
-    const valueLength = readVarint(bytes, this.keyEnd);
+    const valueLength = readVarint(this.bytes, this.keyEnd);
     this.valueStart = varintEnd;
     this.valueEnd = varintEnd + valueLength;
-    if (this.valueEnd > limit) throw new DamagedError('a collection that is cut');
   }
 
   key(): Uint8Array {
@@ -263,6 +268,11 @@ export class PackedElements implements ElementBase {
 
   value(): Uint8Array {
     return viewer.view(this.bytes, this.valueStart, this.valueEnd);
+  }
+
+  /** Whether elements are found by binary search: they are many, or a walk has made the index anyway. */
+  private get isIndexed(): boolean {
+    return this.places !== undefined || this.limit - this.start > LINEAR_BYTES;
   }
 
   private index(): number[] {
@@ -278,11 +288,11 @@ export class PackedElements implements ElementBase {
     return places;
   }
 
-  /** Where the first element at or after (tag, key) stands. */
-  private offsetFrom(tag: number, key: Uint8Array): number {
-    const { start, limit } = this;
-    if (limit - start > LINEAR_BYTES) return this.index()[this.placeFrom(tag, key)] ?? limit;
-    let at = start;
+  /** Where the first element at or after (tag, key) stands. Requires: not before `from`. */
+  private offsetFrom(tag: number, key: Uint8Array, from = this.start): number {
+    const { limit } = this;
+    if (this.isIndexed) return this.index()[this.placeFrom(tag, key)] ?? limit;
+    let at = from;
     while (at < limit && this.compareAt(at, tag, key) < 0) at = this.valueEnd;
     return at;
   }

@@ -356,7 +356,9 @@ export class Elements {
     const sorted = this.inOrder();
     const first = placeIn(sorted, tag, lower);
     const end = upper === undefined ? placeIn(sorted, tag + 1, EMPTY) : placeIn(sorted, tag, upper);
-    const inside = sorted.slice(first, Math.max(first, end)).map((each) => ({ ...each }));
+    const inside = sorted
+      .slice(first, Math.max(first, end))
+      .map(({ key, value, stored }) => ({ tag, key, value, stored }));
     return reverse ? inside.reverse() : inside;
   }
 }
