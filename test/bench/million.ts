@@ -5,7 +5,6 @@
  */
 
 import { connect } from 'node:net';
-import { fileURLToPath } from 'node:url';
 
 import { commandLine } from '../support/command-line.ts';
 import { startCluster } from '../support/cluster-process.ts';
@@ -14,7 +13,8 @@ import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, markdownTable, median } from './statistics.ts';
-import { TURNS_SEEN, type TurnsSeen } from './turn-probe.ts';
+import type { TurnsSeen } from './turn-probe.ts';
+import { PROBE_FLAGS, turnsOf } from './turns-seen.ts';
 
 const HELP = `npm run bench -- million [options]
   --elements N     elements of a collection (default 1000000; with nodes 300000)
@@ -30,8 +30,6 @@ const QUEUE_PIPELINE = 200;
 
 /** Steps of a queue whose cost is told apart. */
 const QUEUE_STEP = 100_000;
-
-const PROBE = fileURLToPath(new URL('turn-probe.js', import.meta.url));
 
 type Commands = Iterable<readonly Word[]>;
 
@@ -118,15 +116,6 @@ class Bench {
       long: seen.reduce((sum, { long }) => sum + long, 0),
     };
   }
-}
-
-async function turnsOf(server: ServerProcess): Promise<TurnsSeen> {
-  const count = (): number => server.output.split(TURNS_SEEN).length;
-  const before = count();
-  server.signal('SIGUSR2');
-  while (count() === before) await new Promise((resolve) => setTimeout(resolve, 2));
-  const line = server.output.slice(server.output.lastIndexOf(TURNS_SEEN) + TURNS_SEEN.length);
-  return JSON.parse(line.slice(0, line.indexOf('\n'))) as TurnsSeen;
 }
 
 /** Runs a command on a connection of its own until its reply, an array of bulk strings at most, has come; tells its first line. */
@@ -344,7 +333,7 @@ export async function run(words: readonly string[]): Promise<void> {
   const elements = Number(values.elements ?? (nodes > 1 ? 300_000 : 1_000_000));
   console.log(`${await machine()}; ${elements} elements, ${nodes} node(s)\n`);
   const chosen = (values.only ?? (nodes > 1 ? 'hash' : '')).split(',').filter((part) => part !== '');
-  const nodeFlags = ['--import', PROBE];
+  const nodeFlags = PROBE_FLAGS;
   const servers = nodes > 1 ? (await startCluster({ nodes, nodeFlags })).nodes : [await startKvorum({ nodeFlags })];
   try {
     const client = await RawClient.connect({ port: (servers[0] as ServerProcess).port });

@@ -1,9 +1,14 @@
-/** How long other clients wait beside a node's first script, which runs for ten seconds; and how long a new script takes. */
+/**
+ * How long other clients wait beside a node's first script, which runs for ten seconds; and how long a new script takes. The longest
+ * waits are mostly those for a processor, so the longest turn of the node's event loop is told too, in processor time.
+ */
 
 import assert from 'node:assert/strict';
 import { RawClient } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
 import { fixed, markdownTable, quantile } from './statistics.ts';
+import type { TurnsSeen } from './turn-probe.ts';
+import { PROBE_FLAGS, turnsOf } from './turns-seen.ts';
 
 const SECONDS = 10;
 const NEW_SCRIPTS = 200;
@@ -29,32 +34,34 @@ function readAndWrite(client: RawClient): Promise<number[]> {
   });
 }
 
-function rowOf(name: string, times: readonly number[]): string[] {
+function rowOf(name: string, times: readonly number[], { longestMs }: TurnsSeen): string[] {
   const sorted = times.toSorted((a, b) => a - b);
   const quantiles = [0.5, 0.99, 1].map((share) => fixed(quantile(sorted, share), 1));
-  return [name, String(times.length), ...quantiles, String(times.filter((ms) => ms > 10).length)];
+  return [name, String(times.length), ...quantiles, String(times.filter((ms) => ms > 10).length), fixed(longestMs, 1)];
 }
 
 export async function printWaits(): Promise<void> {
-  const server = await startKvorum({ flags: ['--busy-reply-threshold', String(2 * SECONDS * 1000)] });
+  const server = await startKvorum({
+    nodeFlags: PROBE_FLAGS,
+    flags: ['--busy-reply-threshold', String(2 * SECONDS * 1000)],
+  });
   try {
     const [runner, other] = await Promise.all([RawClient.connect(server), RawClient.connect(server)]);
-    const alone = await readAndWrite(other);
+    await turnsOf(server);
+    const alone = rowOf('GET and SET', await readAndWrite(other), await turnsOf(server));
     const ended = runner.call('EVAL', ENDLESS, '0');
-    const beside = await readAndWrite(other);
+    const beside = rowOf(`beside a script of ${SECONDS} s`, await readAndWrite(other), await turnsOf(server));
     await other.call('KV.KILL');
     await ended;
     assert.equal(await other.call('EXISTS', 'k'), 0, 'nothing of the script stays');
+    await turnsOf(server);
     const first = await timesOf(runner, (i) =>
       i < NEW_SCRIPTS ? ['EVAL', `return redis.call('incrby', KEYS[1], ${i})`, '1', 'n'] : undefined,
     );
+    const rows = [alone, beside, rowOf('first run of a script', first, await turnsOf(server))];
     await Promise.all([runner.close(), other.close()]);
-    const rows = [
-      rowOf('GET and SET', alone),
-      rowOf(`beside a script of ${SECONDS} s`, beside),
-      rowOf('first run of a script', first),
-    ];
-    console.log(markdownTable(['until the reply', 'commands', 'median ms', 'p99', 'longest', 'over 10 ms'], rows));
+    const header = ['until the reply', 'commands', 'median ms', 'p99', 'longest', 'over 10 ms', 'longest turn'];
+    console.log(markdownTable(header, rows));
   } finally {
     await server.stop();
   }

@@ -4,7 +4,7 @@
  * prints what it has seen since the last time, as one line of JSON, and begins anew.
  */
 
-import { readFileSync } from 'node:fs';
+import { openSync, readSync } from 'node:fs';
 
 export interface TurnsSeen {
   readonly turns: number;
@@ -19,9 +19,14 @@ export const TURNS_SEEN = 'turns seen: ';
 const LONG_MS = 10;
 const TICK_MS = 1;
 
+// `readFileSync` would make 64 kB of garbage each time, and clients would wait for its collection.
+const schedstat = openSync(`/proc/self/task/${process.pid}/schedstat`, 'r');
+const text = Buffer.alloc(128);
+
 /** Milliseconds that the main thread has run, from /proc. */
 function ranMs(): number {
-  return Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'latin1').split(' ', 1)[0]) / 1e6;
+  readSync(schedstat, text, 0, text.length, 0);
+  return Number(text.toString('latin1', 0, text.indexOf(' '))) / 1e6;
 }
 
 let seen = { turns: 0, longestMs: 0, long: 0 };
