@@ -1,5 +1,6 @@
 /** V8 compiles a function at its first call. With Lua's compiler and libraries that would hold up all clients at a node's first script. */
 
+import { assert } from '../../assert.ts';
 import { utf8 } from '../../bytes.ts';
 import type { Clock } from '../../env.ts';
 import { NO_MACHINE } from '../machine.ts';
@@ -28,5 +29,6 @@ const NOWHERE: ScriptWorld = {
 export function warmUpLua(clock: Clock): void {
   const limits = { limitMs: () => 0, maxStringBytes: () => SAMPLE.length, machine: NO_MACHINE };
   const host = new LuaHost({ ...limits, clock, version: '0', seed: 0 });
-  host.run(host.compile(utf8(SAMPLE)), ['key'], [], NOWHERE);
+  const reply = host.run(host.compile(utf8(SAMPLE)), ['key'], [], NOWHERE);
+  assert(Array.isArray(reply), 'the sample runs to its end');
 }

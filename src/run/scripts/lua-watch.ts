@@ -15,7 +15,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */
-const PLAIN_MS = 6;
+const PLAIN_MS = 3;
 
 /** The same by the clock, if the process gets little of the processor. */
 const MAX_PLAIN_MS = 100;
