@@ -40,7 +40,7 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { readInSlices } from './long-read.ts';
-import { errorOf, plainState, type RowHandler } from './row-handler.ts';
+import { DamagedCopy, errorOf, plainState, type RowHandler } from './row-handler.ts';
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
 const MAX_TRIES = 3;
@@ -184,8 +184,14 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       const again = (): void => this.read();
-      thrown.load().then(again, again);
+      if (thrown instanceof DamagedCopy) this.readWhole();
+      else thrown.load().then(again, again);
     }
+  }
+
+  private readWhole(): void {
+    const { row, level, deadlineMs, session } = this;
+    this.host.reader.read(row, { level, elements: 'whole', deadlineMs, session }, (read) => this.found(read));
   }
 
   private show(state: Uint8Array | undefined): void {
@@ -214,6 +220,7 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     const { coordinator } = this.host;
     const startMs = coordinator.nowMs();
     let reply: Reply | undefined;
+    let isDamaged = false;
     try {
       const read = await readInSlices(
         this.host.handler.server,
@@ -227,13 +234,15 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
       }
     } catch (thrown) {
       reply = errorOf(thrown);
+      isDamaged = thrown instanceof EngineError && thrown.code === 'corruption';
       if (thrown instanceof Miss) await thrown.load().catch(() => undefined);
       // What this node's disk does not give, another one may have.
       else if (reply === undefined && !(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
     }
     // The turns of others count too, as on a single node.
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
-    if (reply === undefined) this.elsewhere();
+    if (isDamaged) this.readWhole();
+    else if (reply === undefined) this.elsewhere();
     else this.finish(reply);
   }
 

@@ -8,7 +8,7 @@
 import { copyInto } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import type { Env } from '../../env.ts';
+import { type Env, sleep } from '../../env.ts';
 import { recurringText } from '../../recurring-text.ts';
 import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../repl/coordinator/given-rows.ts';
 import type { Keyspace } from '../../repl/rows/keyspace.ts';
@@ -57,13 +57,19 @@ function hasLarge(states: States): boolean {
   return false;
 }
 
+/** How long a run waits that has met a damaged table. */
+const DAMAGED_AGAIN_MS = 50;
+
+/**
+ * Elements of a large collection are in a damaged table of this node. That is no error of a command, beside which the rest of an EXEC
+ * would be committed: the run is void. A read gets them from other owners; a change is repeated until the table has healed or its time is up.
+ */
+export class DamagedCopy extends Miss {}
+
 /** The reply to a command that threw this while it read; undefined: it is no matter of the command or its rows. */
 export function errorOf(thrown: unknown): ErrorReply | undefined {
   if (thrown instanceof CommandError) return thrown.reply;
-  if (thrown instanceof DamagedError) return new ErrorReply(DAMAGED_ROW);
-  // The elements of a large collection are read from this node's store.
-  if (thrown instanceof EngineError && thrown.code === 'corruption') return new ErrorReply(DAMAGED_ROW);
-  return undefined;
+  return thrown instanceof DamagedError ? new ErrorReply(DAMAGED_ROW) : undefined;
 }
 
 /** The state that a plain SET with these words makes (`RowHandler.isPlainSet`). */
@@ -184,8 +190,13 @@ export class RowHandler {
       const error = errorOf(thrown);
       if (error !== undefined) return error;
       if (this.given.missed !== undefined) return new ErrorReply(OTHER_ROWS);
-      throw thrown;
+      throw this.missIfDamaged(thrown);
     }
+  }
+
+  private missIfDamaged(thrown: unknown): unknown {
+    const isDamage = thrown instanceof EngineError && thrown.code === 'corruption';
+    return isDamage ? new DamagedCopy(() => sleep(this.server.env.timers, DAMAGED_AGAIN_MS)) : thrown;
   }
 
   /**
@@ -283,11 +294,9 @@ export class RowHandler {
     try {
       return this.ranRows(calls, client, states, ballot, guess);
     } catch (thrown) {
-      if (thrown instanceof EngineError && thrown.code === 'corruption') {
-        return { replies: calls.map(() => new ErrorReply(DAMAGED_ROW)), writes: new Map() };
-      }
-      if (!(thrown instanceof Miss)) throw thrown;
-      const { load } = thrown;
+      const missed = this.missIfDamaged(thrown);
+      if (!(missed instanceof Miss)) throw thrown;
+      const { load } = missed;
       // A read error will show again in the next run.
       return { load: () => load().catch(() => undefined) };
     }

@@ -22,7 +22,7 @@ import { readFailureText } from '../../commands/errors-cluster.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
-import { errorOf, type RowCommand, type States } from './row-handler.ts';
+import { DamagedCopy, errorOf, type RowCommand, type States } from './row-handler.ts';
 import type { WholeWanted } from '../scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../client.ts';
 
@@ -103,7 +103,8 @@ export class SeveralReads {
         const error = errorOf(thrown);
         if (error !== undefined) return { reply: error };
         const isInTime = this.runs.coordinator.nowMs() < deadlineMs;
-        if (thrown instanceof Miss && isInTime && (await isLoaded(thrown))) continue;
+        const mayLoad = thrown instanceof Miss && !(thrown instanceof DamagedCopy);
+        if (mayLoad && isInTime && (await isLoaded(thrown))) continue;
         // What this node's disk does not give, another one may have.
         next = [...states.keys()].filter((row) => isDelta(states.get(row)));
         const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;

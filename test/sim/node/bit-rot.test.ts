@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
+import { NO_QUORUM } from '../../../src/commands/errors-cluster.ts';
 import { lookup } from '../../../src/engine/store.ts';
 import { rowDeadlines } from '../../../src/repl/rows/deadline-index.ts';
 import { localKey } from '../../../src/repl/rows/row-key.ts';
@@ -22,6 +23,11 @@ async function damage(stage: Stage, machine: Machine, text: string): Promise<str
   machine.end('killed');
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves again', 1);
+  return corrupt(machine, text);
+}
+
+/** Returns the path of the table. */
+function corrupt(machine: Machine, text: string): string {
   for (const path of machine.disk.paths.filter((each) => each.endsWith('.sst'))) {
     const at = Buffer.from(machine.disk.contentOf(path)).indexOf(text, 0, 'latin1');
     if (at < 0) continue;
@@ -151,3 +157,66 @@ void test('a node starts although a table is damaged that it needs for that', as
   assert.equal(await stage.ask(1, 'DBSIZE'), ':301');
   assert.deepEqual(stage.violations, []);
 });
+
+/** A hash at the node that coordinates it: its head is in memory, and a field in a damaged table. */
+async function withDamagedField(seed: number): Promise<{ readonly stage: Stage; readonly at: number }> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const [at] = stage.ownersOf('large') as [number];
+  const machine = must(stage.machines[at], 'a machine');
+  await fill(stage);
+  await stage.loop.settle(engineOf(machine).compact());
+  assert.equal(await stage.ask(at, 'HSET', 'large', 'field0', 'new'), ':0');
+  await stage.loop.settle(must(machine.node, 'it serves').close(0));
+  machine.end('killed');
+  machine.start();
+  await stage.settled([0, 1, 2], 3);
+  await stage.loop.advance(5_000);
+  assert.equal(await stage.ask(at, 'HSET', 'large', 'field0', 'newer'), ':0');
+  corrupt(machine, 'field133');
+  return { stage, at };
+}
+
+const READ = ['HGET', 'large', 'field133'];
+const SCRIPT = `redis.call('INCR', KEYS[2]) return redis.pcall('HGET', KEYS[1], 'field133')`;
+
+/** Commands, their reply, and what tells whether they have changed something. */
+const CHANGES = [
+  [
+    'EXEC on its row',
+    [['MULTI'], ['HSET', 'large', 'n', '1'], READ, ['EXEC']],
+    `[:1 $${VALUE}]`,
+    ['HGET', 'large', 'n'],
+  ],
+  ['EXEC on several rows', [['MULTI'], ['INCR', 'n'], READ, ['EXEC']], `[:1 $${VALUE}]`, ['GET', 'n']],
+  ['a script', [['EVAL', SCRIPT, '2', 'large', 'n']], `$${VALUE}`, ['GET', 'n']],
+] as const;
+
+for (const [name, commands, whole, look] of CHANGES) {
+  for (const [fate, timeoutMs, reply, left] of [
+    ['waits until it has healed', 5_000, whole, '$1'],
+    ['changes nothing if its time is up before', 200, `-${NO_QUORUM}`, 'nil'],
+  ] as const) {
+    void test(`${name} that meets a damaged table ${fate}`, async () => {
+      const { stage, at } = await withDamagedField(35);
+      assert.equal(await stage.ask(at, 'CONFIG', 'SET', 'request-timeout', String(timeoutMs)), '+OK');
+      assert.equal(await stage.askAll(at, commands), reply);
+      await healed(stage, must(stage.machines[at], 'a machine'), 1);
+      assert.equal(await stage.ask(at, ...look), left);
+      assert.deepEqual(stage.violations, []);
+    });
+  }
+}
+
+for (const [words, part] of [
+  [READ, `$${VALUE}`],
+  [['HGETALL', 'large'], `$field133 $${VALUE}`],
+  [['EVAL_RO', "return redis.pcall('HGET', KEYS[1], 'field133')", '1', 'large'], `$${VALUE}`],
+] as const) {
+  void test(`${words[0]} that meets a damaged table gets the elements from other owners`, async () => {
+    const { stage, at } = await withDamagedField(36);
+    const machine = must(stage.machines[at], 'a machine');
+    const reply = (await stage.ask(at, ...words)) ?? 'no answer';
+    assert.ok(reply.includes(part), reply.slice(0, 100));
+    assert.equal(engineOf(machine).damagedTables.length, 1, 'it has not healed yet');
+  });
+}
