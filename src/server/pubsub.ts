@@ -4,6 +4,7 @@ import { latin1 } from '../bytes.ts';
 import type { View } from '../repl/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { asksEveryNode } from '../run/cluster/shard.ts';
+import { isStandIn } from '../run/no-connection.ts';
 import type { Client } from '../run/client.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -56,9 +57,9 @@ function publishTo(kind: TopicKind): NonNullable<ServerCommand['run']> {
     server.pubsub.publish(kind, args.at(1), args.at(2));
 }
 
-/** How subscribers of other nodes are found. Clients at a shard port ask every node themselves, and add up. */
+/** How subscribers of other nodes are found. Clients at a shard port ask every node themselves, and add up; a script cannot wait for others. */
 function othersFor(client: Client, { pubsub }: Server): typeof pubsub.askOthers {
-  return asksEveryNode(client) ? undefined : pubsub.askOthers;
+  return asksEveryNode(client) || isStandIn(client) ? undefined : pubsub.askOthers;
 }
 
 function listTopics(kind: TopicKind): NonNullable<ServerCommand['run']> {

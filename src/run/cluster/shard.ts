@@ -108,7 +108,7 @@ export function noteNodesAsked({ cluster, commandsRun, libraryName }: Client): v
 
 /** Whether the client takes this node for one shard, and asks the others as well. */
 export function asksEveryNode({ cluster, commandsRun, connection }: Client): boolean {
-  return connection.portKind.isShard || commandsRun <= cluster.toolUntil;
+  return connection.portKind.isShard || (cluster.toolUntil > 0 && commandsRun <= cluster.toolUntil);
 }
 
 /** The slots that a command about a whole node covers for this client; undefined: all. */
