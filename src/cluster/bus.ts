@@ -168,11 +168,7 @@ export class Bus {
 
   /** For connections from now on; throws if it cannot be used, and the former one stays. Requires: the bus uses TLS. */
   renewTls(tls: TlsIdentity): void {
-    for (const listener of this.listeners) {
-      // What is shown to others is only looked at.
-      listener.renewTls?.({ ...tls, ...tls.outgoing });
-      listener.renewTls?.(tls);
-    }
+    for (const listener of this.listeners) listener.renewTls?.(tls);
     this.tls = { tls };
   }
 

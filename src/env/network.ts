@@ -32,7 +32,7 @@ import {
   messageOf,
 } from '../env.ts';
 import { makeWayForSocket } from './socket-file.ts';
-import { connectTls, contextOf, createTlsServer, namesInCertificate } from './tls.ts';
+import { checkedContextOf, connectTls, createTlsServer, namesInCertificate } from './tls.ts';
 
 /** Bytes per read: enough for a deep pipeline, small enough for the processor's cache. */
 const READ_BUFFER_SIZE_BYTES = 64 * 1024;
@@ -233,7 +233,7 @@ export class NodeNetwork implements Network {
     return {
       port: file === undefined ? (server.address() as AddressInfo).port : 0,
       ...(server instanceof TlsServer
-        ? { renewTls: (tls: TlsServerIdentity) => server.setSecureContext(contextOf(tls)) }
+        ? { renewTls: (tls: TlsServerIdentity) => server.setSecureContext(checkedContextOf(tls)) }
         : {}),
       // The listening socket is closed at once; the callback would wait for all open connections.
       close: () => {

@@ -1,6 +1,6 @@
 /** TLS behind `Network`: node:tls. Between nodes both sides have a certificate signed by the same authority. */
 
-import { constants } from 'node:crypto';
+import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { connect, createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
 import type { Connection, TlsServerIdentity, TlsIdentity } from '../env.ts';
 
@@ -14,6 +14,8 @@ const MAX_VERSION = 'TLSv1.3';
 /** As in Redis. */
 const DEFAULT_SESSION_SECONDS = 300;
 
+const CERTIFICATE = /-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^]*?-----END .*-----/g;
+
 /** `onSocket` gets connections whose peer has shown a valid certificate, or need not show one; all others are closed. */
 export function createTlsServer(
   tls: TlsServerIdentity,
@@ -23,7 +25,7 @@ export function createTlsServer(
   const { asks = 'always' } = tls;
   const server = createServer(
     {
-      ...contextOf(tls),
+      ...checkedContextOf(tls),
       ...options,
       requestCert: asks !== 'never',
       rejectUnauthorized: asks === 'always',
@@ -79,8 +81,29 @@ function hasShownOne(socket: TLSSocket): boolean {
   return Object.keys(socket.getPeerCertificate()).length > 0;
 }
 
-/** Throws if the certificate, the key or the ciphers cannot be used. */
-export function contextOf(tls: TlsIdentity): SecureContextOptions {
+/**
+ * Throws for what node:tls would take without a word, and then fail every handshake with: a key of another type than the
+ * certificate's, or a damaged authority, with which it drops all that follow.
+ */
+export function checkedContextOf(tls: TlsIdentity): SecureContextOptions {
+  for (const { cert, key, passphrase } of [tls, { ...tls, ...tls.outgoing }]) {
+    const own = createPrivateKey({ key, ...(passphrase === undefined ? {} : { passphrase }) });
+    if (!new X509Certificate(cert).checkPrivateKey(own)) throw new Error('the key does not belong to the certificate');
+  }
+  const damaged = (tls.ca.match(CERTIFICATE) ?? []).findIndex((authority) => parsed(authority) === undefined);
+  if (damaged >= 0) throw new Error(`certificate ${damaged + 1} of the authorities is damaged`);
+  return contextOf(tls);
+}
+
+function parsed(certificate: string): X509Certificate | undefined {
+  try {
+    return new X509Certificate(certificate);
+  } catch {
+    return undefined;
+  }
+}
+
+function contextOf(tls: TlsIdentity): SecureContextOptions {
   const { cert, key, passphrase, ca, versions, ciphers, dhParameters, sessionSeconds = DEFAULT_SESSION_SECONDS } = tls;
   return {
     cert,

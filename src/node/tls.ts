@@ -1,8 +1,9 @@
-/** Reads the configured certificate files. Everything here throws, with a message for the operator, if one is missing. */
+/** Reads the configured certificate files. Everything here throws, with a message for the operator, if one is missing or incomplete. */
 
 import { join, resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { readText } from '../config/config-file.ts';
+import { readPem } from '../config/pem.ts';
 import type { Disk, Env, Timer, TlsServerIdentity, TlsIdentity } from '../env.ts';
 
 /** How often the files are read, if `tls-auto-reload-interval` does not say it. */
@@ -23,10 +24,12 @@ export function followCertificates<T>(
     try {
       const fresh = read();
       const text = JSON.stringify(fresh);
-      if (text === known) return;
-      use(fresh);
-      known = text;
-      env.log.info('the certificates have changed: new connections use them');
+      if (text !== known) {
+        use(fresh);
+        known = text;
+        env.log.info('the certificates have changed: new connections use them');
+      }
+      failure = '';
     } catch (error) {
       if (String(error) === failure) return;
       failure = String(error);
@@ -49,8 +52,8 @@ export function busTls(config: Config, disk: Disk): { readonly tls?: TlsIdentity
   const ca = authorities(config, disk, needer);
   if (config.get('tls-client-cert-file') === '') return { tls: { ...own, ca } };
   const outgoing = {
-    cert: readPem(config, disk, 'tls-client-cert-file', needer),
-    key: readPem(config, disk, 'tls-client-key-file', 'tls-client-cert-file'),
+    cert: fileOf(config, disk, 'tls-client-cert-file', needer),
+    key: fileOf(config, disk, 'tls-client-key-file', 'tls-client-cert-file'),
     ...passphraseOf(config, 'tls-client-key-file-pass'),
   };
   return { tls: { ...own, ca, outgoing } };
@@ -70,15 +73,15 @@ function ownTls(config: Config, disk: Disk, needer: string): Omit<TlsIdentity, '
   const max = versions.at(-1);
   const suites = [config.get('tls-ciphersuites'), config.get('tls-ciphers')].filter((each) => each !== '');
   return {
-    cert: readPem(config, disk, 'tls-cert-file', needer),
-    key: readPem(config, disk, 'tls-key-file', needer),
+    cert: fileOf(config, disk, 'tls-cert-file', needer),
+    key: fileOf(config, disk, 'tls-key-file', needer),
     ...passphraseOf(config, 'tls-key-file-pass'),
     ...(min === undefined || max === undefined ? {} : { versions: { min, max } }),
     ...(suites.length === 0 ? {} : { ciphers: ciphersOf(config) }),
     prefersOwnCiphers: config.get('tls-prefer-server-ciphers'),
     ...(config.get('tls-dh-params-file') === ''
       ? {}
-      : { dhParameters: readPem(config, disk, 'tls-dh-params-file', needer) }),
+      : { dhParameters: fileOf(config, disk, 'tls-dh-params-file', needer) }),
     sessionSeconds: config.get('tls-session-caching') ? config.get('tls-session-cache-timeout') : 0,
   };
 }
@@ -101,27 +104,25 @@ function passphraseOf(
 /** The certificates of `tls-ca-cert-file` and of all files in `tls-ca-cert-dir`. */
 function authorities(config: Config, disk: Disk, needer: string): string {
   const directory = config.get('tls-ca-cert-dir');
-  if (directory === '') return readPem(config, disk, 'tls-ca-cert-file', needer);
+  if (directory === '') return fileOf(config, disk, 'tls-ca-cert-file', needer);
   const texts = disk.list(resolve(directory)).map((name) => readText(disk, join(directory, name), 'tls-ca-cert-dir'));
   const found = texts.filter((text) => text.includes('BEGIN CERTIFICATE'));
-  if (config.get('tls-ca-cert-file') !== '') found.push(readPem(config, disk, 'tls-ca-cert-file', needer));
+  if (config.get('tls-ca-cert-file') !== '') found.push(fileOf(config, disk, 'tls-ca-cert-file', needer));
   if (found.length === 0) throw new Error(`${needer} needs a certificate in tls-ca-cert-dir ${directory}`);
   return found.join('\n');
 }
 
-function readPem(
-  config: Config,
-  disk: Disk,
-  name:
-    | 'tls-cert-file'
-    | 'tls-key-file'
-    | 'tls-ca-cert-file'
-    | 'tls-client-cert-file'
-    | 'tls-client-key-file'
-    | 'tls-dh-params-file',
-  needer: string,
-): string {
+const KINDS = {
+  'tls-cert-file': 'CERTIFICATE',
+  'tls-key-file': 'PRIVATE KEY',
+  'tls-ca-cert-file': 'CERTIFICATE',
+  'tls-client-cert-file': 'CERTIFICATE',
+  'tls-client-key-file': 'PRIVATE KEY',
+  'tls-dh-params-file': 'PARAMETERS',
+} as const;
+
+function fileOf(config: Config, disk: Disk, name: keyof typeof KINDS, needer: string): string {
   const path = config.get(name);
   if (path === '') throw new Error(`${needer} needs ${name}`);
-  return readText(disk, resolve(path), name);
+  return readPem(disk, resolve(path), name, KINDS[name]);
 }

@@ -1,6 +1,6 @@
 /** What the command lines of `kvorum import`, `export` and `compare` share: servers, and which keys are meant. */
 
-import { readText } from '../config/config-file.ts';
+import { type PemKind, readPem } from '../config/pem.ts';
 import type { Disk, TlsIdentity } from '../env.ts';
 import type { RowFilter } from '../transfer/file-import.ts';
 import type { ServerAddress } from '../transfer/remote-server.ts';
@@ -51,12 +51,16 @@ function tlsOf({ tls, cacert, cert, key }: ServerValues, disk: Disk): TlsIdentit
   const isAsked = tls === true || cacert !== undefined || cert !== undefined || key !== undefined;
   if (!isAsked) return undefined;
   if ((cert === undefined) !== (key === undefined)) throw new LineMistake('--cert and --key belong together');
-  const read = (path: string | boolean | undefined): string => {
+  const read = (path: string | boolean | undefined, flag: string, kind: PemKind): string => {
     if (path === undefined) return '';
     if (!disk.exists(String(path))) throw new LineMistake(`${String(path)} does not exist`);
-    return readText(disk, String(path), '--tls');
+    return readPem(disk, String(path), flag, kind);
   };
-  return { ca: read(cacert), cert: read(cert), key: read(key) };
+  return {
+    ca: read(cacert, '--cacert', 'CERTIFICATE'),
+    cert: read(cert, '--cert', 'CERTIFICATE'),
+    key: read(key, '--key', 'PRIVATE KEY'),
+  };
 }
 
 /** Throws `LineMistake`. */

@@ -1,6 +1,7 @@
 /** Clients that speak TLS: ioredis and redis-cli at `tls-port`. */
 
 import assert from 'node:assert/strict';
+import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { connect } from 'node:tls';
 import { Redis } from 'ioredis';
 import { runProgram } from '../support/redis-process.ts';
 import { freePort } from '../support/free-port.ts';
-import { startKvorum } from '../support/server-process.ts';
+import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { stranger, trusted } from '../support/tls-identity.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
@@ -112,10 +113,16 @@ void test('certificates are read again when their files change, for clients and 
     await client.set('key', 'value');
     const before = await shownAt(port);
     assert.equal(await shownAt(bus), before);
-    // Without its key the new certificate is of no use.
+    // Each warning comes twice: for clients, and for the bus.
+    const staysAfter = async (warning: string): Promise<void> => {
+      await until(async () => server.output.split(warning).length > 2);
+      assert.deepEqual([await shownAt(port), await shownAt(bus)], [before, before], warning);
+    };
     writeFileSync(own.cert, stranger.cert);
-    await until(async () => server.output.includes('the former ones stay'));
-    assert.deepEqual([await shownAt(port), await shownAt(bus)], [before, before]);
+    await staysAfter('the key does not belong to the certificate');
+    // As a file is while it is being written.
+    writeFileSync(own.key, '');
+    await staysAfter('has no private key');
     writeFileSync(own.key, stranger.key);
     await until(async () => (await shownAt(port)) !== before && (await shownAt(bus)) !== before);
     assert.equal(await client.get('key'), 'value', 'the connection from before goes on');
@@ -123,5 +130,35 @@ void test('certificates are read again when their files change, for clients and 
   } finally {
     client.disconnect();
     await server.stop();
+  }
+});
+
+void test('a server does not start with files that would refuse everybody, or trust the authorities of the system', async () => {
+  const { privateKey } = generateKeyPairSync('ed25519');
+  const ofAnotherType = String(privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  for (const [name, text, reason] of [
+    ['tls-cert-file', '', /tls-cert-file.*has no certificate/],
+    ['tls-key-file', '', /tls-key-file.*has no private key/],
+    ['tls-key-file', ofAnotherType, /the key does not belong to the certificate/],
+    ['tls-ca-cert-file', '', /tls-ca-cert-file.*has no certificate/],
+    ['tls-ca-cert-file', trusted.ca + trusted.ca.slice(0, -10), /tls-ca-cert-file.*breaks off/],
+    [
+      'tls-ca-cert-file',
+      trusted.ca + trusted.ca.replace('MIIB', 'AAAA'),
+      /certificate 2 of the authorities is damaged/,
+    ],
+  ] as const) {
+    const place = [
+      '--dir',
+      mkdtempSync(join(directory, 'data-')),
+      '--port',
+      '0',
+      '--tls-port',
+      String(await freePort()),
+    ];
+    const words = [KVORUM_MAIN, ...place, ...flags, `--${name}`, fileOf('unusable.pem', text)];
+    const { code, stdout, stderr } = await runProgram(process.execPath, words, { timeoutMs: 20_000 });
+    assert.equal(code, 1, String(reason));
+    assert.match(stdout + stderr, reason);
   }
 });
