@@ -299,9 +299,10 @@ const gsub = (look: LuaFunction): LuaFunction =>
     (...args) => {
       const work = new Substitution(args);
       const { site } = run;
-      const callee = replacer(work, look);
+      let callee: LuaFunction | undefined;
       while (work.next()) {
-        if (callee !== work.replacement && addKnown(work)) continue;
+        if (addKnown(work)) continue;
+        callee ??= replacer(work, look);
         const { only } = work;
         const value = first(only === undefined ? invoke(callee, ...work.captures()) : invoke(callee, only));
         run.site = site;
