@@ -15,3 +15,7 @@ export class EngineError extends Error {
     this.code = code;
   }
 }
+
+export function isCorruption(error: unknown): error is EngineError {
+  return error instanceof EngineError && error.code === 'corruption';
+}

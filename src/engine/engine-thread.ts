@@ -11,7 +11,7 @@ import { runFlush, type FlushJob, type FlushResult } from './compaction/flush.ts
 import { runTouch, type TouchJob, type TouchResult } from './memtable/memory-ahead.ts';
 import type { Filter } from './compaction/record-sieve.ts';
 import { fromWire, toWire, type WireTable } from './compaction/table-wire.ts';
-import { EngineError } from './engine-error.ts';
+import { isCorruption } from './engine-error.ts';
 import { type LostKeys, salvageTable } from './table/salvage.ts';
 import { verifyTable } from './table/scan.ts';
 import type { KeyPrefix, TableFormat } from './table/writer.ts';
@@ -126,7 +126,7 @@ function runVerify({ directory, table, bytesPerSecond }: VerifyJob, disk: Disk, 
     verifyTable(disk, directory, fromWire(table), rest);
     return { kind: 'verify', damage: '' };
   } catch (error) {
-    if (!(error instanceof EngineError) || error.code !== 'corruption') throw error;
+    if (!isCorruption(error)) throw error;
     return { kind: 'verify', damage: error.message };
   }
 }

@@ -7,7 +7,7 @@
 import { decodeTopology } from '../cluster/topology-codec.ts';
 import type { Engine } from '../engine/engine.ts';
 import { lookup } from '../engine/store.ts';
-import { EngineError } from '../engine/engine-error.ts';
+import { isCorruption } from '../engine/engine-error.ts';
 import type { Log } from '../env.ts';
 import { HEALING } from '../repl/repair/damaged-tables.ts';
 import { RECOUNT } from '../repl/rows/recount.ts';
@@ -20,8 +20,7 @@ export async function mending<T>(engine: Engine, log: Log, run: () => Promise<T>
     try {
       return await run();
     } catch (error) {
-      const isDamage = error instanceof EngineError && error.code === 'corruption';
-      if (!isDamage || !hasOtherOwners(engine) || !(await replaceDamaged(engine, log))) throw error;
+      if (!isCorruption(error) || !hasOtherOwners(engine) || !(await replaceDamaged(engine, log))) throw error;
     }
   }
 }

@@ -8,7 +8,7 @@
 
 import { compareRanges, EMPTY } from '../../bytes.ts';
 import type { Disk } from '../../env.ts';
-import { EngineError } from '../engine-error.ts';
+import { isCorruption } from '../engine-error.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Kind, StoredRecord } from '../log/record.ts';
 import { RecordSieve, sieveTombstones, type Filter } from './record-sieve.ts';
@@ -154,8 +154,7 @@ class DamagedInput extends Error {
 }
 
 function damagedInput(table: WireTable | undefined, error: unknown): unknown {
-  const isDamage = error instanceof EngineError && error.code === 'corruption';
-  return isDamage && table !== undefined ? new DamagedInput(table.number, error.message) : error;
+  return isCorruption(error) && table !== undefined ? new DamagedInput(table.number, error.message) : error;
 }
 
 /** The runs merged: keys ascending, records of a key newest first. */

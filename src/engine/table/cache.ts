@@ -11,7 +11,7 @@ import type { Clock, Disk, DiskFile, Timers } from '../../env.ts';
 import { DiskError } from '../../env.ts';
 import { BlockCache } from './block-cache.ts';
 import type { Frame } from './block-frames.ts';
-import { EngineError } from '../engine-error.ts';
+import { EngineError, isCorruption } from '../engine-error.ts';
 import { KeyIndex } from './key-index.ts';
 import { MAX_BYTES_NOW, ReadPace } from './read-pace.ts';
 import { openPiece, PARTITION_BLOCKS, tableDamage, tablePath, type TableMeta } from './format.ts';
@@ -449,7 +449,7 @@ function tailSize(tail: TableTail): number {
 
 /** What a failed load means for the table: a missing file is damage, a disk that refuses is not. */
 function damageOf(error: unknown, number: number): EngineError | undefined {
-  if (error instanceof EngineError && error.code === 'corruption') return error;
+  if (isCorruption(error)) return error;
   if (error instanceof DiskError && error.code === 'ENOENT') return tableDamage(number, 0, 'the file is not there');
   return undefined;
 }

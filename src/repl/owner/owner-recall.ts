@@ -8,7 +8,7 @@
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isCorruption } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
 import type { Waiter } from '../journal/waiting-line.ts';
@@ -157,7 +157,7 @@ export class OwnerRecall {
     try {
       return rows.readToSend(copies?.limit ?? Infinity) ? true : undefined;
     } catch (error) {
-      if (error instanceof EngineError && error.code === 'corruption') return false;
+      if (isCorruption(error)) return false;
       throw error;
     }
   }

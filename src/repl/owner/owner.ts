@@ -28,7 +28,7 @@
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { isCurrent } from '../../cluster/topology.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { lookup, type Lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env.ts';
 import { AcceptRequests } from './accept-requests.ts';
@@ -585,7 +585,7 @@ export class Owner {
 
   /** The answer for an error of the engine, or for a damaged request. Rethrows what is a bug. */
   private unableFor(error: unknown): Answer {
-    if (error instanceof EngineError && error.code === 'corruption') {
+    if (isCorruption(error)) {
       this.counts.amnesia++;
       return AMNESIA;
     }

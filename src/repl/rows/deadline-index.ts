@@ -12,7 +12,7 @@
  */
 
 import { type Bytes, compareBytes, EMPTY } from '../../bytes.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isCorruption } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { readMetaStamp } from '../cells/element-pack.ts';
 import { keyAfter } from '../cells/elements.ts';
@@ -207,7 +207,7 @@ export class DueWalk {
       while (store.get(key, key.length, found) === lookup.MISS) await store.fetch(key);
       return true;
     } catch (error) {
-      if (error instanceof EngineError && error.code === 'corruption') return false;
+      if (isCorruption(error)) return false;
       throw error;
     }
   }

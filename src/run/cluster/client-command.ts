@@ -12,7 +12,7 @@
  * Invariant: it ends once, by `finish`, and is then its own reply.
  */
 
-import { EngineError } from '../../engine/engine-error.ts';
+import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowRead, RowReader } from '../../repl/coordinator/row-reader.ts';
@@ -234,7 +234,7 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
       }
     } catch (thrown) {
       reply = errorOf(thrown);
-      isDamaged = thrown instanceof EngineError && thrown.code === 'corruption';
+      isDamaged = isCorruption(thrown);
       if (thrown instanceof Miss) await thrown.load().catch(() => undefined);
       // What this node's disk does not give, another one may have.
       else if (reply === undefined && !(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;

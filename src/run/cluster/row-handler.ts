@@ -7,7 +7,7 @@
 
 import { copyInto } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { type Env, sleep } from '../../env.ts';
 import { recurringText } from '../../recurring-text.ts';
 import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../repl/coordinator/given-rows.ts';
@@ -195,8 +195,7 @@ export class RowHandler {
   }
 
   private missIfDamaged(thrown: unknown): unknown {
-    const isDamage = thrown instanceof EngineError && thrown.code === 'corruption';
-    return isDamage ? new DamagedCopy(() => sleep(this.server.env.timers, DAMAGED_AGAIN_MS)) : thrown;
+    return isCorruption(thrown) ? new DamagedCopy(() => sleep(this.server.env.timers, DAMAGED_AGAIN_MS)) : thrown;
   }
 
   /**

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
 import { NO_QUORUM } from '../../../src/commands/errors-cluster.ts';
+import { SLICED_FROM } from '../../../src/commands/collections/collection-row.ts';
 import { lookup } from '../../../src/engine/store.ts';
 import { rowDeadlines } from '../../../src/repl/rows/deadline-index.ts';
 import { localKey } from '../../../src/repl/rows/row-key.ts';
@@ -17,13 +18,16 @@ const VALUE = 'v'.repeat(200);
 
 /** Writes everything into tables, forgets what was read of them, and damages the one that has this text. */
 async function damage(stage: Stage, machine: Machine, text: string): Promise<string> {
-  const { loop } = stage;
-  await loop.settle(engineOf(machine).compact());
-  await loop.settle(must(machine.node, 'it serves').close(0));
+  await stage.loop.settle(engineOf(machine).compact());
+  await restart(stage, machine);
+  return corrupt(machine, text);
+}
+
+async function restart(stage: Stage, machine: Machine): Promise<void> {
+  await stage.loop.settle(must(machine.node, 'it serves').close(0));
   machine.end('killed');
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves again', 1);
-  return corrupt(machine, text);
 }
 
 /** Returns the path of the table. */
@@ -60,12 +64,12 @@ async function expectAll(stage: Stage, index: number): Promise<void> {
   assert.equal(await stage.ask(index, 'HLEN', 'large'), ':200');
 }
 
-async function fill(stage: Stage): Promise<void> {
+async function fill(stage: Stage, length = 200): Promise<void> {
   for (const [i, key] of KEYS.entries()) {
     assert.equal(await stage.ask(i % 3, 'SET', key, `${VALUE}${i}`, 'EX', '10000'), '+OK');
   }
-  const fields = Array.from({ length: 200 }, (_, i) => [`field${i}`, VALUE]).flat();
-  assert.equal(await stage.ask(0, 'HSET', 'large', ...fields), ':200');
+  const fields = Array.from({ length }, (_, i) => [`field${i}`, VALUE]).flat();
+  assert.equal(await stage.ask(0, 'HSET', 'large', ...fields), `:${length}`);
   await stage.loop.advance(2_000);
 }
 
@@ -159,16 +163,17 @@ void test('a node starts although a table is damaged that it needs for that', as
 });
 
 /** A hash at the node that coordinates it: its head is in memory, and a field in a damaged table. */
-async function withDamagedField(seed: number): Promise<{ readonly stage: Stage; readonly at: number }> {
+async function withDamagedField(
+  seed: number,
+  fields?: number,
+): Promise<{ readonly stage: Stage; readonly at: number }> {
   const stage = await Stage.open({ nodes: 3, seed });
   const [at] = stage.ownersOf('large') as [number];
   const machine = must(stage.machines[at], 'a machine');
-  await fill(stage);
+  await fill(stage, fields);
   await stage.loop.settle(engineOf(machine).compact());
   assert.equal(await stage.ask(at, 'HSET', 'large', 'field0', 'new'), ':0');
-  await stage.loop.settle(must(machine.node, 'it serves').close(0));
-  machine.end('killed');
-  machine.start();
+  await restart(stage, machine);
   await stage.settled([0, 1, 2], 3);
   await stage.loop.advance(5_000);
   assert.equal(await stage.ask(at, 'HSET', 'large', 'field0', 'newer'), ':0');
@@ -207,13 +212,14 @@ for (const [name, commands, whole, look] of CHANGES) {
   }
 }
 
-for (const [words, part] of [
-  [READ, `$${VALUE}`],
-  [['HGETALL', 'large'], `$field133 $${VALUE}`],
-  [['EVAL_RO', "return redis.pcall('HGET', KEYS[1], 'field133')", '1', 'large'], `$${VALUE}`],
+for (const [name, words, part, fields] of [
+  ['HGET', READ, `$${VALUE}`, 200],
+  ['HGETALL', ['HGETALL', 'large'], `$field133 $${VALUE}`, 200],
+  ['a read in slices', ['HGETALL', 'large'], `$field133 $${VALUE}`, SLICED_FROM + 100],
+  ['EVAL_RO', ['EVAL_RO', "return redis.pcall('HGET', KEYS[1], 'field133')", '1', 'large'], `$${VALUE}`, 200],
 ] as const) {
-  void test(`${words[0]} that meets a damaged table gets the elements from other owners`, async () => {
-    const { stage, at } = await withDamagedField(36);
+  void test(`${name} that meets a damaged table gets the elements from other owners`, async () => {
+    const { stage, at } = await withDamagedField(36, fields);
     const machine = must(stage.machines[at], 'a machine');
     const reply = (await stage.ask(at, ...words)) ?? 'no answer';
     assert.ok(reply.includes(part), reply.slice(0, 100));
