@@ -115,7 +115,7 @@ export abstract class Bundle implements PayloadWriter {
       at = next;
       const from = ended[place] === 0 ? place : place + 1;
       if (this.isOver || from === to) continue;
-      ended.fill(1, from, to);
+      for (let i = from; i < to; i++) ended[i] = 1;
       this.endRequests(from, to, { kind: 'answered', message: new PartMessage(message, method, payload, start, end) });
     }
   }

@@ -19,7 +19,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../assert.ts';
-import { EMPTY } from '../bytes.ts';
+import { compareRanges, EMPTY, equalBytes } from '../bytes.ts';
 import { readU32, readU64, writeU32, writeU64 } from './big-endian.ts';
 import { DamagedError } from './byte-cursor.ts';
 
@@ -175,9 +175,8 @@ class ReceivedMessage implements Message {
     return this.#payload;
   }
 
-  /** Whether the payload is this one byte. */
-  isByte(byte: number): boolean {
-    return this.#end - this.#start === 1 && this.#bytes[this.#start] === byte;
+  hasPayload(bytes: Uint8Array): boolean {
+    return compareRanges(this.#bytes, this.#start, this.#end, bytes, 0, bytes.length) === 0;
   }
 }
 
@@ -224,15 +223,15 @@ export class PartMessage implements Message {
     return this.#payload;
   }
 
-  isByte(byte: number): boolean {
-    return this.#end - this.#start === 1 && this.#bytes[this.#start] === byte;
+  hasPayload(bytes: Uint8Array): boolean {
+    return compareRanges(this.#bytes, this.#start, this.#end, bytes, 0, bytes.length) === 0;
   }
 }
 
-/** Whether the message's payload is this one byte. */
-export function isByte(message: Message, byte: number): boolean {
-  if (message instanceof PartMessage || message instanceof ReceivedMessage) return message.isByte(byte);
-  return message.payload.length === 1 && message.payload[0] === byte;
+/** Whether the message's payload is these bytes; mostly without making a view of it. */
+export function hasPayload(message: Message, bytes: Uint8Array): boolean {
+  if (message instanceof PartMessage || message instanceof ReceivedMessage) return message.hasPayload(bytes);
+  return equalBytes(message.payload, bytes);
 }
 
 function isNumber(value: number): boolean {

@@ -227,7 +227,8 @@ export function planVoters(
 
 /** Whether a request for `slot` made in `epoch` is addressed to the owners in this document. */
 export function isCurrent(topology: Topology, slot: number, epoch: number): boolean {
-  return epoch >= (topology.slots[slot] as SlotEntry).since;
+  // Nearly always the first: the slot's entry would have to be fetched from memory.
+  return epoch >= topology.epoch || epoch >= (topology.slots[slot] as SlotEntry).since;
 }
 
 /** `next` with the `Owners` objects of `previous` where nothing has changed, for documents that were decoded. */

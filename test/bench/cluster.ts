@@ -1,5 +1,5 @@
 /**
- * Three nodes of Kvorum (N=3, quorum) on this machine beside one redis-server and beside three that know nothing of one
+ * Three nodes of Kvorum (N=3, quorum) on this machine beside a single one, one redis-server and three that know nothing of one
  * another, driven by redis-benchmark in turns. `spread`: a third of the clients at each node; `one`: all at one node.
  */
 
@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { commandLine } from '../support/command-line.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { redisServerVersion } from '../support/redis-process.ts';
-import type { ServerProcess } from '../support/server-process.ts';
+import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { cpuUs, residentBytes } from './process-cpu.ts';
 import { type Load, measure, type Measured, type Workload } from './redis-benchmark.ts';
 import { startReference } from './reference.ts';
@@ -102,7 +102,10 @@ export async function run(words: readonly string[]): Promise<void> {
       for (let i = 0; i < count; i++) started.push((redis[i] = await startReference(flags)));
       contenders.push({ name: 'redis', asked: redis.slice(0, 1), servers: redis.slice(0, 1) });
       contenders.push({ name: `${count} redis`, asked: redis, servers: redis });
-      filled.push(...redis);
+      const single = await startKvorum({ flags });
+      started.push(single);
+      contenders.push({ name: 'single node', asked: [single], servers: [single] });
+      filled.push(...redis, single);
     }
     const cluster = await startCluster({ nodes: count, flags });
     started.push(cluster);

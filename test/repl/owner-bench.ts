@@ -1,5 +1,6 @@
 /** An owner alone on a bench: a view that is set by hand, a clock that stands still, any store. */
 
+import { latin1 } from '../../src/bytes.ts';
 import type { ClusterView } from '../../src/cluster/cluster-view.ts';
 import type { Member, MemberId } from '../../src/cluster/member.ts';
 import type { Owners } from '../../src/cluster/owners.ts';
@@ -14,10 +15,10 @@ import type { Store } from '../../src/engine/store.ts';
 import type { Timers } from '../../src/env.ts';
 import { Hlc } from '../../src/repl/register/hlc.ts';
 import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
-import type { OwnerAnswer, OwnerRequest, RowName } from '../../src/repl/register/owner-message.ts';
+import { type OwnerAnswer, type OwnerRequest, type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
 import { Owner } from '../../src/repl/owner/owner.ts';
 import { headKey } from '../../src/repl/rows/row-key.ts';
-import { encodeRowState, type RowState } from '../../src/repl/owner/row-state.ts';
+import { decodeRowState, encodeRowState, type RowState } from '../../src/repl/owner/row-state.ts';
 import { rowType } from '../../src/repl/rows/head.ts';
 import { ZERO_VERSION, type Version } from '../../src/repl/register/version.ts';
 import { silent } from '../support/silent-log.ts';
@@ -111,6 +112,20 @@ export function rowOf(key: string, database = 0): RowName {
 export function stringState(value: string, modified: Version, expiresAtMs = 0): Uint8Array {
   const state: RowState = { type: rowType.STRING, expiresAtMs, modified, value: Buffer.from(value) };
   return encodeRowState(state);
+}
+
+/** Three members that all own these rows' slots. */
+export function sharedBy(rows: readonly RowName[]): Topology {
+  const slots = [...new Set(rows.map(slotOfRow))];
+  const moves = slots.map((slot) => ({ slot, to: [1, 2, 3] }));
+  return applyChanges(threeMembers(), [
+    { kind: 'start-moves', moves },
+    { kind: 'finish-moves', slots },
+  ]);
+}
+
+export function textOf(state: Uint8Array | undefined): string {
+  return state === undefined ? '' : latin1(decodeRowState(state).value);
 }
 
 /** A ballot `count` counts after the bench's moment. */

@@ -2,31 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { latin1 } from '../../src/bytes.ts';
-import { applyChanges, type Topology } from '../../src/cluster/topology.ts';
+import { applyChanges } from '../../src/cluster/topology.ts';
 import type { DirectTask } from '../../src/repl/coordinator/row-tasks.ts';
-import { decodeRowState, deletedRowState } from '../../src/repl/owner/row-state.ts';
+import { deletedRowState } from '../../src/repl/owner/row-state.ts';
 import { type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../src/repl/register/register-world.ts';
 import { Prng } from '../sim/prng.ts';
-import { rowOf, stringState, threeMembers } from './owner-bench.ts';
+import { rowOf, sharedBy, stringState, textOf } from './owner-bench.ts';
 import { TestCluster, type TestNode } from './owner-cluster.ts';
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 30);
-
-/** Three members that all own these rows' slots. */
-function sharedBy(rows: readonly RowName[]): Topology {
-  const slots = [...new Set(rows.map(slotOfRow))];
-  const moves = slots.map((slot) => ({ slot, to: [1, 2, 3] }));
-  return applyChanges(threeMembers(), [
-    { kind: 'start-moves', moves },
-    { kind: 'finish-moves', slots },
-  ]);
-}
-
-function textOf(state: Uint8Array | undefined): string {
-  return state === undefined ? '' : latin1(decodeRowState(state).value);
-}
 
 /** Appends a word to the row's text; `said` gets the outcome. */
 function append(

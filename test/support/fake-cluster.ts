@@ -181,6 +181,7 @@ export class FakeNode {
       held: (row: RowName) => owner.held(row),
       answerNow: () => undefined,
       answerPlain: () => undefined,
+      isDurable: () => true,
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,
       proposals: { promise: () => undefined, conclude: () => undefined },

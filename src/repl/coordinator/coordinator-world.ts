@@ -51,6 +51,7 @@ export interface CoordinatorOwner {
     epoch: number,
     group: DurableGroup,
   ): Uint8Array | undefined;
+  isDurable(sequence: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
   held(row: RowName): Held<Uint8Array> | undefined;
   /** As `Owner.baseFor`. */

@@ -5,7 +5,7 @@
  * ```
  * changeDirectly ─▶ turns, as do short changes whose ballot is promised
  * change, submit ─▶ register-core ─ ask ─▶ owner-asks: this node's owner, or the bus ─▶ answer ─▶ the core
- * read ───────────▶ read-core ───── ask ─▶ "                                          settle ─▶ submit
+ * read ─▶ groups ─▶ read-core ───── ask ─▶ "                                          settle ─▶ submit
  * ```
  *
  * Invariants:
@@ -224,11 +224,10 @@ export class Coordinator {
     this.lastPulseMs = this.nowMs();
     this.pulse = env.timers.every(PULSE_MS, () => this.noteStall());
     this.reads = new RowReads({
-      env,
-      view,
+      ...options,
+      asks: this.asks,
       counts: this.counts,
       nowMs: () => this.nowMs(),
-      ask: (to, request, answered) => this.deliver(to, request, priority.CLIENT, answered),
       repair: (to, request) => {
         if (isDelta(request.value)) this.missed.repair(to, request);
         else this.deliver(to, request, priority.REPAIR, ignored);

@@ -1,32 +1,31 @@
 /**
- * Quorum reads of rows: the shell of read-core over the bus and this node's own owner.
+ * Quorum reads of rows: the shell of read-core over the bus and this node's own owner. Most of them end in their first
+ * round, which read-groups.ts makes for a whole turn.
  *
  * A read that no majority agrees on is repeated as a no-op change, by whoever coordinates the row.
  */
 
+import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env.ts';
 import type { AcceptRequest, OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
 import { ReadCore, type ReadEffect } from '../register/read-core.ts';
-import type { CoordinatorView } from './coordinator-world.ts';
+import type { OwnerAsks } from './owner-asks.ts';
 import { OwnerPace } from './owner-pace.ts';
+import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type RowTask, Settle } from './row-tasks.ts';
 
-interface Reader {
-  readonly elements: ElementsSent;
-  readonly done: ReadDone;
-}
+type Reader = Pick<Read, 'elements' | 'done'>;
 
 /** Asks the node that coordinates a row for its state; false: this node does. */
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
-export interface RowReadsOptions {
+export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'owner'> {
   readonly env: Pick<Env, 'clock' | 'random'>;
-  readonly view: CoordinatorView;
+  readonly asks: Pick<OwnerAsks, 'ask' | 'answerOf'>;
   /** For INFO, since the start. */
   readonly counts: { reads: number; repairs: number; settles: number; noQuorum: number; overloaded: number };
   nowMs(): number;
-  ask(to: MemberId, request: OwnerRequest<Uint8Array>, answered: (answer: OwnerAnswer<Uint8Array>) => void): void;
   /** An owner has an older version than this one, which is chosen. */
   repair(to: MemberId, request: AcceptRequest<Uint8Array>): void;
   /** Runs a change of the row at this node. */
@@ -40,15 +39,25 @@ export class RowReads {
   lookElsewhere: LookElsewhere | undefined = undefined;
   readonly pace: OwnerPace;
   private readonly options: RowReadsOptions;
+  private readonly groups: ReadGroups;
   private readonly core: ReadCore<Uint8Array>;
   /** Readers by number, and the free numbers. */
   private readonly readers: (Reader | undefined)[] = [];
   private readonly freeReaders: number[] = [];
 
   constructor(options: RowReadsOptions) {
-    const { env, view } = options;
+    const { env, view, bus, owner } = options;
     this.options = options;
     this.pace = new OwnerPace({ view, clock: env.clock, random: env.random });
+    this.groups = new ReadGroups({
+      view,
+      bus,
+      owner,
+      pace: this.pace,
+      nowMs: () => options.nowMs(),
+      waits: () => options.waits(),
+      left: (read, asked) => this.startInCore(read, asked),
+    });
     this.core = new ReadCore<Uint8Array>({
       world: {
         owners: (slot) => view.owners(slot),
@@ -59,35 +68,44 @@ export class RowReads {
   }
 
   get pending(): number {
-    return this.core.pending;
+    return this.groups.pending + this.core.pending;
   }
 
   get wakeAtMs(): number {
-    return this.core.wakeAtMs;
+    return Math.min(this.groups.wakeAtMs, this.core.wakeAtMs);
   }
 
   wake(nowMs: number): void {
+    this.groups.wake(nowMs);
     if (this.core.wakeAtMs <= nowMs) this.carryOut(this.core.step({ kind: 'wake' }, nowMs), nowMs);
   }
 
   start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
-    const reader = { elements, done };
     this.options.counts.reads++;
-    let id = this.freeReaders.pop();
-    if (id === undefined) id = this.readers.push(reader) - 1;
-    else this.readers[id] = reader;
-    const nowMs = this.options.nowMs();
-    const byReference = elements === 'none';
-    this.carryOut(this.core.step({ kind: 'start', id, row, deadlineMs, byReference }, nowMs), nowMs);
+    if (!this.groups.add(row, elements, deadlineMs, done)) this.startInCore({ row, elements, deadlineMs, done });
   }
 
-  private carryOut(effects: ReadEffect<Uint8Array>[], nowMs: number): void {
+  /** A read that has left its group goes on as if the core had begun it, so that it neither asks nor waits twice. */
+  private startInCore(read: Read, asked?: Asked): void {
+    const { row, deadlineMs } = read;
+    let id = this.freeReaders.pop();
+    if (id === undefined) id = this.readers.push(read) - 1;
+    else this.readers[id] = read;
+    const nowMs = this.options.nowMs();
+    // The core counts the owners of the present epoch.
+    const begun = asked?.epoch === this.options.view.topology?.epoch ? asked : undefined;
+    const start = { kind: 'start', id, row, deadlineMs, byReference: read.elements === 'none' } as const;
+    this.carryOut(this.core.step(start, begun?.sentMs ?? nowMs), nowMs, begun);
+  }
+
+  private carryOut(effects: ReadEffect<Uint8Array>[], nowMs: number, asked?: Asked): void {
     const { counts, view } = this.options;
     for (let i = 0; i < effects.length; i++) {
       const effect = effects[i] as ReadEffect<Uint8Array>;
       switch (effect.kind) {
         case 'ask':
-          this.ask(effect.attempt, effect.to, effect.request, nowMs);
+          if (effect.to === asked?.owner && effect.request.digest) this.listen(effect.attempt, asked);
+          else this.ask(effect.attempt, effect.to, effect.request, nowMs);
           break;
         case 'done': {
           const { elements, done } = this.readerOf(effect.id);
@@ -116,11 +134,21 @@ export class RowReads {
   }
 
   private ask(attempt: number, to: MemberId, request: OwnerRequest<Uint8Array>, sentMs: number): void {
-    this.options.ask(to, request, (answer) => {
+    this.options.asks.ask(to, request, priority.CLIENT, (answer) => {
       const nowMs = this.options.nowMs();
       if (answer.kind === 'held') this.pace.took(to, nowMs - sentMs);
-      this.carryOut(this.core.step({ kind: 'answer', attempt, from: to, answer }, nowMs), nowMs);
+      this.tellCore(attempt, to, answer, nowMs);
     });
+  }
+
+  private listen(attempt: number, asked: Asked): void {
+    const { options } = this;
+    const { owner } = asked;
+    asked.whenEnded((outcome) => this.tellCore(attempt, owner, options.asks.answerOf(owner, outcome), options.nowMs()));
+  }
+
+  private tellCore(attempt: number, from: MemberId, answer: OwnerAnswer<Uint8Array>, nowMs: number): void {
+    this.carryOut(this.core.step({ kind: 'answer', attempt, from, answer }, nowMs), nowMs);
   }
 
   /**

@@ -85,7 +85,7 @@ export class OwnProposals {
   holdsBack(request: OwnerRequest<Uint8Array>): boolean {
     const { row } = request;
     const slot = slotOfRow(row);
-    if (this.open[slot] === 0 || request.kind === 'read') return false;
+    if (request.kind === 'read' || this.open[slot] === 0) return false;
     if (isDirect(request)) return false;
     if (this.promises.isAbove(row, request.ballot)) return false;
     if (speaksForSlot(row)) return true;

@@ -244,9 +244,13 @@ export class Owner {
     this.slots.follow();
   }
 
+  isDurable(sequence: number): boolean {
+    return sequence <= this.store.durableSequence;
+  }
+
   /** Calls `run` once every record up to this sequence is durable, at once if it is. */
   whenDurable(sequence: number, run: () => void): void {
-    if (sequence <= this.store.durableSequence) run();
+    if (this.isDurable(sequence)) run();
     else this.answers.hold(sequence, ACCEPTED, run);
   }
 
@@ -377,8 +381,7 @@ export class Owner {
   private votesOn(slot: number, epoch: number): boolean {
     const { topology } = this.view;
     if (topology === undefined || !this.slots.isReady(slot) || !this.recall.votes(slot)) return false;
-    // Nearly always the first: the slot's entry would have to be fetched from memory.
-    return epoch >= topology.epoch || isCurrent(topology, slot, epoch);
+    return isCurrent(topology, slot, epoch);
   }
 
   /**
@@ -470,9 +473,8 @@ export class Owner {
     if (topology === undefined) return REFUSED;
     if (topology !== this.slots.topology) this.slots.follow();
     const slot = slotOfRow(row);
-    const entry = topology.slots[slot];
-    if (entry === undefined) return REFUSED;
-    if (epoch < entry.since) {
+    if (slot >= topology.slots.length) return REFUSED;
+    if (!isCurrent(topology, slot, epoch)) {
       this.counts.stale++;
       return { kind: 'stale', epoch: topology.epoch };
     }
@@ -571,7 +573,7 @@ export class Owner {
     if (group !== undefined) {
       if (sequence > group.sequence) group.sequence = sequence;
       answer(told);
-    } else if (sequence <= this.store.durableSequence) answer(told);
+    } else if (this.isDurable(sequence)) answer(told);
     else this.answers.hold(sequence, told, answer);
   }
 
@@ -580,8 +582,6 @@ export class Owner {
     const { rows } = this;
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
   }
-
-  // --- documents ---------------------------------------------------------------------------------------------------
 
   /** The answer for an error of the engine, or for a damaged request. Rethrows what is a bug. */
   private unableFor(error: unknown): Answer {

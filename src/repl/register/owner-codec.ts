@@ -23,7 +23,7 @@ import { unreachable } from '../../assert.ts';
 import { latin1, pooledBytes, writeLatin1 } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
-import { isByte, type Message } from '../../cluster/frame.ts';
+import { hasPayload, type Message } from '../../cluster/frame.ts';
 import type { AcceptRequest, OwnerAnswer, OwnerRequest, PassingRefusal, RowName } from './owner-message.ts';
 import { writeStamp } from '../rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from './version.ts';
@@ -77,6 +77,17 @@ function writeStart(bytes: Uint8Array, at: number, kind: number, row: RowName): 
   bytes[at] = kind;
   writeU32(bytes, at + 1, row.length);
   return writeLatin1(bytes, at + NAME_AT, row);
+}
+
+export function digestRequestLength(row: RowName): number {
+  return NAME_AT + row.length + 1;
+}
+
+/** Writes a READ of a digest to bytes[start…], and returns where it ends. Requires: there is room. */
+export function writeDigestRequest(bytes: Uint8Array, start: number, row: RowName): number {
+  const at = writeStart(bytes, start, requestKind.READ, row);
+  bytes[at] = 1;
+  return at + 1;
 }
 
 /** Length of an ACCEPT in bytes. */
@@ -182,9 +193,20 @@ export const ACCEPTED_BYTES: Uint8Array = Uint8Array.of(answerKind.ACCEPTED);
 
 const NEED = Uint8Array.of(answerKind.NEED);
 
+/** Room for the answer to a READ of a digest. */
+const DIGEST = new Uint8Array(2 + VERSION_BYTES);
+
 /** The answer to a READ of a digest: `held` without a state. A new array. */
 export function encodeDigest(stamp: number, actor: number): Uint8Array {
-  const bytes = pooledBytes(2 + VERSION_BYTES);
+  return writeDigest(pooledBytes(DIGEST.length), stamp, actor);
+}
+
+/** Whether a message is the answer to a READ of a digest, and has this version. */
+export function isDigestOf(message: Message, { stamp, actor }: Version): boolean {
+  return hasPayload(message, writeDigest(DIGEST, stamp, actor));
+}
+
+function writeDigest(bytes: Uint8Array, stamp: number, actor: number): Uint8Array {
   bytes[0] = answerKind.HELD;
   writeStamp(bytes, 1, stamp);
   writeU32(bytes, 9, actor);
@@ -229,7 +251,7 @@ export function encodeAnswer(answer: Exclude<OwnerAnswer<Uint8Array>, { kind: 'u
 
 /** Whether a message brings the most frequent answer. */
 export function isAccepted(message: Message): boolean {
-  return isByte(message, answerKind.ACCEPTED);
+  return hasPayload(message, ACCEPTED_BYTES);
 }
 
 /** The answer; its state is a view into `payload`. Throws `DamagedError`. */

@@ -17,6 +17,7 @@ import { clusterOf } from './inside-repair.ts';
 import { rowOf } from './inside.ts';
 import { journalOfOldRows, lonelyJournal, restartedWriter, twoClosers, untoldEntry } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
+import { readerWithSlowDisk } from './read-schedules.ts';
 import {
   changedRows,
   deletedInJournal,
@@ -568,6 +569,7 @@ export const schedules = {
   restartedWriter,
   twoClosers,
   slowDisks,
+  readerWithSlowDisk,
   collidingChanges,
   staleProposer,
   lostDirectAnswers,

@@ -1,0 +1,257 @@
+/**
+ * The first round of quorum reads, for all reads of a turn together, where this node and one other owner are a quorum.
+ *
+ * ```
+ * look at the own copy ─ one bundle asks the other owner for its versions ─ the same, and durable here ─▶ done
+ *                                                                         └─ anything else, or overdue ─▶ read-core
+ * ```
+ *
+ * That is the rule of read-core.ts for its most frequent case, without its bookkeeping for each read; the messages are the same.
+ *
+ * Invariants:
+ * - A read ends here once: it is `done`, or it has `left` for the core.
+ * - A read joins only a group that has not been sent: both owners are looked at after it began.
+ */
+
+import { writeU32 } from '../../cluster/big-endian.ts';
+import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
+import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
+import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Owners } from '../../cluster/owners.ts';
+import { digestRequestLength, encodeRequest, isDigestOf, writeDigestRequest } from '../register/owner-codec.ts';
+import { type RowName, slotOfRow } from '../register/owner-message.ts';
+import { tallyOf } from '../register/quorum.ts';
+import { MAX_READS } from '../register/read-core.ts';
+import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
+import type { Held } from '../register/register-world.ts';
+import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
+import type { OwnerPace } from './owner-pace.ts';
+import { type ElementsSent, type ReadDone, readOutcome } from './row-tasks.ts';
+
+/** A quorum read of a row. */
+export interface Read {
+  readonly row: RowName;
+  readonly elements: ElementsSent;
+  readonly deadlineMs: number;
+  readonly done: ReadDone;
+}
+
+/** What a read has asked already when it leaves its group: the other owner, for its version. */
+export interface Asked {
+  readonly owner: MemberId;
+  readonly epoch: number;
+  readonly sentMs: number;
+  /** `ended` is called once, perhaps at once. To be called, if at all, in the call that has brought this. */
+  whenEnded(ended: Ended): void;
+}
+
+export interface ReadGroupsOptions {
+  readonly view: CoordinatorView;
+  readonly bus: Pick<CoordinatorBus, 'sendTogether'>;
+  readonly owner: Pick<CoordinatorOwner, 'answerNow' | 'isDurable'>;
+  readonly pace: OwnerPace;
+  nowMs(): number;
+  /** `wakeAtMs` may have changed. */
+  waits(): void;
+  /** The read is for the core now. */
+  left(read: Read, asked: Asked): void;
+}
+
+/** A read in its group, and what this node's own copy has shown. */
+class GroupedRead implements Read {
+  readonly row: RowName;
+  readonly elements: ElementsSent;
+  readonly deadlineMs: number;
+  readonly done: ReadDone;
+  /** Undefined once the read is done, or has left. */
+  own: Held<Uint8Array> | undefined = undefined;
+  /** What must be durable before `own` may be shown. */
+  sequence = 0;
+  /** Takes the other owner's answer after the read has left. */
+  ended: Ended | undefined = undefined;
+
+  constructor(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) {
+    this.row = row;
+    this.elements = elements;
+    this.deadlineMs = deadlineMs;
+    this.done = done;
+  }
+}
+
+/** The reads of a turn for which one other owner is asked. */
+class ReadGroup extends Bundle {
+  readonly owner: MemberId;
+  readonly openedMs: number;
+  /** From `seal` on: when it was sent, and when other owners are to be asked too. */
+  sentMs = 0;
+  dueMs = 0;
+  /** Those that the other owner has not answered yet; the rest would keep their commands from dying young. */
+  readonly reads: (GroupedRead | undefined)[] = [];
+  length = 0;
+  isSealed = false;
+  isTimed = false;
+  private readonly groups: ReadGroups;
+
+  constructor(groups: ReadGroups, owner: MemberId, epoch: number, nowMs: number) {
+    super({ method: busMethod.OWNER, epoch, deadlineMs: nowMs + PHASE_TIMEOUT_MS });
+    this.groups = groups;
+    this.owner = owner;
+    this.openedMs = nowMs;
+  }
+
+  get count(): number {
+    return this.reads.length;
+  }
+
+  get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
+    if (this.count !== 1) return undefined;
+    const { method, priority, deadlineMs, epoch } = this;
+    const payload = encodeRequest({ kind: 'read', row: (this.reads[0] as GroupedRead).row, digest: true });
+    const outgoing = { method, priority, deadlineMs, epoch, payload };
+    return { outgoing, ended: (outcome) => this.endRequests(0, 1, outcome) };
+  }
+
+  takes(epoch: number): boolean {
+    return !this.isSealed && epoch === this.epoch && this.length < BATCH_BYTES && this.count < BATCH_PARTS;
+  }
+
+  include(read: GroupedRead): void {
+    this.reads.push(read);
+    this.length += REQUEST_HEADER + digestRequestLength(read.row);
+  }
+
+  seal(): void {
+    this.isSealed = true;
+    this.groups.sealed(this);
+  }
+
+  writePayload(into: Uint8Array, start: number): void {
+    let at = start;
+    for (const { row } of this.reads as readonly GroupedRead[]) {
+      writeU32(into, at, digestRequestLength(row));
+      at = writeDigestRequest(into, at + REQUEST_HEADER, row);
+    }
+  }
+
+  protected endRequests(from: number, to: number, outcome: BusOutcome): void {
+    const { reads } = this;
+    for (let place = from; place < to; place++) {
+      const read = reads[place] as GroupedRead;
+      reads[place] = undefined;
+      this.groups.answered(this, read, outcome);
+    }
+  }
+}
+
+/** A row with a longer name is read by the core: it would fill a batch. */
+const MAX_NAME_BYTES = 1_024;
+
+export class ReadGroups {
+  /** Reads that are neither done nor have left. */
+  pending = 0;
+  /** When `wake` is wanted next; Infinity: nothing is under way. */
+  wakeAtMs = Number.POSITIVE_INFINITY;
+  private readonly options: ReadGroupsOptions;
+  /** Those that take reads, one for each other owner; and those that were sent, until the next `wake` after their end. */
+  private open: ReadGroup[] = [];
+  private sent: ReadGroup[] = [];
+  /** The open group for the slots with these owners. */
+  private routes: Map<Owners, ReadGroup> | undefined = undefined;
+
+  constructor(options: ReadGroupsOptions) {
+    this.options = options;
+  }
+
+  /** Begins the read; false: it is for the core, and nothing was sent. */
+  add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): boolean {
+    const { view, owner } = this.options;
+    if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
+    const group = this.groupFor(view.owners(slotOfRow(row)), view.topology?.epoch ?? 0);
+    if (group === undefined || deadlineMs <= group.openedMs) return false;
+    const read = new GroupedRead(row, elements, deadlineMs, done);
+    const request = { kind: 'read', row, digest: false, byReference: elements === 'none' } as const;
+    const own = owner.answerNow(request, group.epoch, read);
+    if (own?.kind !== 'held') return false;
+    read.own = own;
+    group.include(read);
+    this.pending++;
+    return true;
+  }
+
+  private groupFor(owners: Owners, epoch: number): ReadGroup | undefined {
+    const known = this.routes?.get(owners);
+    if (known?.takes(epoch) === true) return known;
+    const other = this.partnerAmong(owners);
+    if (other === undefined) return undefined;
+    const group = this.open.find((each) => each.owner === other && each.takes(epoch)) ?? this.newGroup(other, epoch);
+    if (group !== undefined) (this.routes ??= new Map()).set(owners, group);
+    return group;
+  }
+
+  /** The owner that the core would ask beside this node, if the two are the smallest quorum. */
+  private partnerAmong(owners: Owners): MemberId | undefined {
+    const { view, pace } = this.options;
+    const tally = tallyOf(owners);
+    const own = tally.bitOf(view.self);
+    if (own === 0 || tally.isQuorum(own)) return undefined;
+    const other = pace.rank(tally.members)[1] as MemberId;
+    return tally.isQuorum(own | tally.bitOf(other)) ? other : undefined;
+  }
+
+  private newGroup(other: MemberId, epoch: number): ReadGroup | undefined {
+    const { view, bus } = this.options;
+    const group = new ReadGroup(this, other, epoch, this.options.nowMs());
+    if (!bus.sendTogether(view.nameOf(other), group)) return undefined;
+    this.open.push(group);
+    return group;
+  }
+
+  sealed(group: ReadGroup): void {
+    this.open = this.open.filter((each) => each !== group);
+    this.routes = undefined;
+    if (group.count === 0) return;
+    group.sentMs = this.options.nowMs();
+    group.dueMs = group.sentMs + this.options.pace.hedgeAfterMs([group.owner]);
+    this.sent.push(group);
+    this.wakeAtMs = Math.min(this.wakeAtMs, group.dueMs);
+    this.options.waits();
+  }
+
+  answered(group: ReadGroup, read: GroupedRead, outcome: BusOutcome): void {
+    const { owner, pace } = this.options;
+    const { own } = read;
+    const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
+    if (isAnswer && !group.isTimed) {
+      group.isTimed = true;
+      pace.took(group.owner, this.options.nowMs() - group.sentMs);
+    }
+    if (own === undefined) read.ended?.(outcome);
+    else if (isAnswer && isDigestOf(outcome.message, own.version) && owner.isDurable(read.sequence)) {
+      this.forget(read);
+      read.done(readOutcome(own.version, own.value, read.elements));
+    } else this.leave(group, read, (ended) => ended(outcome));
+  }
+
+  private leave({ owner, epoch, sentMs }: ReadGroup, read: GroupedRead, whenEnded: Asked['whenEnded']): void {
+    this.forget(read);
+    this.options.left(read, { owner, epoch, sentMs, whenEnded });
+  }
+
+  private forget(read: GroupedRead): void {
+    read.own = undefined;
+    this.pending--;
+  }
+
+  /** Leaves what is overdue to the core. */
+  wake(nowMs: number): void {
+    if (nowMs < this.wakeAtMs) return;
+    const { sent } = this;
+    this.sent = sent.filter(({ dueMs, reads }) => dueMs > nowMs && reads.some((read) => read !== undefined));
+    this.wakeAtMs = this.sent.reduce((first, { dueMs }) => Math.min(first, dueMs), Number.POSITIVE_INFINITY);
+    for (const group of sent) {
+      if (group.dueMs > nowMs) continue;
+      for (const read of group.reads) if (read !== undefined) this.leave(group, read, (ended) => (read.ended = ended));
+    }
+  }
+}
