@@ -7,6 +7,7 @@ import { worth } from '../../../src/repl/journal/journal-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';
+import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
 const LEFT = '{slot}left';
@@ -59,9 +60,10 @@ void test('the node of a client that owns the rows learns the outcome from its o
   const stage = await Stage.open({ nodes: 3, seed: 44 });
   const { moved, writer } = await withJournal(stage);
   const client = (writer + 1) % 3;
+  // An owner whose answer is there before the writer's disk leaves nothing to be foretold.
+  for (const other of [client, (writer + 2) % 3]) stage.network.lag(machineName(other), machineName(writer), 20_000);
   const foretold = await infoOf(stage, client, 'forwards_foretold');
   for (let more = 1; more <= 10; more++) assert.equal(await move(stage, client), `:${moved + more}`);
-  // Now and then both other owners are faster than the writer's disk.
   assert.ok((await infoOf(stage, client, 'forwards_foretold')) > foretold + 5);
   assert.equal(await infoOf(stage, client, 'forwards_asked'), 0);
   await expectMoved(stage, [0, 1, 2], moved + 10);
@@ -208,7 +210,9 @@ void test('an owner that has missed entries takes part again, though each of the
   const stage = await Stage.open({ nodes: 3, seed: 49 });
   const { writer } = await withJournal(stage);
   const behind = (writer + 1) % 3;
-  const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], i) end return redis.call('INCR', KEYS[2])`;
+  // Long enough for the list to be copied in parts, whichever way it comes.
+  const element = `i .. string.rep('x', 250)`;
+  const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], ${element}) end return redis.call('INCR', KEYS[2])`;
   const push = (count: number): Promise<unknown> =>
     stage.ask(writer, 'EVAL', script, '2', '{slot}list', RIGHT, String(count));
   must(stage.machines[behind], 'an owner').end('killed');
@@ -222,6 +226,7 @@ void test('an owner that has missed entries takes part again, though each of the
   await push(1);
   await push(1);
   assert.ok((await stage.versionAt(behind, RIGHT)) >= lagging, 'it follows');
-  assert.equal(await infoOf(stage, behind, 'rows_copied'), 1);
+  const copies = await infoOf(stage, behind, 'rows_copied');
+  assert.ok(copies === 1 || copies === 2, `copied ${copies} times, not after each entry`);
   assert.deepEqual(stage.violations, []);
 });

@@ -87,7 +87,7 @@ export const mutants = {
   takesStaleEpochs: {
     why: 'an owner takes requests that were addressed by an older document to other owners',
     file: 'repl/owner/owner.js',
-    find: 'if (epoch < entry.since) {',
+    find: 'if (!isCurrent(topology, slot, epoch)) {',
     replace: 'if (epoch < 0) {',
     nodes: 5,
     swarm: {},
