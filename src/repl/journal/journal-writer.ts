@@ -21,9 +21,9 @@ import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { runTasks } from '../coordinator/row-tasks.ts';
 import { modifiedOf } from '../coordinator/given-rows.ts';
 import { isDelta, isLockedState, modifiedOfState, modifiedState } from '../owner/row-state.ts';
-import { type RowName, slotOfRow } from '../register/owner-message.ts';
+import { journalRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
 import type { ChangeOutcome, Held } from '../register/register-world.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 import { Miss } from '../rows/miss.ts';
 import type { Guess } from '../transactions/row-guesses.ts';
 import { hasMarks } from '../transactions/transaction-batch.ts';
@@ -58,6 +58,9 @@ const LOOK_MS = 10;
 
 /** How often a transaction may begin again because it met data that had to be read from disk. */
 const MOST_LOADS = 64;
+
+/** How long, in ms, a chosen entry waits for this node's own owner, which may have had to read its disk while the others took it. */
+const OWN_COPY_MS = 100;
 
 export interface WriterWorld extends NoticeWorld {
   /** The slot that has the journal. */
@@ -400,7 +403,7 @@ export class JournalWriter {
     else this.transactions.push(transaction);
   }
 
-  private chosen(turn: JournalTurn, mayApply = true): void {
+  private chosen(turn: JournalTurn, mayApply = true, untilMs = this.world.nowMs() + OWN_COPY_MS): void {
     const { standing, version, isTooLarge } = turn;
     if (standing === 'lost' || isTooLarge) {
       this.sendElsewhere(turn);
@@ -408,7 +411,11 @@ export class JournalWriter {
     }
     const applied = version.stamp === 0 || (mayApply && this.world.apply(version));
     if (typeof applied !== 'boolean') {
-      void applied.then((isLoaded) => this.chosen(turn, isLoaded));
+      void applied.then((isLoaded) => this.chosen(turn, isLoaded, untilMs));
+      return;
+    }
+    if (!applied && this.isMissingHere(version) && this.world.nowMs() < untilMs) {
+      this.world.after(1, () => this.chosen(turn, mayApply, untilMs));
       return;
     }
     if (!applied) {
@@ -432,6 +439,12 @@ export class JournalWriter {
       answers.push(() => task.done({ kind: 'done', reply: undefined, version: now }));
     }
     this.goOn(answers, turn);
+  }
+
+  /** Whether this node's own owner has not taken the entry yet. */
+  private isMissingHere(entry: Version): boolean {
+    const held = this.world.held(journalRowOf(this.world.home));
+    return held === undefined || compareVersions(held.version, entry) < 0;
   }
 
   private answer(turn: JournalTurn, transaction: JournaledTransaction, answers: (() => void)[]): void {

@@ -145,12 +145,14 @@ for (const [where, prefix] of [
     await stage.until(() => jobs > 100, 'there is a journal', 10);
     const workers = Promise.all([first, work(1), work(2)]);
     await stage.until(() => jobs > 800, 'jobs are deleted', 100);
-    const hasJournal = (): boolean => machines.some((machine) => clusterOf(machine).owner.journals.opened.length > 0);
+    const journals = (): unknown[] =>
+      machines.flatMap((machine) => clusterOf(machine).owner.journals.opened.map(({ id }) => id));
+    const before = journals();
     const deleted = Math.min(...machines.map(deletedRows));
-    assert.ok(deleted > 400 && hasJournal());
+    assert.ok(deleted > 400 && before.length > 0);
     await purge(stage);
     for (const machine of machines) assert.ok(repairOf(machine).report().rowsPurged >= deleted);
-    assert.ok(hasJournal());
+    assert.deepEqual(journals(), before, 'the same journal is open, though its rows had to be read from tables');
     queue.isOpen = false;
     await loop.settle(workers);
     await compared(stage);
