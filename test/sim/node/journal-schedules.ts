@@ -2,9 +2,10 @@
 
 import { must } from '../../../src/assert.ts';
 import { decodeJournal, type Journal } from '../../../src/repl/journal/journal-state.ts';
+import type { Owner } from '../../../src/repl/owner/owner.ts';
 import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { clusterOf, repairOf } from './inside-repair.ts';
-import { rowOf } from './inside.ts';
+import { idOf, rowOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
@@ -24,6 +25,10 @@ const TAKEN_OVER_MS = 500;
 
 /** Of a write while nodes connect again. */
 const TRIES = 5;
+
+/** Until a node that is lost counts as dead, and until its slots have moved. */
+const FORGET_TRIES = 40;
+const MOVED_MS = 15_000;
 
 /** A script with one row would be a change of that row alone. */
 const INCR = `redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])`;
@@ -100,10 +105,13 @@ export async function restartedWriter(seed: number): Promise<string | undefined>
   return stage.violations[0] ?? (isRight ? undefined : `it was told ${reply} after ${Math.round(tookMs)} ms`);
 }
 
+function ownerAt(stage: Stage, index: number): Owner {
+  return clusterOf(must(stage.machines[index], 'a machine')).owner;
+}
+
 /** The journal of the slot, as this machine has it. */
 function journalAt(stage: Stage, index: number): Journal | undefined {
-  const { owner } = clusterOf(must(stage.machines[index], 'a machine'));
-  return decodeJournal(owner.held(journalRowOf(SLOT))?.value);
+  return decodeJournal(ownerAt(stage, index).held(journalRowOf(SLOT))?.value);
 }
 
 /**
@@ -149,4 +157,41 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
   if (journalAt(stage, closer)?.isOpen === true) return 'the journal stays open';
   const seen = await stage.ask(closer, 'GET', ROW);
   return stage.violations[0] ?? (seen === '$later' ? undefined : `the closer says ${seen ?? 'nothing'}`);
+}
+
+/**
+ * An owner has missed the opening of a journal, and has promised more since. One of the two that have the journal is lost, and
+ * forgotten: the slot must move though no client asks for its rows.
+ */
+export async function missedOpening(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const { network, loop, machines } = stage;
+  const [writer, lost, third] = stage.ownersOf(ROW) as [number, number, number];
+  const identity = must(idOf(machines[lost]?.node), 'its identity');
+  await loop.advance(TAKEN_OVER_MS);
+  network.cut(machineName(writer), machineName(third));
+  const added = await openJournal(stage, writer);
+  // Nothing else may have the journal closed: neither a last entry that a list waits for, nor rows that differ.
+  await stage.ask(writer, 'EVAL', `return redis.call('SETNX', KEYS[1], 0)`, '2', ROW, COUNT);
+  await loop.advance(TOLD_MS);
+  for (const row of [ROW, COUNT].map((key) => rowOf(key))) {
+    const { version, value } = must(ownerAt(stage, writer).held(row), 'the row');
+    const request = { kind: 'accept', row, ballot: version, next: version, value } as const;
+    await loop.settle(new Promise((done) => ownerAt(stage, third).ask(request, Infinity, done)));
+  }
+  for (const machine of machines) machine.end('killed');
+  network.mendAll();
+  // What a node may have promised in its last life counts as promised.
+  for (const index of [writer, third]) machines[index]?.start();
+  await stage.until(() => [writer, third].every((index) => machines[index]?.node !== undefined), 'they serve again', 1);
+  for (let tries = 0; (await stage.ask(writer, 'CLUSTER', 'FORGET', identity)) !== '+OK'; tries++) {
+    if (tries === FORGET_TRIES) return 'the lost owner is not forgotten';
+    await loop.advance(TAKEN_OVER_MS);
+  }
+  await loop.advance(MOVED_MS);
+  if (stage.movingSlots(writer) > 0) return 'slots do not move';
+  const seen = await stage.ask(third, 'GET', ROW);
+  return (
+    stage.violations[0] ?? (seen === `$${added}` ? undefined : `${added} were added, and it is ${seen ?? 'nothing'}`)
+  );
 }

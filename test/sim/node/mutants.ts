@@ -282,7 +282,7 @@ export const mutants = {
     replace: 'for (const earlier of [])',
     nodes: 3,
     swarm: copying,
-    seed: 114,
+    seed: 2,
   },
   endsMovesAtAMajority: {
     why: 'a move is over when a majority of the new owners has each row, and nobody looks whether the others get it',
@@ -394,8 +394,8 @@ export const mutants = {
   outbidsOpenProposals: {
     why: 'an owner promises others a higher ballot while its own direct change is open, which then is uncertain',
     file: 'repl/owner/own-proposals.js',
-    find: 'if (this.open[slot] === 0 ||',
-    replace: 'if (this.open[slot] >= 0 ||',
+    find: '|| this.open[slot] === 0)',
+    replace: '|| this.open[slot] >= 0)',
     nodes: 3,
     swarm: {},
     schedule: 'collidingChanges',
@@ -438,8 +438,8 @@ export const mutants = {
     replace: 'false',
     nodes: 3,
     swarm: {},
-    seed: 310_517,
-    slots: 256,
+    schedule: 'missedOpening',
+    seed: 1,
   },
   repairsAtAMajority: {
     why: 'a repair builds on the first owners that answer, and overwrites a write that only the last one has',

@@ -15,7 +15,14 @@ import {
 } from './direct-schedules.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf } from './inside.ts';
-import { journalOfOldRows, lonelyJournal, restartedWriter, twoClosers, untoldEntry } from './journal-schedules.ts';
+import {
+  journalOfOldRows,
+  lonelyJournal,
+  missedOpening,
+  restartedWriter,
+  twoClosers,
+  untoldEntry,
+} from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
 import { readerWithSlowDisk } from './read-schedules.ts';
 import {
@@ -568,6 +575,7 @@ export const schedules = {
   untoldEntry,
   restartedWriter,
   twoClosers,
+  missedOpening,
   slowDisks,
   readerWithSlowDisk,
   collidingChanges,
