@@ -115,6 +115,7 @@ export abstract class Bundle implements PayloadWriter {
       at = next;
       const from = ended[place] === 0 ? place : place + 1;
       if (this.isOver || from === to) continue;
+      // Mostly one, for which `fill` would call into the runtime.
       for (let i = from; i < to; i++) ended[i] = 1;
       this.endRequests(from, to, { kind: 'answered', message: new PartMessage(message, method, payload, start, end) });
     }

@@ -1,7 +1,14 @@
 /** TLS behind `Network`: node:tls. Between nodes both sides have a certificate signed by the same authority. */
 
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
-import { connect, createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
+import {
+  connect,
+  createSecureContext,
+  createServer,
+  type SecureContextOptions,
+  type Server,
+  type TLSSocket,
+} from 'node:tls';
 import type { Connection, TlsServerIdentity, TlsIdentity } from '../env.ts';
 
 /** Time limit for the handshake: when all clients reconnect at once, each waits for those before it. */
@@ -90,6 +97,8 @@ export function checkedContextOf(tls: TlsIdentity): SecureContextOptions {
     const own = createPrivateKey({ key, ...(passphrase === undefined ? {} : { passphrase }) });
     if (!new X509Certificate(cert).checkPrivateKey(own)) throw new Error('the key does not belong to the certificate');
   }
+  // Otherwise that would throw with each connection that this side opens.
+  if (tls.outgoing !== undefined) createSecureContext(contextOf({ ...tls, ...tls.outgoing }));
   const damaged = (tls.ca.match(CERTIFICATE) ?? []).findIndex((authority) => parsed(authority) === undefined);
   if (damaged >= 0) throw new Error(`certificate ${damaged + 1} of the authorities is damaged`);
   return contextOf(tls);

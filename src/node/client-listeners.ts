@@ -232,6 +232,6 @@ export class ClientListeners {
     const { config, env } = this.server;
     if (this.places?.tls === undefined) return;
     const read = (): TlsServerIdentity => clientTls(config, env.disk);
-    this.reloads = followCertificates(this.server, read, (tls) => this.useTls(tls));
+    this.reloads = followCertificates(this.server, this.places.tls, read, (tls) => this.useTls(tls));
   }
 }

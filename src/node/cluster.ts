@@ -262,7 +262,7 @@ export class NodeCluster {
     const { config, env } = this.options;
     if (!isBusTls(config)) return;
     const read = (): TlsIdentity => must(busTls(config, env.disk).tls, 'certificates of the bus');
-    this.reloads = followCertificates(this.options, read, (tls) => this.bus.renewTls(tls));
+    this.reloads = followCertificates(this.options, read(), read, (tls) => this.bus.renewTls(tls));
   }
 
   /** Called once: silent from here on, since it would vote without what is missing. */

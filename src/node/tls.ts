@@ -15,10 +15,11 @@ const RELOAD_SECONDS = 10;
  */
 export function followCertificates<T>(
   { config, env }: { readonly config: Config; readonly env: Env },
+  inUse: T,
   read: () => T,
   use: (fresh: T) => void,
 ): Timer {
-  let known = JSON.stringify(read());
+  let known = JSON.stringify(inUse);
   let failure = '';
   const look = (): void => {
     try {
