@@ -126,3 +126,16 @@ void test('all listeners hear of a journal that is got back from other owners, t
   assert.deepEqual(heard, [journalRowOf(SLOT)]);
   await owner.close();
 });
+
+void test('an open journal stays as it is when the owner forgets what another slot has', async () => {
+  const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
+  const { journals } = owner;
+  assert.equal(acceptJournal(owner, OPEN, ENTRY.version), 'accepted');
+  assert.equal(journals.chosen(SLOT, ENTRY.version), true);
+  // A wide journal might be at home there, and cover any slot.
+  journals.upset(0);
+  assert.equal(journals.learn(SLOT), true);
+  assert.equal(journals.isPending(SLOT, ROW), false);
+  assert.equal(await journals.fence([{ from: SLOT, end: SLOT + 1 }], ballot(3)), true);
+  await owner.close();
+});

@@ -129,6 +129,11 @@ export class OwnerJournals implements RowListener {
   }
 
   private learnOwn(slot: number): boolean {
+    // Only its state was forgotten, with those of all slots.
+    if (this.open.has(slot)) {
+      this.states[slot] = slotState.OPEN;
+      return true;
+    }
     const { rows } = this.parts;
     const row = journalRowOf(slot);
     if (rows.lookUpWhole(row) === lookup.MISS || !rows.readState()) return false;
