@@ -83,13 +83,21 @@ export abstract class Bundle implements PayloadWriter {
   /** Number of requests, and their bytes. */
   abstract readonly count: number;
   abstract readonly length: number;
-  /** Its only request, which is cheaper to send alone; looked at once, when it leaves. */
-  abstract readonly lone: { readonly outgoing: Outgoing; readonly ended: Ended } | undefined;
   /** It is about to leave. */
   abstract seal(): void;
   abstract writePayload(into: Uint8Array, start: number): void;
+  /** Of its first request. Requires: not written yet. */
+  protected abstract firstPayload(): Uint8Array;
   /** The requests [from, to) have ended alike; each does so once. */
   protected abstract endRequests(from: number, to: number, outcome: BusOutcome): void;
+
+  /** Its only request, which is cheaper to send alone; looked at once, when it leaves. */
+  get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
+    if (this.count !== 1) return undefined;
+    const { method, deadlineMs, epoch } = this;
+    const outgoing = { method, priority: this.priority, deadlineMs, epoch, payload: this.firstPayload() };
+    return { outgoing, ended: (outcome) => this.endRequests(0, 1, outcome) };
+  }
 
   /** Takes answers of the peer to some of the requests. Throws `DamagedError`. */
   parts(message: Message): void {
@@ -154,17 +162,10 @@ function isRepeated(list: Uint8Array, start: number, end: number, next: number, 
 export class Batch extends Bundle {
   /** Bytes of all requests. */
   length = 0;
-  private readonly first: Outgoing;
   private payloads: Uint8Array[] = [];
   /** Who waits for the requests without an answer yet, by index, and what each was told about its request. */
   private readonly waiting: (Asker<unknown> | undefined)[] = [];
   private readonly abouts: unknown[] = [];
-
-  /** `first`: the first request that will be added. */
-  constructor(first: Outgoing) {
-    super(first);
-    this.first = first;
-  }
 
   get count(): number {
     return this.waiting.length;
@@ -174,10 +175,8 @@ export class Batch extends Bundle {
     return;
   }
 
-  /** The batch's only request, which is cheaper to send alone. */
-  get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
-    if (this.waiting.length !== 1) return undefined;
-    return { outgoing: this.first, ended: endedOf(this.waiting[0] as Asker<unknown>, this.abouts[0]) };
+  protected firstPayload(): Uint8Array {
+    return this.payloads[0] as Uint8Array;
   }
 
   /** Whether this request may be added. */

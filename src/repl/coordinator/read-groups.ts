@@ -15,7 +15,7 @@
 
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
-import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
+import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
@@ -89,7 +89,6 @@ class ReadGroup extends Bundle {
   /** Those that the other owner has not answered yet; the rest would keep their commands from dying young. */
   readonly reads: (GroupedRead | undefined)[] = [];
   length = 0;
-  isSealed = false;
   isTimed = false;
   private readonly groups: ReadGroups;
 
@@ -104,16 +103,12 @@ class ReadGroup extends Bundle {
     return this.reads.length;
   }
 
-  get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
-    if (this.count !== 1) return undefined;
-    const { method, priority, deadlineMs, epoch } = this;
-    const payload = encodeRequest({ kind: 'read', row: (this.reads[0] as GroupedRead).row, digest: true });
-    const outgoing = { method, priority, deadlineMs, epoch, payload };
-    return { outgoing, ended: (outcome) => this.endRequests(0, 1, outcome) };
+  protected firstPayload(): Uint8Array {
+    return encodeRequest({ kind: 'read', row: (this.reads[0] as GroupedRead).row, digest: true });
   }
 
   takes(epoch: number): boolean {
-    return !this.isSealed && epoch === this.epoch && this.length < BATCH_BYTES && this.count < BATCH_PARTS;
+    return epoch === this.epoch && this.length < BATCH_BYTES && this.count < BATCH_PARTS;
   }
 
   include(read: GroupedRead): void {
@@ -122,7 +117,6 @@ class ReadGroup extends Bundle {
   }
 
   seal(): void {
-    this.isSealed = true;
     this.groups.sealed(this);
   }
 

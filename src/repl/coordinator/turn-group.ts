@@ -2,8 +2,8 @@
 
 import { EMPTY, pooledCopy } from '../../bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
-import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
-import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
+import { BATCH_BYTES, BATCH_PARTS, Bundle, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
+import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
@@ -191,12 +191,9 @@ export class TurnBundle extends Bundle {
     return this.sent.length;
   }
 
-  get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
-    if (this.count !== 1) return undefined;
+  protected firstPayload(): Uint8Array {
     const { start, end } = this.sent[0] as Sent;
-    const { method, priority, deadlineMs, epoch } = this;
-    const outgoing = { method, priority, deadlineMs, epoch, payload: this.turn.bytes.subarray(start, end) };
-    return { outgoing, ended: (outcome) => this.endRequests(0, 1, outcome) };
+    return this.turn.bytes.subarray(start, end);
   }
 
   /** Adds the request in bytes[start, end) of the turn. */
