@@ -93,15 +93,21 @@ function hasShownOne(socket: TLSSocket): boolean {
  * certificate's, or a damaged authority, with which it drops all that follow.
  */
 export function checkedContextOf(tls: TlsIdentity): SecureContextOptions {
-  for (const { cert, key, passphrase } of [tls, { ...tls, ...tls.outgoing }]) {
-    const own = createPrivateKey({ key, ...(passphrase === undefined ? {} : { passphrase }) });
-    if (!new X509Certificate(cert).checkPrivateKey(own)) throw new Error('the key does not belong to the certificate');
+  checkKey(tls);
+  if (tls.outgoing !== undefined) {
+    const outgoing = { ...tls, ...tls.outgoing };
+    checkKey(outgoing);
+    // Otherwise that would throw with each connection that this side opens.
+    createSecureContext(contextOf(outgoing));
   }
-  // Otherwise that would throw with each connection that this side opens.
-  if (tls.outgoing !== undefined) createSecureContext(contextOf({ ...tls, ...tls.outgoing }));
   const damaged = (tls.ca.match(CERTIFICATE) ?? []).findIndex((authority) => parsed(authority) === undefined);
   if (damaged >= 0) throw new Error(`certificate ${damaged + 1} of the authorities is damaged`);
   return contextOf(tls);
+}
+
+function checkKey({ cert, key, passphrase }: TlsIdentity): void {
+  const own = createPrivateKey({ key, ...(passphrase === undefined ? {} : { passphrase }) });
+  if (!new X509Certificate(cert).checkPrivateKey(own)) throw new Error('the key does not belong to the certificate');
 }
 
 function parsed(certificate: string): X509Certificate | undefined {
