@@ -132,7 +132,7 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
   network.cut(machineName(writer), machineName(closer));
   network.cut(machineName(third), machineName(closer));
   const { prepares } = stage.ownerCounts(third);
-  clusterOf(machineAt(closer)).owner.journals.end(SLOT);
+  ownerAt(stage, closer).journals.end(SLOT);
   await stage.until(() => stage.ownerCounts(third).prepares > prepares, 'the closer asks for promises');
   stage.isolate(closer, 'out');
   network.mend(machineName(third), machineName(closer));

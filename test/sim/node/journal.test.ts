@@ -226,7 +226,6 @@ void test('an owner that has missed entries takes part again, though each of the
   await push(1);
   await push(1);
   assert.ok((await stage.versionAt(behind, RIGHT)) >= lagging, 'it follows');
-  const copies = await infoOf(stage, behind, 'rows_copied');
-  assert.ok(copies === 1 || copies === 2, `copied ${copies} times, not after each entry`);
+  assert.equal(await infoOf(stage, behind, 'rows_copied'), 1);
   assert.deepEqual(stage.violations, []);
 });

@@ -21,8 +21,6 @@ export interface Mutant extends Patch {
   readonly schedule?: ScheduleName;
   /** The first seed from 1 on that catches it; found anew with `npm run sim -- --mutant all --seeds 200`. */
   readonly seed: number;
-  /** As `--slots`, if the seed needs it. */
-  readonly slots?: number;
 }
 
 const crashing = { appendfsync: 'always', powerCuts: true, kills: true, fullDisks: false, joins: false } as const;

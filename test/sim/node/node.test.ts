@@ -8,7 +8,7 @@ import { transactionMutants } from '../transaction/mutants.ts';
 import { History } from './history.ts';
 import { patched, type Patch } from './mutant-loader.ts';
 import { hunt } from './mutant-run.ts';
-import { mutants, type Mutant, type MutantName } from './mutants.ts';
+import { mutants, type MutantName } from './mutants.ts';
 import type { Operation } from './operation.ts';
 import { runScene, type SceneResult } from './scene.ts';
 import { Stage } from './stage.ts';
@@ -166,9 +166,8 @@ const MUTANTS_IN_TEST: readonly MutantName[] = ['answersClientsBeforeDurable', '
 const chosen = process.env['KVORUM_SIM_MUTANTS'] === 'all' ? (Object.keys(mutants) as MutantName[]) : MUTANTS_IN_TEST;
 for (const name of chosen) {
   void test(`the wrong product ${name} is caught`, async () => {
-    const { seed, slots }: Mutant = mutants[name];
-    const words = slots === undefined ? [] : ['--slots', String(slots)];
-    const { caught, output } = await hunt(name, { seed, seeds: SEEDS_AFTER_FIRST, words });
+    const { seed } = mutants[name];
+    const { caught, output } = await hunt(name, { seed, seeds: SEEDS_AFTER_FIRST });
     assert.ok(caught, output);
   });
 }
