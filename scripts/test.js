@@ -31,6 +31,17 @@ if (files.length === 0) {
   console.error(chosen.length === 0 ? 'no tests: run npm run build first' : `no test matches ${chosen.join(' ')}`);
   process.exit(1);
 }
+
+const { describeMissing, PROGRAMS_ARE_REQUIRED } = await import('../dist/test/support/programs.js');
+const missing = describeMissing();
+if (missing !== undefined && PROGRAMS_ARE_REQUIRED) {
+  console.error(`No test may be skipped, but these programs are missing: ${missing}`);
+  process.exit(1);
+}
+const notice = missing && `Tests that need these missing programs are skipped: ${missing}`;
+
+if (notice) console.log(notice);
 const flags = ['--test', '--test-concurrency=2', '--test-reporter=spec'];
 const { status } = spawnSync(process.execPath, [...flags, ...files], { cwd: root, stdio: 'inherit' });
+if (notice) console.log(notice);
 process.exit(status ?? 1);

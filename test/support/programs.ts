@@ -1,0 +1,70 @@
+/**
+ * The programs that some tests need besides Node.js. A test names them with `needs`, and is skipped if one is missing.
+ * With KVORUM_TEST_REQUIRE_PROGRAMS=1, which `.ci/run` sets, a missing program is a failure instead.
+ */
+
+import { spawnSync } from 'node:child_process';
+
+/** Debian's Python, which finds the modules that apt installs. */
+export const PYTHON = '/usr/bin/python3';
+
+interface Probe {
+  /** A command that exits with 0 if the program is installed. */
+  readonly command: readonly [string, ...string[]];
+  /** What the command must print. */
+  readonly output?: RegExp;
+  readonly debianPackage: string;
+}
+
+const PROBES = {
+  /** As a peer, for example as the source of a migration. */
+  'redis-server': {
+    command: ['redis-server', '--version'],
+    output: / v=([7-9]|\d\d)\./,
+    debianPackage: 'redis-server',
+  },
+  /** As the oracle whose replies are compared byte by byte. Other versions word some replies differently. */
+  'redis-server 7.0': { command: ['redis-server', '--version'], output: / v=7\.0\./, debianPackage: 'redis-server' },
+  'redis-cli': { command: ['redis-cli', '--version'], debianPackage: 'redis-tools' },
+  'redis-benchmark': { command: ['redis-benchmark', '--version'], debianPackage: 'redis-tools' },
+  'redis-py': { command: [PYTHON, '-c', 'import redis.cluster'], debianPackage: 'python3-redis' },
+  promtool: { command: ['promtool', '--version'], debianPackage: 'prometheus' },
+  stdbuf: { command: ['stdbuf', '--version'], debianPackage: 'coreutils' },
+  tar: { command: ['tar', '--version'], debianPackage: 'tar' },
+} as const satisfies Record<string, Probe>;
+
+export type Program = keyof typeof PROBES;
+
+export const PROGRAMS_ARE_REQUIRED = process.env['KVORUM_TEST_REQUIRE_PROGRAMS'] === '1';
+
+const probed = new Map<Program, boolean>();
+
+export function isInstalled(program: Program): boolean {
+  let installed = probed.get(program);
+  if (installed === undefined) {
+    const { command, output }: Probe = PROBES[program];
+    const { status, stdout } = spawnSync(command[0], command.slice(1), { encoding: 'utf8' });
+    installed = status === 0 && (output?.test(stdout) ?? true);
+    probed.set(program, installed);
+  }
+  return installed;
+}
+
+/** Names the missing ones among `programs` and says how to install them. Returns undefined if none is missing. */
+export function describeMissing(programs = Object.keys(PROBES) as readonly Program[]): string | undefined {
+  const missing = programs.filter((program) => !isInstalled(program));
+  if (missing.length === 0) return undefined;
+  const packages = new Set(missing.map((program) => PROBES[program].debianPackage));
+  return `${missing.join(', ')} (on Debian 12: apt-get install ${[...packages].join(' ')})`;
+}
+
+/**
+ * Options for `test` or `describe` that skip it unless all `programs` are installed. The hooks inside a skipped
+ * `describe` do not run, but a `before` at the top of a file does, so it has to look at `skip` itself.
+ */
+export function needs(...programs: readonly Program[]): { readonly skip: string | false } {
+  const missing = describeMissing(programs);
+  if (missing === undefined) return { skip: false };
+  if (PROGRAMS_ARE_REQUIRED) throw new Error(`this test may not be skipped, and needs ${missing}`);
+  return { skip: `needs ${missing}` };
+}
