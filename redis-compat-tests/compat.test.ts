@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 
+import { needs } from '../test/support/programs.ts';
 import type { Case } from './harness/case-file.ts';
 import { loadCases } from './harness/load-cases.ts';
 import { describe as explain, Reset, runCase } from './harness/run-case.ts';
@@ -17,7 +18,7 @@ function runsNow(entry: Case, protocol: 2 | 3): boolean {
   return entry.protocols.includes(protocol) && !(SELF && (entry.from !== undefined || entry.oracle === 'cluster'));
 }
 
-describe('compatibility with redis-server', () => {
+describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
   let servers: Servers;
   let reset: Reset;
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { needs } from '../test/support/programs.ts';
 import { startRedis } from '../test/support/redis-process.ts';
 import { RawClient } from '../test/support/raw-client.ts';
 import { RespError, RespSimple } from '../test/support/resp-decoder.ts';
@@ -18,7 +19,7 @@ async function answer(client: RawClient, name: string, value: string): Promise<s
   return reply instanceof RespError ? reply.message : reply instanceof RespSimple ? reply.text : 'neither';
 }
 
-test('both take and refuse the same values, with the same errors', async () => {
+test('both take and refuse the same values, with the same errors', needs('redis-server 7.0'), async () => {
   const servers = [await startRedis({}), await startKvorum({})];
   try {
     const [redis, kvorum] = await Promise.all(servers.map(({ port }) => RawClient.connect({ port })));

@@ -3,12 +3,13 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 
+import { needs } from '../test/support/programs.ts';
 import { type Servers, startServers } from './harness/servers.ts';
 import { compareRandomly } from './random-commands.ts';
 
 const COMMANDS = 5_000;
 
-describe(`${COMMANDS} random commands`, () => {
+describe(`${COMMANDS} random commands`, needs('redis-server 7.0'), () => {
   let servers: Servers;
   before(async () => {
     servers = await startServers(1);

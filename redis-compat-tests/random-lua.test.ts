@@ -1,20 +1,17 @@
 /** A fixed portion of the random Lua programs; random-lua.ts is the whole. */
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
+import { needs } from '../test/support/programs.ts';
 import { compareLua } from './random-lua.ts';
-import { type LuaServers, startLuaServers } from './random-lua-servers.ts';
+import { startLuaServers } from './random-lua-servers.ts';
 
 const PROGRAMS = 500;
 
-let servers: LuaServers;
-before(async () => {
-  servers = await startLuaServers();
-});
-after(() => servers?.stop());
-
-test(`${PROGRAMS} random Lua programs, seed 21`, async () => {
+test(`${PROGRAMS} random Lua programs, seed 21`, needs('redis-server 7.0'), async (context) => {
+  const servers = await startLuaServers();
+  context.after(() => servers.stop());
   const differences = await compareLua({ servers, seed: 21, count: PROGRAMS });
   assert.equal(differences.join('\n'), '');
 });

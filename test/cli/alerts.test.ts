@@ -1,16 +1,16 @@
 /** The alerts for Prometheus, judged by its own promtool. */
 
 import assert from 'node:assert/strict';
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { needs } from '../support/programs.ts';
 
 const RULES = fileURLToPath(new URL('../../../monitoring/alerts.yml', import.meta.url));
-const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
 
 const GIB = 2 ** 30;
 
@@ -77,23 +77,19 @@ function promtoolTest({ name, series, at, firing }: Case): unknown {
   };
 }
 
-test(
-  'alerts on disks and backups fire when they should',
-  { skip: !hasPromtool && 'promtool is missing' },
-  async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'kvorum-alerts-'));
-    t.after(() => rmSync(directory, { recursive: true }));
-    const file = join(directory, 'test.yml');
-    writeFileSync(
-      file,
-      JSON.stringify({ rule_files: [RULES], evaluation_interval: '1m', tests: CASES.map(promtoolTest) }),
-    );
-    const run = promisify(execFile);
-    await run('promtool', ['check', 'rules', RULES]);
-    const failed = await run('promtool', ['test', 'rules', file]).then(
-      () => '',
-      (error: unknown) => (error as { stdout: string; stderr: string }).stdout + (error as { stderr: string }).stderr,
-    );
-    assert.equal(failed, '');
-  },
-);
+test('alerts on disks and backups fire when they should', needs('promtool'), async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-alerts-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'test.yml');
+  writeFileSync(
+    file,
+    JSON.stringify({ rule_files: [RULES], evaluation_interval: '1m', tests: CASES.map(promtoolTest) }),
+  );
+  const run = promisify(execFile);
+  await run('promtool', ['check', 'rules', RULES]);
+  const failed = await run('promtool', ['test', 'rules', file]).then(
+    () => '',
+    (error: unknown) => (error as { stdout: string; stderr: string }).stdout + (error as { stderr: string }).stderr,
+  );
+  assert.equal(failed, '');
+});

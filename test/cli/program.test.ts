@@ -155,7 +155,11 @@ test('supervised systemd tells when the server is ready, and when it stops', asy
 test('syslog-enabled passes the log to syslog, with ident and facility', async () => {
   const programs = mkdtempSync(join(root, 'bin-'));
   const told = join(programs, 'told');
-  writeFileSync(join(programs, 'logger'), `#!/bin/sh\necho "$@" >>${told}\nexec cat >>${told}\n`, { mode: 0o755 });
+  writeFileSync(
+    join(programs, 'logger'),
+    `#!/bin/sh\necho "$@" >>${told}\nwhile read -r line; do printf '%s\\n' "$line"; done >>${told}\n`,
+    { mode: 0o755 },
+  );
   const environment = { PATH: `${programs}:${process.env['PATH']}` };
   const flags = ['--syslog-enabled', 'yes', '--syslog-ident', 'shop', '--syslog-facility', 'local3'];
   const server = await startKvorum({ flags, environment });

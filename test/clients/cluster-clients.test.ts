@@ -10,6 +10,7 @@ import { Redis as Redis5 } from 'ioredis-5';
 import { BasicClientSideCache, createClient, createCluster } from 'redis';
 
 import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 
 let cluster: ClusterProcess;
@@ -152,7 +153,7 @@ void test('the whole keyspace is one, from every node', async () => {
   }
 });
 
-void test('redis-cli -c and redis-benchmark --cluster', async () => {
+void test('redis-cli -c and redis-benchmark --cluster', needs('redis-cli', 'redis-benchmark'), async () => {
   const cli = await runProgram('redis-cli', ['-c', '-p', String(port(1)), 'set', 'tool', 'works']);
   assert.equal(cli.stdout.trim(), 'OK');
   const read = await runProgram('redis-cli', ['-c', '-p', String(port(2)), 'get', 'tool']);

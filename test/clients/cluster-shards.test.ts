@@ -4,7 +4,6 @@
  */
 
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { after, before, test } from 'node:test';
 
@@ -12,6 +11,7 @@ import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 
 import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { needs, PYTHON } from '../support/programs.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
@@ -20,10 +20,6 @@ import { startKvorum } from '../support/server-process.ts';
 
 const KEYS = 100;
 const SHARD_OFFSET = 5_000;
-
-/** Debian's package python3-redis. */
-const PYTHON = '/usr/bin/python3';
-const hasPythonRedis = existsSync('/usr/lib/python3/dist-packages/redis/cluster.py');
 
 const LIBRARY = "#!lua name=lib1\nredis.register_function('f1', function() return 1 end)";
 
@@ -164,7 +160,7 @@ void test('PUBSUB NUMSUB of all masters adds up to the subscribers', async () =>
   }
 });
 
-void test('redis-cli --cluster counts every key once, at whichever port it begins', async () => {
+void test('redis-cli --cluster counts every key once, at whichever port it begins', needs('redis-cli'), async () => {
   await fill();
   for (const begin of [port(0), port(1) + SHARD_OFFSET]) {
     const address = `127.0.0.1:${begin}`;
@@ -184,7 +180,7 @@ void test('redis-cli --cluster counts every key once, at whichever port it begin
   assert.equal(plainly.stdout.trim(), '100');
 });
 
-void test('RedisCluster of redis-py', { skip: !hasPythonRedis && 'python3-redis is not installed' }, async () => {
+void test('RedisCluster of redis-py', needs('redis-py'), async () => {
   await fill();
   const program = `
 from redis.cluster import RedisCluster

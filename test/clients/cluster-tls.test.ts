@@ -8,6 +8,7 @@ import { after, test } from 'node:test';
 import { Cluster } from 'ioredis';
 import { SHARD_PORT_OFFSET } from '../../src/config/cluster-options.ts';
 import { ClusterProcess } from '../support/cluster-process.ts';
+import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { freePort } from '../support/free-port.ts';
 import { startKvorum } from '../support/server-process.ts';
@@ -34,34 +35,38 @@ function portsIn(output: string): Set<number> {
   return new Set([...output.matchAll(/127\.0\.0\.1\n(\d+)/g)].map(([, port]) => Number(port)));
 }
 
-void test('CLUSTER SLOTS names TLS ports to clients with TLS; ioredis.Cluster works with TLS', async () => {
-  const tlsPorts = [await freePort(), await freePort()];
-  const files = ['--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca];
-  const flags = (i: number): string[] => ['--cluster-enabled', 'yes', '--tls-port', String(tlsPorts[i]), ...files];
-  const cluster = new ClusterProcess([await startKvorum({ flags: flags(0) })]);
-  try {
-    const [first] = tlsPorts as [number, number];
-    // Alone: the port that the client knows already.
-    assert.deepEqual(portsIn(await ask(first, TLS)), new Set([first]));
-    assert.deepEqual(portsIn(await ask(cluster.node(0).port, [])), new Set([cluster.node(0).port]));
-    await cluster.add(flags(1));
-    await cluster.settle(2);
-    const shards = (ports: readonly number[]): Set<number> => new Set(ports.map((port) => port + SHARD_PORT_OFFSET));
-    assert.deepEqual(portsIn(await ask(first, TLS)), shards(tlsPorts));
-    assert.deepEqual(portsIn(await ask(cluster.node(0).port, [])), shards(cluster.nodes.map(({ port }) => port)));
-    const tls = { ca: trusted.ca, cert: trusted.cert, key: trusted.key, checkServerIdentity: () => undefined };
-    const client = new Cluster([{ host: '127.0.0.1', port: first }], { redisOptions: { tls } });
+void test(
+  'CLUSTER SLOTS names TLS ports to clients with TLS; ioredis.Cluster works with TLS',
+  needs('redis-cli'),
+  async () => {
+    const tlsPorts = [await freePort(), await freePort()];
+    const files = ['--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca];
+    const flags = (i: number): string[] => ['--cluster-enabled', 'yes', '--tls-port', String(tlsPorts[i]), ...files];
+    const cluster = new ClusterProcess([await startKvorum({ flags: flags(0) })]);
     try {
-      for (let i = 0; i < 20; i++) assert.equal(await client.set(`k${i}`, 'v'), 'OK');
-      const sizes = await Promise.all(client.nodes('master').map((node) => node.dbsize()));
-      assert.equal(
-        sizes.reduce((sum, size) => sum + size, 0),
-        20,
-      );
+      const [first] = tlsPorts as [number, number];
+      // Alone: the port that the client knows already.
+      assert.deepEqual(portsIn(await ask(first, TLS)), new Set([first]));
+      assert.deepEqual(portsIn(await ask(cluster.node(0).port, [])), new Set([cluster.node(0).port]));
+      await cluster.add(flags(1));
+      await cluster.settle(2);
+      const shards = (ports: readonly number[]): Set<number> => new Set(ports.map((port) => port + SHARD_PORT_OFFSET));
+      assert.deepEqual(portsIn(await ask(first, TLS)), shards(tlsPorts));
+      assert.deepEqual(portsIn(await ask(cluster.node(0).port, [])), shards(cluster.nodes.map(({ port }) => port)));
+      const tls = { ca: trusted.ca, cert: trusted.cert, key: trusted.key, checkServerIdentity: () => undefined };
+      const client = new Cluster([{ host: '127.0.0.1', port: first }], { redisOptions: { tls } });
+      try {
+        for (let i = 0; i < 20; i++) assert.equal(await client.set(`k${i}`, 'v'), 'OK');
+        const sizes = await Promise.all(client.nodes('master').map((node) => node.dbsize()));
+        assert.equal(
+          sizes.reduce((sum, size) => sum + size, 0),
+          20,
+        );
+      } finally {
+        client.disconnect();
+      }
     } finally {
-      client.disconnect();
+      await cluster.stop();
     }
-  } finally {
-    await cluster.stop();
-  }
-});
+  },
+);

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { needs } from '../support/programs.ts';
 import { type Finished, runProgram } from '../support/redis-process.ts';
 import { onBothServers } from './both-servers.ts';
 
@@ -15,7 +16,7 @@ onBothServers('redis-cli and redis-benchmark', (target) => {
     return finished.stdout;
   };
 
-  test('redis-cli with a command, and with commands on its input', async () => {
+  test('redis-cli with a command, and with commands on its input', needs('redis-cli'), async () => {
     assert.equal(good(await cli(['FLUSHALL'])), 'OK\n');
     assert.equal(good(await cli(['SET', 'a', 'b'])), 'OK\n');
     assert.equal(good(await cli(['GET', 'a'])), 'b\n');
@@ -27,7 +28,7 @@ onBothServers('redis-cli and redis-benchmark', (target) => {
     assert.equal(good(await cli(['MULTI'])), 'OK\n');
   });
 
-  test('redis-cli -3 and the forms of output', async () => {
+  test('redis-cli -3 and the forms of output', needs('redis-cli'), async () => {
     assert.equal(good(await cli(['-3', 'SET', 'a', 'b'])), 'OK\n');
     assert.match(good(await cli(['-3', '--no-raw', 'CONFIG', 'GET', 'databases'])), /1# "databases" => "16"/);
     assert.equal(good(await cli(['--raw', 'MGET', 'a', 'none'])), 'b\n\n');
@@ -37,7 +38,7 @@ onBothServers('redis-cli and redis-benchmark', (target) => {
     assert.match(good(await cli(['INFO', 'server'])), /redis_version:7/);
   });
 
-  test('redis-cli --pipe loads many keys', async () => {
+  test('redis-cli --pipe loads many keys', needs('redis-cli'), async () => {
     const lines: string[] = [];
     for (let i = 0; i < 20_000; i++) {
       const [key, value] = [`pipe:${i}`, `value ${i}`];
@@ -47,7 +48,7 @@ onBothServers('redis-cli and redis-benchmark', (target) => {
     assert.equal(good(await cli(['GET', 'pipe:19999'])), 'value 19999\n');
   });
 
-  test('redis-cli --scan, --bigkeys, --memkeys', async () => {
+  test('redis-cli --scan, --bigkeys, --memkeys', needs('redis-cli'), async () => {
     const found = good(await cli(['--scan', '--pattern', 'pipe:1999*']))
       .trim()
       .split('\n');
@@ -62,7 +63,7 @@ onBothServers('redis-cli and redis-benchmark', (target) => {
     assert.match(goodEnough(await cli(['--memkeys'])), /Sampled \d+ keys in the keyspace/);
   });
 
-  test('redis-cli --stat, --latency, --latency-history', async () => {
+  test('redis-cli --stat, --latency, --latency-history', needs('redis-cli', 'stdbuf'), async () => {
     // These run until they are interrupted; stdbuf lets their lines out before that.
     const endless = async (words: readonly string[]): Promise<string> => {
       const all = ['-oL', 'redis-cli', '-p', String(target.port), ...words];
@@ -86,7 +87,7 @@ onBothServers('redis-cli and redis-benchmark', (target) => {
     ['-3', '-t', 'set,get', '-n', '2000'],
     ['-t', 'set', '-n', '500', '-k', '0'],
   ]) {
-    test(`redis-benchmark ${words.join(' ')}`, async () => {
+    test(`redis-benchmark ${words.join(' ')}`, needs('redis-benchmark'), async () => {
       const finished = await runProgram('redis-benchmark', ['-p', String(target.port), '--csv', ...words], {
         timeoutMs: 120_000,
       });

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { connect } from 'node:tls';
 import { Redis } from 'ioredis';
+import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { freePort } from '../support/free-port.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
@@ -44,7 +45,7 @@ async function ping(port: number, identity?: { readonly cert: string; readonly k
   }
 }
 
-void test('tls-port serves clients with a certificate, beside port', async () => {
+void test('tls-port serves clients with a certificate, beside port', needs('redis-cli'), async () => {
   const tlsPort = await freePort();
   const server = await startKvorum({ flags: ['--tls-port', String(tlsPort), ...flags] });
   try {

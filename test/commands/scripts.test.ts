@@ -10,8 +10,9 @@ import { sortedSetCommands } from '../../src/commands/sorted-sets/sorted-set.ts'
 import { streamCommands } from '../../src/commands/streams/stream.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { loadScript, runBlock, runBlockOn } from '../support/command-script.ts';
+import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { redisServerVersion, startRedis } from '../support/redis-process.ts';
+import { startRedis } from '../support/redis-process.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
 /** What redis-server 7.0 does not have, or is written with its source in the file instead of recorded. */
@@ -23,8 +24,7 @@ const names = readdirSync(new URL('../../../test/commands/scripts', import.meta.
   file.replace(/\.txt$/, ''),
 );
 
-const version = redisServerVersion();
-const skip = version?.startsWith('7.0.') === true ? false : `needs redis-server 7.0, found ${version ?? 'none'}`;
+const { skip } = needs('redis-server 7.0');
 let redis: ServerProcess | undefined;
 let client: RawClient | undefined;
 

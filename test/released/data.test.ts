@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { ClusterProcess } from '../support/cluster-process.ts';
+import { needs } from '../support/programs.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { readContents } from './contents.ts';
 import { CLUSTER_PORTS, linesOf, RELEASES, unpack } from './release.ts';
@@ -19,7 +20,7 @@ for (const release of RELEASES) {
     ['stopped', '7801'],
     ['killed', '7802'],
   ] as const) {
-    test(`${release}: a ${state} node has every value`, async () => {
+    test(`${release}: a ${state} node has every value`, needs('tar'), async () => {
       unpack(release, `${state}.tar.gz`, join(root, release));
       const node = await startKvorum({ directory: join(root, release, folder) });
       try {
@@ -30,7 +31,7 @@ for (const release of RELEASES) {
     });
   }
 
-  test(`${release}: a cluster has every value, and offers all that it did`, async () => {
+  test(`${release}: a cluster has every value, and offers all that it did`, needs('tar'), async () => {
     unpack(release, 'cluster.tar.gz', join(root, release));
     const nodes = CLUSTER_PORTS.map((port) => startKvorum({ port, directory: join(root, release, String(port)) }));
     const cluster = new ClusterProcess(await Promise.all(nodes));

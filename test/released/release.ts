@@ -14,6 +14,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { gunzipSync } from 'node:zlib';
 
 export const RELEASES: readonly string[] = ['967697f'];
 
@@ -35,7 +36,8 @@ export function linesOf(release: string, name: string): string[] {
 
 export function unpack(release: string, name: string, directory: string): void {
   mkdirSync(directory, { recursive: true });
-  const { status, stderr } = spawnSync('tar', ['-xzf', pathOf(release, name), '-C', directory], { encoding: 'utf8' });
+  const input = gunzipSync(readFileSync(pathOf(release, name)));
+  const { status, stderr } = spawnSync('tar', ['-xf', '-', '-C', directory], { input, encoding: 'utf8' });
   if (status !== 0) throw new Error(`tar cannot unpack ${name} of ${release}: ${stderr}`);
 }
 

@@ -15,13 +15,12 @@ import type { Listener } from '../../src/env.ts';
 import { doubleText } from '../../src/commands/double-text.ts';
 import { defaultSessionLimits } from '../../src/resp/limits.ts';
 import { RespServer } from '../../src/resp/server.ts';
+import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { redisServerVersion, startRedis } from '../support/redis-process.ts';
+import { startRedis } from '../support/redis-process.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
-const version = redisServerVersion();
-/** Other versions have other texts; without any there is nothing to compare with. */
-const skip = version?.startsWith('7.0.') === true ? false : `needs redis-server 7.0, found ${version ?? 'none'}`;
+const { skip } = needs('redis-server 7.0');
 
 let redis: ServerProcess;
 let ours: RespServer<object>;

@@ -9,6 +9,7 @@ import { Redis } from 'ioredis';
 import { createSentinel } from 'redis';
 
 import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { needs, PYTHON } from '../support/programs.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { runProgram, startRedis } from '../support/redis-process.ts';
 import { RespNullArray } from '../support/resp-decoder.ts';
@@ -21,12 +22,11 @@ let sentinelPort: number;
 
 before(async () => {
   sentinelPort = await freePort();
-  redis = await startRedis();
   cluster = await startCluster({ nodes: 2 });
   await cluster.add(['--sentinel-port', String(sentinelPort)]);
   await cluster.settle(3);
 });
-after(() => Promise.all([redis.kill(), cluster.stop()]));
+after(() => cluster.stop());
 
 /** Every type, packed and not. */
 const DATA: readonly (readonly Word[])[] = [
@@ -71,7 +71,9 @@ async function same(server: ServerProcess): Promise<void> {
   assert.match(stdout, /\n20 keys compared, 0 differ\n$/);
 }
 
-test('every type arrives by a file, and by REPLICAOF', async () => {
+test('every type arrives by a file, and by REPLICAOF', needs('redis-server'), async (context) => {
+  redis = await startRedis();
+  context.after(() => redis.stop());
   const source = await RawClient.connect({ port: redis.port });
   for (const command of DATA) await source.call(...command);
   await source.call('SAVE');
@@ -108,18 +110,16 @@ test('clients that ask a Sentinel are sent to different nodes', async () => {
   await sentinel.set('by', 'sentinel');
   assert.equal(await sentinel.get('by'), 'sentinel');
   await sentinel.close();
+});
 
+test('redis-py finds a node through the Sentinel port', needs('redis-py'), () => {
   const script = `
-import sys
-try:
-  from redis.sentinel import Sentinel
-except ImportError:
-  sys.exit(77)
+from redis.sentinel import Sentinel
 master = Sentinel([('127.0.0.1', ${sentinelPort})], socket_timeout=20).master_for('mymaster', socket_timeout=20)
+master.set('by', 'redis-py')
 print(master.get('by').decode())`;
-  const python = spawnSync('/usr/bin/python3', ['-c', script], { encoding: 'utf8' });
-  // Neither Python nor its library need be there.
-  if (python.error === undefined && python.status !== 77) assert.equal(python.stdout, 'sentinel\n', python.stderr);
+  const python = spawnSync(PYTHON, ['-c', script], { encoding: 'utf8' });
+  assert.equal(python.stdout, 'redis-py\n', python.stderr);
 });
 
 test('a node alone answers as a Sentinel too, and says which names it does not know', async () => {

@@ -7,8 +7,9 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 
 import { payloadFormat } from '../../src/rdb/payload.ts';
+import { needs } from '../support/programs.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
-import { REDIS_MISSING, redisServerVersion, runProgram, startRedis } from '../support/redis-process.ts';
+import { runProgram, startRedis } from '../support/redis-process.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
 
@@ -67,58 +68,61 @@ async function same(a: ServerProcess, b: ServerProcess): Promise<void> {
   assert.equal(code, 0, stdout + stderr);
 }
 
-test('a node follows redis-server through cuts and a restart, until the change of address', async () => {
-  if (redisServerVersion() === undefined) throw new Error(REDIS_MISSING);
-  const redis = await start(startRedis());
-  await ask(redis, 'EVAL', "for i = 1, 2000 do redis.call('set', 'key:' .. i, i) end", 0);
-  await ask(redis, 'FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 'here' end)");
-  const directory = join(root, 'replica');
-  let kvorum = await start(startKvorum({ directory }));
-  await ask(kvorum, 'SET', 'old', 'data');
-  assert.match(String(await ask(kvorum, 'REPLICAOF', '127.0.0.1', 1)), /no server answers at 127\.0\.0\.1:1/);
-  assert.equal(await ask(kvorum, 'GET', 'old'), 'data');
-  await ask(kvorum, 'REPLICAOF', '127.0.0.1', redis.port);
-  const isUp = async (): Promise<boolean> => (await fieldOf(kvorum, 'replication', 'master_link_status')) === 'up';
-  await until('the link is up', isUp);
-  assert.equal(await ask(kvorum, 'GET', 'old'), null);
-  assert.match(String(await ask(kvorum, 'SET', 'a', 'b')), /^READONLY/);
-  await ask(redis, 'INCR', 'counter');
-  await whenLevel(redis, kvorum);
-  await same(redis, kvorum);
-  // A cut link is taken up where it was.
-  await ask(redis, 'CLIENT', 'KILL', 'TYPE', 'replica');
-  for (let i = 0; i < 5; i++) await ask(redis, 'INCR', 'counter');
-  await until('the link is up again', isUp);
-  await whenLevel(redis, kvorum);
-  assert.equal(await ask(kvorum, 'GET', 'counter'), '6');
-  // So is it after a clean restart, and nothing is counted twice.
-  await kvorum.stop();
-  await ask(redis, 'INCR', 'counter');
-  kvorum = await start(startKvorum({ directory }));
-  await until('the link is up after the restart', isUp);
-  await whenLevel(redis, kvorum);
-  assert.equal(await ask(kvorum, 'GET', 'counter'), '7');
-  assert.equal(await fieldOf(redis, 'stats', 'sync_full'), '1');
-  assert.equal(await fieldOf(redis, 'stats', 'sync_partial_ok'), '2');
-  // After a crash nobody knows what was applied: it begins anew.
-  await kvorum.kill();
-  await ask(redis, 'INCR', 'counter');
-  kvorum = await start(startKvorum({ directory }));
-  await until('the link is up after the crash', isUp);
-  await whenLevel(redis, kvorum);
-  await same(redis, kvorum);
-  assert.equal(await fieldOf(redis, 'stats', 'sync_full'), '2');
-  await ask(kvorum, 'REPLICAOF', 'NO', 'ONE');
-  assert.equal(await ask(kvorum, 'FCALL', 'f', 0), 'here');
-  await ask(kvorum, 'SET', 'mine', 'yes');
-  assert.equal(await ask(kvorum, 'GET', 'mine'), 'yes');
-  assert.equal(await fieldOf(kvorum, 'replication', 'role'), 'master');
+test(
+  'a node follows redis-server through cuts and a restart, until the change of address',
+  needs('redis-server'),
+  async () => {
+    const redis = await start(startRedis());
+    await ask(redis, 'EVAL', "for i = 1, 2000 do redis.call('set', 'key:' .. i, i) end", 0);
+    await ask(redis, 'FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 'here' end)");
+    const directory = join(root, 'replica');
+    let kvorum = await start(startKvorum({ directory }));
+    await ask(kvorum, 'SET', 'old', 'data');
+    assert.match(String(await ask(kvorum, 'REPLICAOF', '127.0.0.1', 1)), /no server answers at 127\.0\.0\.1:1/);
+    assert.equal(await ask(kvorum, 'GET', 'old'), 'data');
+    await ask(kvorum, 'REPLICAOF', '127.0.0.1', redis.port);
+    const isUp = async (): Promise<boolean> => (await fieldOf(kvorum, 'replication', 'master_link_status')) === 'up';
+    await until('the link is up', isUp);
+    assert.equal(await ask(kvorum, 'GET', 'old'), null);
+    assert.match(String(await ask(kvorum, 'SET', 'a', 'b')), /^READONLY/);
+    await ask(redis, 'INCR', 'counter');
+    await whenLevel(redis, kvorum);
+    await same(redis, kvorum);
+    // A cut link is taken up where it was.
+    await ask(redis, 'CLIENT', 'KILL', 'TYPE', 'replica');
+    for (let i = 0; i < 5; i++) await ask(redis, 'INCR', 'counter');
+    await until('the link is up again', isUp);
+    await whenLevel(redis, kvorum);
+    assert.equal(await ask(kvorum, 'GET', 'counter'), '6');
+    // So is it after a clean restart, and nothing is counted twice.
+    await kvorum.stop();
+    await ask(redis, 'INCR', 'counter');
+    kvorum = await start(startKvorum({ directory }));
+    await until('the link is up after the restart', isUp);
+    await whenLevel(redis, kvorum);
+    assert.equal(await ask(kvorum, 'GET', 'counter'), '7');
+    assert.equal(await fieldOf(redis, 'stats', 'sync_full'), '1');
+    assert.equal(await fieldOf(redis, 'stats', 'sync_partial_ok'), '2');
+    // After a crash nobody knows what was applied: it begins anew.
+    await kvorum.kill();
+    await ask(redis, 'INCR', 'counter');
+    kvorum = await start(startKvorum({ directory }));
+    await until('the link is up after the crash', isUp);
+    await whenLevel(redis, kvorum);
+    await same(redis, kvorum);
+    assert.equal(await fieldOf(redis, 'stats', 'sync_full'), '2');
+    await ask(kvorum, 'REPLICAOF', 'NO', 'ONE');
+    assert.equal(await ask(kvorum, 'FCALL', 'f', 0), 'here');
+    await ask(kvorum, 'SET', 'mine', 'yes');
+    assert.equal(await ask(kvorum, 'GET', 'mine'), 'yes');
+    assert.equal(await fieldOf(kvorum, 'replication', 'role'), 'master');
 
-  await ask(kvorum, 'MIGRATE', '127.0.0.1', redis.port, 'mine', 0, 10_000);
-  assert.deepEqual([await ask(kvorum, 'EXISTS', 'mine'), await ask(redis, 'GET', 'mine')], [0, 'yes']);
-});
+    await ask(kvorum, 'MIGRATE', '127.0.0.1', redis.port, 'mine', 0, 10_000);
+    assert.deepEqual([await ask(kvorum, 'EXISTS', 'mine'), await ask(redis, 'GET', 'mine')], [0, 'yes']);
+  },
+);
 
-test('BGSAVE and redis-cli --rdb make files that redis-server loads', async () => {
+test('BGSAVE and redis-cli --rdb make files that redis-server loads', needs('redis-server', 'redis-cli'), async () => {
   const kvorum = await start(startKvorum({}));
   await ask(kvorum, 'RPUSH', 'list', 1, 'b');
   await ask(kvorum, 'XADD', 'stream', '1-1', 'a', 'b');

@@ -1,12 +1,22 @@
 /** `kvorum import` and the first start beside the files of Redis: with files that a real redis-server writes here. */
 
 import assert from 'node:assert/strict';
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { type Finished, REDIS_MISSING, redisServerVersion, runProgram, startRedis } from '../support/redis-process.ts';
+import { needs } from '../support/programs.ts';
+import { type Finished, runProgram, startRedis } from '../support/redis-process.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
 
@@ -69,14 +79,16 @@ const DATA: readonly (readonly Word[])[] = [
   ['SET', 'elsewhere', 'value'],
 ];
 
+const withRedis = needs('redis-server');
+
 before(async () => {
-  if (redisServerVersion() === undefined) throw new Error(REDIS_MISSING);
+  if (withRedis.skip) return;
   redis = await start(startRedis({ flags: ['--appendonly', 'yes', '--rdbcompression', 'no'] }));
   await send(redis, ...DATA, ['SAVE']);
   rdb = join(redis.directory, 'dump.rdb');
 });
 
-test('an RDB file comes into a directory, and a server there has all of it', async () => {
+test('an RDB file comes into a directory, and a server there has all of it', withRedis, async () => {
   const directory = join(root, 'new');
   assert.match(await succeeds('import', rdb, '--dir', directory), /^11 keys written to .*\n(?:.*\n)*1 libraries/);
   const server = await start(startKvorum({ directory }));
@@ -94,7 +106,7 @@ test('an RDB file comes into a directory, and a server there has all of it', asy
   await client.close();
 });
 
-test('an append-only file comes in, with a transaction and a torn end', async () => {
+test('an append-only file comes in, with a transaction and a torn end', withRedis, async () => {
   await send(redis, ['SET', 'short', 1, 'PX', 300], ['INCR', 'short']);
   const client = await RawClient.connect({ port: redis.port });
   for (const words of [['MULTI'], ['SET', 'a', '1'], ['SELECT', '2'], ['SET', 'b', '2'], ['EXEC']])
@@ -102,7 +114,7 @@ test('an append-only file comes in, with a transaction and a torn end', async ()
   await client.close();
   const copy = join(root, 'appendonlydir');
   mkdirSync(copy);
-  const names = (await runProgram('ls', [join(redis.directory, 'appendonlydir')])).stdout.trim().split('\n');
+  const names = readdirSync(join(redis.directory, 'appendonlydir'));
   for (const name of names) copyFileSync(join(redis.directory, 'appendonlydir', name), join(copy, name));
   const changes = names.find((name) => name.endsWith('.incr.aof')) as string;
   const whole = readFileSync(join(copy, changes));
@@ -115,7 +127,7 @@ test('an append-only file comes in, with a transaction and a torn end', async ()
   assert.match(await succeeds('compare', `:${redis.port}`, `:${server.port}`), /\n13 keys compared, 0 differ\n$/);
 });
 
-test('a server takes over dump.rdb at its first start, and leaves the file', async () => {
+test('a server takes over dump.rdb at its first start, and leaves the file', withRedis, async () => {
   const directory = join(root, 'beside');
   mkdirSync(directory);
   copyFileSync(rdb, join(directory, 'dump.rdb'));
@@ -133,7 +145,7 @@ test('a server takes over dump.rdb at its first start, and leaves the file', asy
   await second.close();
 });
 
-test('a damaged file is refused with its cause, and nothing of it is there', async () => {
+test('a damaged file is refused with its cause, and nothing of it is there', withRedis, async () => {
   const good = readFileSync(rdb);
   const flipped = Buffer.from(good);
   flipped[good.length - 20] = (flipped[good.length - 20] as number) ^ 1;
@@ -162,7 +174,7 @@ test('a damaged file is refused with its cause, and nothing of it is there', asy
   }
 });
 
-test('the command line', async () => {
+test('the command line', withRedis, async () => {
   assert.equal((await kvorum('import')).code, 2);
   assert.equal((await kvorum('import', rdb, '--dir', 'x', '--to', ':1')).code, 2);
   assert.match((await kvorum('import', '--help')).stdout, /^kvorum import SOURCE/);
