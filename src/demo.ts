@@ -3,6 +3,7 @@
  * start with which flags, when they are ready, and what to print; main-demo.ts starts and stops them.
  */
 
+import { maxOf } from './arrays.ts';
 import { messageOf } from './env.ts';
 import { BUS_PORT_OFFSET } from './config/cluster-options.ts';
 import { join } from 'node:path';
@@ -137,7 +138,7 @@ export function readyText(
         ] as const)),
     [`redis-benchmark -p ${first.port} -t set,get -n 100000 -q`, ''],
   ];
-  const width = Math.max(...tries.map(([command]) => command.length)) + 3;
+  const width = maxOf(tries.map(([command]) => command.length)) + 3;
   return [
     `${nodes.length === 1 ? 'one node is' : `${nodes.length} nodes are`} one cluster after ${seconds.toFixed(1)} s; each key is kept ${copies === 1 ? 'once' : `${copies} times`}:`,
     '',

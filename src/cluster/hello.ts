@@ -225,7 +225,7 @@ export class Handshake {
 /** The start time, u48 in ms, and two random bytes for processes started in the same millisecond. */
 export function newInstance(startMs: number, random: Uint8Array): Uint8Array {
   const time = new ByteWriter().u64(Math.floor(startMs)).finish();
-  return Uint8Array.of(...time.subarray(2), ...random.subarray(0, 2));
+  return Uint8Array.from([...time.subarray(2), ...random.subarray(0, 2)]);
 }
 
 function refuse(refused: Refusal, proof: Uint8Array = EMPTY): HandshakeStep {

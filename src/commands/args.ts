@@ -38,6 +38,10 @@ export class Args {
   }
 
   static of(...words: readonly (string | Uint8Array)[]): Args {
+    return Args.ofList(words);
+  }
+
+  static ofList(words: readonly (string | Uint8Array)[]): Args {
     const parts = words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
     const args = new Args(Buffer.concat(parts), Math.max(parts.length, 1));
     let at = 0;

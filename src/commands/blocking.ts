@@ -44,7 +44,7 @@ export function blocksOnNumberedKeys(type: RowType, undo: NonNullable<Blocking['
     only: (args, i) => {
       const behind = 3 + Number(latin1(args.at(2)));
       const rest = Array.from({ length: args.count - behind }, (_, n) => args.at(behind + n));
-      return Args.of(args.at(0), args.at(1), '1', args.at(i), ...rest);
+      return Args.ofList([args.at(0), args.at(1), '1', args.at(i), ...rest]);
     },
     undo,
   };

@@ -7,6 +7,7 @@
  * the values of included files, which are not written.
  */
 
+import { pushAll } from '../arrays.ts';
 import { type ConfigText, parseLine, quoteWord } from './config-file.ts';
 import { type Option, parseGiven } from './option.ts';
 
@@ -47,14 +48,14 @@ export function rewriteText({
     const { option: name } = line;
     if (name === undefined) {
       if (!line.isUser || userLines.length === 0) output.push(line.text);
-      else if (!written.has(USER)) output.push(...userLines);
+      else if (!written.has(USER)) pushAll(output, userLines);
       if (line.isUser) written.add(USER);
       continue;
     }
     const option = options.get(name) as Option<unknown>;
     const same = meaning(lines, name, option) === option.format(values.get(name));
     if (same) output.push(line.text);
-    else if (!written.has(name)) output.push(...newLines(name));
+    else if (!written.has(name)) pushAll(output, newLines(name));
     written.add(name);
   }
   const added = [...options].flatMap(([name, option]) =>

@@ -1,5 +1,6 @@
 /** Numbers of the engine for INFO and metrics, by stable name: bytes, counts and microseconds. */
 
+import { maxOf } from '../arrays.ts';
 import type { Generation } from './memtable/flusher.ts';
 import type { Memtable } from './memtable/memtable.ts';
 import type { Tree } from './compaction/tree.ts';
@@ -30,7 +31,7 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     levels[`level${level}_bytes`] = bytes;
     tableBytes += bytes;
   }
-  const deepest = Math.max(1, ...Object.values(levels));
+  const deepest = maxOf(Object.values(levels), 1);
   const tableWrites = tree.flushedBytes + tree.compactionWrittenBytes;
   return {
     memtable_bytes: memtable.arena.end,

@@ -9,6 +9,7 @@
  */
 
 import { resolve } from 'node:path';
+import { pushAll } from '../arrays.ts';
 import { OptionError } from '../config/option.ts';
 import { tlsOptionNames } from '../config/tls-options.ts';
 import { hasShardPorts } from '../cluster/cluster-id.ts';
@@ -108,7 +109,7 @@ export class ClientListeners {
       try {
         const at = { port, isShard: true, ...(tls === undefined ? {} : { tls }) };
         if (port !== 0) await this.listenAt(places, at, (_host, listener) => made.push(listener));
-        listeners.push(...made);
+        pushAll(listeners, made);
         return port;
       } catch (error) {
         await Promise.all(made.map((listener) => listener.close()));

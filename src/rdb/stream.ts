@@ -29,6 +29,7 @@
  * XPENDING shows it.
  */
 
+import { pushAll } from '../arrays.ts';
 import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../bytes.ts';
 import { readU64, writeU64 } from '../cluster/big-endian.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
@@ -170,13 +171,13 @@ function packNode(node: readonly EntryImage[]): Uint8Array {
     const own = fieldsOf(entry);
     const isSame = own.length === fields.length && own.every((field, i) => equalBytes(field, fields[i] as Uint8Array));
     const body = isSame ? valuesOf(entry) : [own.length, ...entry.words];
-    elements.push(
+    pushAll(elements, [
       isSame ? SAME_FIELDS : 0,
       distance(entry.id, first.id, 0),
       distance(entry.id, first.id, 8),
       ...body,
       3 + body.length,
-    );
+    ]);
   }
   return writeListpack(elements);
 }

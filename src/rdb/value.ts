@@ -25,6 +25,7 @@
  * Valkey's 22 for hashes with field deadlines.
  */
 
+import { minOf } from '../arrays.ts';
 import { assert } from '../assert.ts';
 import { latin1 } from '../bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
@@ -118,7 +119,7 @@ function writeStrings(out: RdbWriter, strings: readonly Uint8Array[]): void {
 }
 
 function writeHash(out: RdbWriter, words: readonly Uint8Array[], deadlines: readonly number[]): void {
-  const earliest = Math.min(...deadlines.filter((deadline) => deadline > 0));
+  const earliest = minOf(deadlines.filter((deadline) => deadline > 0));
   out
     .u8(rdbForm.HASH_WITH_DEADLINES)
     .ms(earliest)

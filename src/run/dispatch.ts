@@ -11,6 +11,7 @@
  * pause to end) takes the slow path, with a copy of its words. So does a long-running script: see busy-script.ts.
  */
 
+import { pushAll } from '../arrays.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { DiskError, turnEnd } from '../env.ts';
@@ -412,7 +413,7 @@ export class Dispatcher {
           if (isAnew) view.begin(client.database, env.clock.wallMs());
           else {
             notify.restore(notes);
-            this.queuedRuns.push(...runs);
+            pushAll(this.queuedRuns, runs);
           }
           return this.runOnce(client, command, args, view);
         } catch (thrown) {

@@ -39,6 +39,6 @@ export class RenamedCommands {
     const name = args.text(0).toLowerCase();
     if (!this.owner.has(name)) return args;
     const own = this.owner.get(name) ?? `${args.text(0)}\0`;
-    return Args.of(own, ...args.words().slice(1));
+    return Args.ofList([own, ...args.words().slice(1)]);
   }
 }

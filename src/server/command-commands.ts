@@ -39,11 +39,13 @@ function asked(server: Server, args: Args): (readonly [AnyCommand, string | unde
 }
 
 function info(_view: View, args: Args, { server }: ServerContext): Reply {
-  return asked(server, args).map((found) => (found === undefined ? null : commandInfo(...found)));
+  return asked(server, args).map((found) => (found === undefined ? null : commandInfo(found[0], found[1])));
 }
 
 function docs(_view: View, args: Args, { server }: ServerContext): Reply {
-  return new MapReply(asked(server, args).flatMap((found) => (found === undefined ? [] : [commandDoc(...found)])));
+  return new MapReply(
+    asked(server, args).flatMap((found) => (found === undefined ? [] : [commandDoc(found[0], found[1])])),
+  );
 }
 
 function list(_view: View, args: Args, { server }: ServerContext): Reply {

@@ -44,14 +44,14 @@ export class LocalStream implements CommandStream {
 
   send(database: number | undefined, words: readonly Uint8Array[], done: Done): Promise<void> | undefined {
     if (database !== undefined) this.client.database = database;
-    return this.run(Args.of(...words), done);
+    return this.run(Args.ofList(words), done);
   }
 
   /** The reply to one command, copied; rejects with a `CommandError` if it is an error. */
   async ask(database: number | undefined, words: readonly Uint8Array[]): Promise<Reply> {
     await this.drain();
     if (database !== undefined) this.client.database = database;
-    const reply = this.dispatcher.execute(this.client, Args.of(...words));
+    const reply = this.dispatcher.execute(this.client, Args.ofList(words));
     const settled =
       reply instanceof PendingReply ? await whenSettled(reply) : reply instanceof Promise ? await reply : reply;
     assert(!(settled instanceof AfterPending), 'nothing is under way');

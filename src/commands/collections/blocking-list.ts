@@ -20,7 +20,7 @@ const ALL_BUT_LAST: KeyRange = { first: 1, last: -2, step: 1 };
 
 /** The command that pushes popped elements back, at the end where they were. */
 function pushBack(key: Uint8Array, end: End, elements: readonly Uint8Array[]): Args {
-  return Args.of(end === 'head' ? 'lpush' : 'rpush', key, ...elements.toReversed());
+  return Args.ofList([end === 'head' ? 'lpush' : 'rpush', key, ...elements.toReversed()]);
 }
 
 function undoPop(end: End): NonNullable<Blocking['undo']> {

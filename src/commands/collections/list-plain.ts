@@ -127,7 +127,9 @@ function range(view: View, args: Args): Reply {
   const start = clampedIntegerOf(args, 2);
   const stop = clampedIntegerOf(args, 3);
   const list = listAt(view, args, 1);
-  return list === undefined ? [] : list.values(...boundsOf(start, stop, list.length));
+  if (list === undefined) return [];
+  const [from, to] = boundsOf(start, stop, list.length);
+  return list.values(from, to);
 }
 
 function isLongRange(view: View, args: Args): boolean {

@@ -5,6 +5,7 @@
  * smaller, its members are looked up in the larger ones instead.
  */
 
+import { minOf } from '../../arrays.ts';
 import { EMPTY } from '../../bytes.ts';
 import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
 import { type Elements, ELEMENT, eachStep } from '../../repl/cells/elements.ts';
@@ -45,7 +46,7 @@ const LOOKED_INTO = 4;
 /** The keys of SINTERCARD. */
 const NUMBERED = numberedKeys(1);
 
-const INTERSECTION: Algebra = { steps: intersect, work: (counts) => Math.min(...counts) };
+const INTERSECTION: Algebra = { steps: intersect, work: (counts) => minOf(counts) };
 const UNION: Algebra = { steps: unite, work: (counts) => counts.reduce((sum, count) => sum + count, 0) };
 const DIFFERENCE: Algebra = { steps: subtract, work: ([first = 0]) => first };
 

@@ -18,7 +18,7 @@ const ALL_BUT_LAST: KeyRange = { first: 1, last: -2, step: 1 };
 /** The command that adds popped members again with their scores; one that was added meanwhile keeps its new score. */
 function addAgain(key: Uint8Array, members: readonly (readonly [Reply, Reply])[]): Args {
   const words = members.flatMap(([member, score]) => [doubleText((score as DoubleReply).value), bytesOf(member)]);
-  return Args.of('zadd', key, 'NX', ...words);
+  return Args.ofList(['zadd', key, 'NX', ...words]);
 }
 
 function undoPop(args: Args, i: number, reply: Reply): Args {

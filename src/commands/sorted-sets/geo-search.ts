@@ -317,7 +317,8 @@ function* matchesOf(set: SortedSet | undefined, request: Request): Sliced<readon
   const matches: Match[] = [];
   if (set === undefined || centre === undefined || shape === undefined) return matches;
   for (const cell of cellsAround(shape, centre)) {
-    yield* eachStepSliced(set.walk(orderRange(...scoresOf(cell))), (key) => {
+    const [min, max] = scoresOf(cell);
+    yield* eachStepSliced(set.walk(orderRange(min, max)), (key) => {
       const score = scoreOfOrder(key);
       const place = placeOfScore(score);
       const distance = distanceWithin(shape, centre, place);

@@ -5,6 +5,7 @@
  * The smallest set comes first, as in Redis: the order in which scores are added affects their last digits.
  */
 
+import { minOf } from '../../arrays.ts';
 import { compareBytes } from '../../bytes.ts';
 import { ELEMENT, type Elements } from '../../repl/cells/elements.ts';
 import type { ElementSteps } from '../../repl/cells/element-steps.ts';
@@ -217,7 +218,7 @@ function isLong(view: View, args: Args, operation: Operation): boolean {
 }
 
 function isLongWork(counts: readonly number[], operation: Operation): boolean {
-  if (operation === 'inter') return Math.min(...counts) > SLICED_FROM;
+  if (operation === 'inter') return minOf(counts) > SLICED_FROM;
   if (operation === 'diff') return (counts[0] ?? 0) > SLICED_FROM;
   return counts.reduce((sum, count) => sum + count, 0) > SLICED_FROM;
 }

@@ -20,7 +20,7 @@ function timeoutMs(args: Args): number | undefined {
 function only(args: Args, i: number): Args {
   const { keysAt, keyCount } = readOptions(args);
   const options = Array.from({ length: keysAt }, (_, n) => args.at(n));
-  return Args.of(...options, args.at(i), args.at(i + keyCount));
+  return Args.ofList([...options, args.at(i), args.at(i + keyCount)]);
 }
 
 /** The words with other ids, where `idOf` returns one. */
@@ -30,7 +30,7 @@ function withIds(args: Args, { keysAt, keyCount }: ReadOptions, idOf: (n: number
     const at = keysAt + keyCount + n;
     words[at] = idOf(n) ?? args.at(at);
   }
-  return Args.of(...words);
+  return Args.ofList(words);
 }
 
 function isWord(args: Args, i: number, word: string): boolean {

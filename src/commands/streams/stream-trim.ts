@@ -6,6 +6,7 @@
  * are Redis's as long as XDEL has made no gaps and entries are small (Redis also ends a node at 4 KiB).
  */
 
+import { pushAll } from '../../arrays.ts';
 import { compareBytes, copyOf } from '../../bytes.ts';
 import type { Elements } from '../../repl/cells/elements.ts';
 import { LongChange } from '../../repl/cells/long-change.ts';
@@ -215,7 +216,7 @@ function trimReferenced(stream: Stream, options: TrimOptions): number {
   const ids: StreamId[] = [];
   if (policy === 'DELREF') {
     const surplus = options.approximate ? wholeNodes(stream, most, limit) : most;
-    ids.push(...(minId === undefined ? firstIds(stream, surplus) : idsBefore(stream, minId, options)));
+    pushAll(ids, minId === undefined ? firstIds(stream, surplus) : idsBefore(stream, minId, options));
   } else {
     for (const id of firstIds(stream, stream.length, minId)) {
       if (ids.length >= most || (limit > 0 && ids.length >= limit)) break;

@@ -1,5 +1,7 @@
 /** Bits of a string: bit 0 is the highest of the first byte, as Redis counts them. Pure functions over bytes. */
 
+import { maxOf } from '../../arrays.ts';
+
 /** Number of ones in each byte. */
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => {
   let ones = 0;
@@ -69,7 +71,7 @@ export type BitOperation = 'AND' | 'OR' | 'XOR' | 'NOT' | 'DIFF' | 'DIFF1' | 'AN
 /** The sources combined bit by bit, shorter ones padded with zeros; NOT takes one source. Requires: at least one. */
 export function combineBits(operation: BitOperation, sources: readonly Uint8Array[]): Uint8Array {
   const first = sources[0] as Uint8Array;
-  const result = new Uint8Array(Math.max(...sources.map((source) => source.length)));
+  const result = new Uint8Array(maxOf(sources.map((source) => source.length)));
   if (operation === 'NOT') {
     for (let i = 0; i < result.length; i++) result[i] = ~(first[i] as number);
     return result;

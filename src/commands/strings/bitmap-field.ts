@@ -3,6 +3,7 @@
  * bits need them, and one representation is easier to get right than two.
  */
 
+import { maxOf } from '../../arrays.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Row } from '../../repl/rows/row.ts';
 import type { Args } from '../args.ts';
@@ -70,7 +71,7 @@ function bitfield(view: View, args: Args, context: Context, readOnly: boolean): 
     const bytes = stringOrEmpty(view, row);
     return steps.map(({ type, offset }) => narrow(readField(bytes, type, offset)));
   }
-  const length = Math.max(...writes.map(({ type, offset }) => Math.ceil((offset + type.bits) / 8)));
+  const length = maxOf(writes.map(({ type, offset }) => Math.ceil((offset + type.bits) / 8)));
   checkLength(context, length);
   return change(view, row, steps, length);
 }

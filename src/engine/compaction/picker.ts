@@ -15,6 +15,7 @@
  * tables that are neighbours in age.
  */
 
+import { pushAll } from '../../arrays.ts';
 import { compareBytes } from '../../bytes.ts';
 import type { TableMeta } from '../table/format.ts';
 import { LEVELS, overlaps, totalBytes, type Version } from '../manifest/version.ts';
@@ -301,7 +302,7 @@ export function deadTables(input: PickerInput): number[] {
   const { version, excluded, oldestSnapshot } = input;
   const visibleAt = oldestSnapshot ?? Number.MAX_SAFE_INTEGER;
   const runs: (readonly TableMeta[])[] = (version.levels[0] ?? []).map((table) => [table]);
-  runs.push(...version.levels.slice(1));
+  pushAll(runs, version.levels.slice(1));
   const dead: number[] = [];
   const newer: TableMeta[] = [];
   for (const run of runs) {
@@ -312,7 +313,10 @@ export function deadTables(input: PickerInput): number[] {
       );
       if (killer !== undefined) dead.push(table.number);
     }
-    newer.push(...run.filter((table) => table.rangeTombstones.count > 0));
+    pushAll(
+      newer,
+      run.filter((table) => table.rangeTombstones.count > 0),
+    );
   }
   return dead;
 }

@@ -16,6 +16,7 @@
  * - Nobody is answered before the entry is chosen.
  */
 
+import { pushAll, unshiftAll } from '../../arrays.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { runTasks } from '../coordinator/row-tasks.ts';
@@ -426,8 +427,8 @@ export class JournalWriter {
     this.applied = version;
     this.turn = undefined;
     if (standing === 'behind') {
-      this.transactions.unshift(...turn.transactions);
-      this.changes.unshift(...turn.changes);
+      unshiftAll(this.transactions, turn.transactions);
+      unshiftAll(this.changes, turn.changes);
       this.goOn([]);
       return;
     }
@@ -483,7 +484,7 @@ export class JournalWriter {
   /** Those that wait for locks to go try again. */
   private tryLocked(): void {
     if (this.locked.length === 0) return;
-    this.transactions.push(...this.locked);
+    pushAll(this.transactions, this.locked);
     this.locked = [];
     this.schedule();
   }
@@ -528,8 +529,8 @@ export class JournalWriter {
 
   private sendElsewhere(turn: JournalTurn): void {
     this.turn = undefined;
-    this.transactions.unshift(...turn.transactions);
-    this.changes.unshift(...turn.changes);
+    unshiftAll(this.transactions, turn.transactions);
+    unshiftAll(this.changes, turn.changes);
     this.end();
   }
 }

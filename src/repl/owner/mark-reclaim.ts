@@ -10,6 +10,7 @@
  * written since its system rows were read, which takes several turns; marks are read in the turn of the range delete.
  */
 
+import { pushAll } from '../../arrays.ts';
 import { copyOf, equalBytes } from '../../bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -98,7 +99,7 @@ export class MarkReclaim {
       const key = markKey(slot);
       // If one is not in memory, the run is left to compaction.
       if (this.options.store.get(key, key.length, found) !== lookup.FOUND) return;
-      kept.push({ key, value: copyOf(found.bytes.subarray(found.start, found.end)) }, ...(cells.get(slot) ?? []));
+      pushAll(kept, [{ key, value: copyOf(found.bytes.subarray(found.start, found.end)) }, ...(cells.get(slot) ?? [])]);
     }
     batch.deleteRange(databaseStart(run[0] as number, 0), databaseStart((run.at(-1) as number) + 1, 0));
     for (const { key, value } of kept) batch.put(key, value);

@@ -39,6 +39,7 @@
  * found is durable here. What is not finished starts over after a restart: the durable value `boot` stays.
  */
 
+import { maxOf } from '../../arrays.ts';
 import { copyOf, latin1 } from '../../bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -278,7 +279,10 @@ export class SlotRecovery {
     if (copied.includes(false)) return false;
     const floors = new Map<number, number>();
     for (const [at, slot] of slots.entries()) {
-      const floor = Math.max(0, ...raised.map((each) => each?.floors[at] ?? 0));
+      const floor = maxOf(
+        raised.map((each) => each?.floors[at] ?? 0),
+        0,
+      );
       if (floor > 0) floors.set(slot, floor);
     }
     if (!(await this.dropGone(floors, listed)) || !(await this.completed(slots))) return false;

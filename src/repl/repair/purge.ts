@@ -40,6 +40,7 @@
  * nothing is removed.
  */
 
+import { maxOf } from '../../arrays.ts';
 import { readU64 } from '../../cluster/big-endian.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -273,7 +274,7 @@ export class Purge {
     const level: number[] = [];
     const lagging = new Map<number, number[]>();
     for (const [i, slot] of slots.entries()) {
-      const highest = Math.max(...floors.map((each) => each[i] as number));
+      const highest = maxOf(floors.map((each) => each[i] as number));
       if (floors.every((each) => each[i] === highest)) level.push(slot);
       else lagging.set(highest, [...(lagging.get(highest) ?? []), slot]);
     }

@@ -15,6 +15,7 @@
  * work was.
  */
 
+import { minOf } from '../../arrays.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Topology } from '../../cluster/topology.ts';
@@ -131,7 +132,13 @@ export class TreeComparison {
   /** For how long some slot was not compared with all its owners, in ms. */
   get oldestMs(): number {
     const nowMs = monotonicMs(this.options.env.clock);
-    return nowMs - Math.min(nowMs, ...this.due().map(({ comparedMs }) => comparedMs ?? this.beganMs));
+    return (
+      nowMs -
+      minOf(
+        this.due().map(({ comparedMs }) => comparedMs ?? this.beganMs),
+        nowMs,
+      )
+    );
   }
 
   status(): RangeStatus[] {
@@ -143,7 +150,7 @@ export class TreeComparison {
     }
     return [...ranges].map(([range, tasks]) => {
       const times = tasks.map(({ comparedMs }) => comparedMs ?? Number.NEGATIVE_INFINITY);
-      const comparedMs = Math.min(...times);
+      const comparedMs = minOf(times);
       return {
         from: range * RANGE_SLOTS,
         slots: new Set(tasks.flatMap(({ slots }) => slots)).size,

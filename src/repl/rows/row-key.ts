@@ -148,7 +148,7 @@ export function elementKey(head: Uint8Array, headLength: number): Uint8Array {
 
 /** Key of a row that belongs to this node alone. */
 export function localKey(name: string): Uint8Array {
-  return Uint8Array.of(LOCAL_PREFIX >>> 8, LOCAL_PREFIX & 0xff, ...Buffer.from(name));
+  return Uint8Array.from([LOCAL_PREFIX >>> 8, LOCAL_PREFIX & 0xff, ...Buffer.from(name)]);
 }
 
 /** Writes a safe integer as u64 BE. */

@@ -19,6 +19,7 @@
  *   them.
  */
 
+import { minOf, pushAll } from '../../arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import type { TopologyPlan } from './topology-register.ts';
@@ -200,7 +201,7 @@ export class RebalancerCore {
       this.running.set(next.slot, next.since);
       this.effects.push({ kind: 'run', ...next });
     }
-    if (waiting !== undefined) this.queue.push(...waiting);
+    if (waiting !== undefined) pushAll(this.queue, waiting);
   }
 
   // --- what shall be -----------------------------------------------------------------------------------------------
@@ -358,7 +359,7 @@ function mayVote(member: Member, view: RebalancerView): boolean {
 /** The member that plans and runs moves; undefined: no voter is healthy. */
 export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => boolean): MemberId | undefined {
   const voters = [...topology.voters.current, ...topology.voters.incoming].filter(isHealthy);
-  return voters.length === 0 ? undefined : Math.min(...voters);
+  return voters.length === 0 ? undefined : minOf(voters);
 }
 
 /** Everything that a plan depends on besides the table of slots. */

@@ -14,6 +14,7 @@
  *   wait until that document is in force here, since they would fail on an older one.
  */
 
+import { minOf, pushAll } from '../../arrays.ts';
 import { assert, AssertionError, must } from '../../assert.ts';
 import { copyOf } from '../../bytes.ts';
 import type { Bus } from '../../cluster/bus.ts';
@@ -179,7 +180,7 @@ export class TopologyRegister {
     }
     const change = this.waiting;
     this.waiting = [];
-    const deadlineMs = Math.min(...change.map((planned) => planned.deadlineMs));
+    const deadlineMs = minOf(change.map((planned) => planned.deadlineMs));
     this.carryOut(this.core.step({ kind: 'submit', row: TOPOLOGY_ROW, change, deadlineMs }, nowMs));
   }
 
@@ -320,7 +321,7 @@ export function applyPlans(
     try {
       const more = plan(next);
       if (more.length > 0) next = applyChanges(topology, [...changes, ...more]);
-      changes.push(...more);
+      pushAll(changes, more);
       return undefined;
     } catch (thrown) {
       if (thrown instanceof TopologyError) return thrown;

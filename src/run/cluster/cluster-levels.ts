@@ -5,6 +5,7 @@
  * prefix of the key, else `default-level`.
  */
 
+import { minOf } from '../../arrays.ts';
 import { must } from '../../assert.ts';
 import { latin1 } from '../../bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -175,7 +176,7 @@ export class ClusterLevels {
           }),
       ),
     );
-    if (counts.length > 0) return Math.min(...counts);
+    if (counts.length > 0) return minOf(counts);
     // Nothing was written: all owners have it.
     return this.view.topology === undefined ? 0 : this.view.owners(0).current.length - 1;
   }

@@ -40,7 +40,7 @@ export class SentScripts {
     const name = BY_BODY.get(command.name);
     const script = name === undefined ? undefined : this.scripts.find(args.text(1).toLowerCase());
     if (name === undefined || script === undefined) return call;
-    const words = Args.of(name, script.body, ...args.from(2).words());
+    const words = Args.ofList([name, script.body, ...args.from(2).words()]);
     return { command: this.commands.get(name) as Command, args: words, database };
   }
 

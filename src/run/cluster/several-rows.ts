@@ -199,7 +199,7 @@ export class SeveralRows {
     const [row] = rows.keys();
     const readOnly = command.readOnlyForm?.(args);
     if (readOnly !== undefined && row !== undefined && beyond(row) === undefined) {
-      const words = Args.of(readOnly, ...args.from(1).words());
+      const words = Args.ofList([readOnly, ...args.from(1).words()]);
       const run = this.runs.part(client, this.host.table.get(readOnly) as Command, words, 1);
       run.mayBeLong = true;
       run.read();

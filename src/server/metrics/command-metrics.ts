@@ -1,5 +1,6 @@
 /** Calls, failures and times of commands as metrics, with the names of redis_exporter, and a histogram of the times. */
 
+import { pushAll } from '../../arrays.ts';
 import type { CommandStat } from '../../run/observe/command-stats.ts';
 import type { Slowlog } from '../../run/observe/slowlog-ring.ts';
 import { type Metric, type Sample, single } from './exposition.ts';
@@ -31,7 +32,7 @@ export function commandMetrics(all: Iterable<CommandStat>, percentiles: readonly
       quantiles.push({ value: stat.percentileUs(percentile), labels: { ...labels, quantile: String(percentile) } });
     }
     quantiles.push({ value: stat.totalUs, labels, suffix: '_sum' }, { value: stat.calls, labels, suffix: '_count' });
-    buckets.push(...bucketsOf(stat));
+    pushAll(buckets, bucketsOf(stat));
   }
   return [
     { name: 'redis_commands_total', type: 'counter', samples: calls },

@@ -91,8 +91,7 @@ export class TableCopy {
       for (let at = 0; at < bytes;) {
         let piece: unknown;
         try {
-          const words = [String(number), String(at), String(CHUNK_BYTES)];
-          piece = await from.link.read('KV.BACKUP', 'READ', from.name, ...words);
+          piece = await from.link.read('KV.BACKUP', 'READ', from.name, String(number), String(at), String(CHUNK_BYTES));
         } catch (error) {
           return messageOf(error);
         }

@@ -12,6 +12,7 @@
  * different topologies, the same is done again. Nodes end the hold by themselves (`HOLD_MS`), should this process die.
  */
 
+import { maxOf } from '../../arrays.ts';
 import { sleep, type Timers, messageOf } from '../../env.ts';
 import type { NodeLink } from './node-link.ts';
 
@@ -73,7 +74,10 @@ async function tryMoment<L extends Asked>(
   const answers = names.map((each) => (each.status === 'fulfilled' && Array.isArray(each.value) ? each.value : []));
   const nameOf = (i: number): string | undefined => answers[i]?.[0] as string | undefined;
   const released = await Promise.allSettled(
-    links.map((link, i) => link.call('KV.BACKUP', 'RELEASE', ...[nameOf(i)].filter((name) => name !== undefined))),
+    links.map((link, i) => {
+      const name = nameOf(i);
+      return link.call('KV.BACKUP', 'RELEASE', ...(name === undefined ? [] : [name]));
+    }),
   );
   const taken = links.flatMap((link, i) => {
     const name = nameOf(i);
@@ -83,7 +87,7 @@ async function tryMoment<L extends Asked>(
   // A slot may be about to change owners, and each node must have the rows of those that the backup names.
   const isSettled = new Set(answers.map(([, epoch]) => epoch)).size === 1;
   if (taken.length === links.length && times.every((us) => us >= 0) && isSettled) {
-    return { atMs, heldMs: Math.max(...times) / 1000, taken };
+    return { atMs, heldMs: maxOf(times) / 1000, taken };
   }
   await letGo(taken);
   const broken = [...names, ...released].find((each) => each.status === 'rejected');

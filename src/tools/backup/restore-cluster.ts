@@ -11,6 +11,7 @@
  */
 
 import { dirname } from 'node:path';
+import { maxOf } from '../../arrays.ts';
 import { utf8 } from '../../bytes.ts';
 import { Engine } from '../../engine/engine.ts';
 import { UNFINISHED_COPY } from '../../engine/open.ts';
@@ -137,7 +138,7 @@ export class ClusterRestore {
         progress.advance(((slot - done) * total) / SLOT_COUNT);
         done = slot;
       });
-      const stamp = Math.max(...this.list.nodes.map(({ clockCeiling }) => clockCeiling));
+      const stamp = maxOf(this.list.nodes.map(({ clockCeiling }) => clockCeiling));
       const locks = new LockEnding({ sources, store: engine, state, stamp });
       for (const row of locked) await locks.end(row);
       await rows.rest();

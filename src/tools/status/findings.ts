@@ -3,6 +3,7 @@
  * a function of the facts.
  */
 
+import { maxOf } from '../../arrays.ts';
 import { bytesText } from '../../bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
@@ -120,7 +121,10 @@ function cli(address: string): string {
 
 /** Nodes that were away do not know of the newest one. */
 function ofBackups({ nodes }: ClusterFacts, nowMs: number): Finding[] {
-  const last = Math.max(0, ...nodes.map(({ info }) => numberIn(info, 'last_backup_time')));
+  const last = maxOf(
+    nodes.map(({ info }) => numberIn(info, 'last_backup_time')),
+    0,
+  );
   const command = `kvorum backup --cluster ${nodes[0]?.address} TARGET`;
   if (last === 0) {
     if (nodes.every(({ info }) => keysIn(info) === 0)) return [];

@@ -1,5 +1,6 @@
 /** `kvorum status` as text for people: a line a node, then what is wrong and what to do. */
 
+import { maxOf } from '../../arrays.ts';
 import { bytesText } from '../../bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { counted } from '../tool.ts';
@@ -75,7 +76,7 @@ function stateOf(node: NodeFacts): string {
 }
 
 function table(rows: readonly (readonly string[])[]): string[] {
-  const widths = COLUMNS.map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
+  const widths = COLUMNS.map((_, column) => maxOf(rows.map((row) => (row[column] ?? '').length)));
   return rows.map((row) =>
     row
       .map((cell, column) => (column < LEFT ? cell.padEnd(widths[column] ?? 0) : cell.padStart(widths[column] ?? 0)))

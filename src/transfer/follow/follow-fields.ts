@@ -1,5 +1,6 @@
 /** What INFO replication shows of a replica: the fields of Redis, and below them what only Kvorum has. */
 
+import { maxOf, minOf, pushAll } from '../../arrays.ts';
 import type { ServerAddress } from '../remote-server.ts';
 import type { RoundsFollower } from './rounds.ts';
 import type { ShardFollower } from './shard-follower.ts';
@@ -16,7 +17,10 @@ export interface Following {
 export function followFields({ source, shards, rounds, nowMs }: Following): Fields {
   const isUp = rounds === undefined ? shards.length > 0 && shards.every(isFollowing) : rounds.rounds > 0;
   const isSyncing = rounds === undefined && shards.some(({ phase }) => phase === 'receiving' || phase === 'loading');
-  const lastMs = Math.max(...shards.map(({ lastReadMs }) => lastReadMs), 0);
+  const lastMs = maxOf(
+    shards.map(({ lastReadMs }) => lastReadMs),
+    0,
+  );
   const fields: Fields = [
     ['role', 'slave'],
     ['master_host', source.host],
@@ -27,9 +31,12 @@ export function followFields({ source, shards, rounds, nowMs }: Following): Fiel
     ['slave_read_repl_offset', sum(shards, ({ received }) => received)],
     ['slave_repl_offset', sum(shards, ({ appliedOffset }) => appliedOffset)],
   ];
-  if (isSyncing) fields.push(...syncFields(shards, nowMs));
+  if (isSyncing) pushAll(fields, syncFields(shards, nowMs));
   if (!isUp) {
-    const downMs = Math.min(...shards.map(({ downSinceMs }) => downSinceMs), nowMs);
+    const downMs = minOf(
+      shards.map(({ downSinceMs }) => downSinceMs),
+      nowMs,
+    );
     fields.push(['master_link_down_since_seconds', Math.floor((nowMs - downMs) / 1000)]);
   }
   fields.push(['slave_priority', 100], ['slave_read_only', 1], ['replica_announced', 1]);
@@ -65,10 +72,7 @@ function syncFields(shards: readonly ShardFollower[], nowMs: number): Fields {
     ['master_sync_read_bytes', read],
     ['master_sync_left_bytes', Math.max(total - read, 0)],
     ['master_sync_perc', total === 0 ? '0.00' : ((100 * read) / total).toFixed(2)],
-    [
-      'master_sync_last_io_seconds_ago',
-      Math.floor((nowMs - Math.max(...shards.map(({ lastReadMs }) => lastReadMs))) / 1000),
-    ],
+    ['master_sync_last_io_seconds_ago', Math.floor((nowMs - maxOf(shards.map(({ lastReadMs }) => lastReadMs))) / 1000)],
     ['master_sync_loaded_bytes', loaded],
     ['master_sync_seconds_left', left],
   ];

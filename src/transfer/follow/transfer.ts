@@ -255,19 +255,19 @@ export class Transfer implements TransferControl {
   private async clear(own: ClusterShard | undefined): Promise<void> {
     const { server, dispatcher } = this.parts;
     const stream = new LocalStream(server, dispatcher);
-    const run = async (...words: readonly (string | Uint8Array)[]): Promise<void> => {
+    const run = async (words: readonly (string | Uint8Array)[]): Promise<void> => {
       const all = wordsOf(words);
       const { error } = await outcomeOf(stream, 0, all);
       if (error !== undefined) throw new Error(`${String(words[0])}: ${error}`);
     };
     if (own === undefined) {
-      await run('FLUSHALL');
-      await run('FUNCTION', 'FLUSH');
+      await run(['FLUSHALL']);
+      await run(['FUNCTION', 'FLUSH']);
       return;
     }
     for await (const all of stream.keys(0)) {
       const keys = all.filter((key) => own.has(slotOf(key, 0, key.length)));
-      if (keys.length > 0) await run('UNLINK', ...keys);
+      if (keys.length > 0) await run(['UNLINK', ...keys]);
     }
   }
 

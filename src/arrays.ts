@@ -1,0 +1,29 @@
+/**
+ * What `Math.max(...values)` and `list.push(...items)` do, for any number of items. Arguments of a call are on the stack,
+ * which overflows at about 120,000 of them.
+ */
+
+/** Returns `floor` if no value is greater. */
+export function maxOf(values: Iterable<number>, floor = -Infinity): number {
+  let max = floor;
+  for (const value of values) max = Math.max(max, value);
+  return max;
+}
+
+/** Returns `ceiling` if no value is less. */
+export function minOf(values: Iterable<number>, ceiling = Infinity): number {
+  let min = ceiling;
+  for (const value of values) min = Math.min(min, value);
+  return min;
+}
+
+export function pushAll<T>(list: T[], items: Iterable<T>): void {
+  for (const item of items) list.push(item);
+}
+
+/** Inserts the items at the start of the list, in their order. */
+export function unshiftAll<T>(list: T[], items: readonly T[]): void {
+  const rest = list.splice(0);
+  pushAll(list, items);
+  pushAll(list, rest);
+}
