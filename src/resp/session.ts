@@ -8,12 +8,13 @@
  * - Nothing is sent within a turn: the server flushes the output at its end.
  * - Memory is bounded: input is kept only up to HELD_INPUT_MAX_BYTES, or as much as one command takes within the
  *   query buffer's limit; no command starts while there is more unsent output than the high-water mark.
+ * - A session that is not halted reads from its connection.
  * - `closed` of the port is called once, after the last use of the client.
  */
 
 import { Args } from '../commands/args.ts';
 import { AfterPending, PendingReply } from '../run/pending-reply.ts';
-import { ownBytes, PushReply, QUEUED, Replies, type Reply } from '../commands/reply.ts';
+import { ErrorReply, ownBytes, PushReply, QUEUED, Replies, type Reply } from '../commands/reply.ts';
 import { assert } from '../assert.ts';
 import type { Connection, ConnectionEvents } from '../env.ts';
 import type { BufferPool } from './buffer-pool.ts';
@@ -379,6 +380,10 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   /** The next commands may run meanwhile, unless the order matters for the reply mode. */
   private awaitPending(pending: PendingReply): void {
     if (this.replyMode !== 'on') {
+      if (pending.reply !== undefined) {
+        this.answer(pending.reply);
+        return;
+      }
       this.halted |= halt.AWAITING;
       pending.onSettled = (): void => this.answerAwaited(pending.reply as Reply);
       return;
@@ -436,7 +441,11 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   /** The rest of the stream cannot be parsed. */
   private breakOff(): void {
     this.host.brokenProtocol(this, this.parser.error);
-    if (this.replyMode === 'on') writeErrorBytes(this.output, `ERR Protocol error: ${this.parser.error}`);
+    const text = `ERR Protocol error: ${this.parser.error}`;
+    if (this.replyMode === 'on') {
+      if (this.underWay.length > 0) this.underWay.addReady(new ErrorReply(text), 0);
+      else writeErrorBytes(this.output, text);
+    }
     this.closeAfterReply();
   }
 
@@ -510,8 +519,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.halted &= ~bit;
     if (this.halted === 0) {
       this.advance();
-      // Running the kept input may have halted it again.
-      if (this.halted === 0 && this.parser.heldBytes < HELD_INPUT_MAX_BYTES) this.startReading();
+      // Unless the kept input has halted the session again, what is left is an incomplete command, however long.
+      if (this.halted === 0) this.startReading();
     } else if ((this.halted & halt.CLOSING) !== 0) this.host.hasOutput(this);
   }
 
