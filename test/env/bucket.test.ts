@@ -126,3 +126,81 @@ void test('what the store refuses is told in its words, and at once', async () =
   assert.equal(seen.length, before + 1);
   assert.throws(() => bucketOf({ AWS_ACCESS_KEY_ID: '' }, 'things', ''), /AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/);
 });
+
+function reply(status: number, body: string, headers: Record<string, string> = {}) {
+  return (response: ServerResponse): void => void response.writeHead(status, headers).end(body);
+}
+
+function errorDocument(code: string, more = ''): string {
+  return `<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>${code}</Code>${more}</Error>`;
+}
+
+void test('RequestTimeout, a conflict and an internal error with status 200 are retried', async () => {
+  for (const [status, code] of [
+    [400, 'RequestTimeout'],
+    [409, 'OperationAborted'],
+    [200, 'InternalError'],
+  ] as const) {
+    trouble.push(reply(status, errorDocument(code)));
+    await bucket.write(code, Buffer.from('stored'));
+    assert.equal(objects.get(`a & b/${code}`)?.toString(), 'stored');
+  }
+});
+
+void test('an error document with status 200 fails every kind of request', async () => {
+  for (const request of [
+    () => bucket.write('x', Buffer.from('x')),
+    () => bucket.remove('x'),
+    () => bucket.read('x'),
+    () => bucket.download('x', join(directory, 'x')),
+    () => bucket.list('x'),
+  ]) {
+    trouble.push(reply(200, errorDocument('AccessDenied')));
+    await assert.rejects(request(), /AccessDenied$/);
+  }
+});
+
+void test('an incomplete listing is never taken for the whole', async () => {
+  const truncated = (rest: string) =>
+    reply(200, `<ListBucketResult><IsTruncated>true</IsTruncated>${rest}</ListBucketResult>`);
+  trouble.push(truncated(''));
+  await assert.rejects(bucket.list('tables/'), /truncated a listing/);
+  const again = truncated('<NextContinuationToken>same</NextContinuationToken>');
+  trouble.push(again, again);
+  await assert.rejects(bucket.list('tables/'), /truncated a listing/);
+  trouble.push(reply(200, '<html>Please log in</html>'));
+  await assert.rejects(bucket.list('tables/'), /not a listing/);
+  objects.set('a & b/cut/one', Buffer.from('1'));
+  trouble.push(reply(200, '<ListBucketResult><IsTruncated>false</IsTruncated><Cont'));
+  assert.deepEqual(await bucket.list('cut/'), new Map([['one', 1]]));
+});
+
+void test('the region of a redirect is named, and the redirect is not followed', async () => {
+  const before = seen.length;
+  const replies = [
+    reply(301, errorDocument('PermanentRedirect'), { 'x-amz-bucket-region': 'eu-west-2', location: '/things/other' }),
+    reply(301, errorDocument('PermanentRedirect', '<Endpoint>things.s3.eu-west-2.example.test</Endpoint>')),
+    reply(400, errorDocument('AuthorizationHeaderMalformed', '<Region>eu-west-2</Region>')),
+  ];
+  for (const each of replies) {
+    trouble.push(each);
+    await assert.rejects(bucket.list('tables/'), /set AWS_REGION=eu-west-2$/);
+  }
+  assert.equal(seen.length, before + replies.length);
+});
+
+void test('the bucket is part of the host name or of the path, as the addressing style says', async (context) => {
+  const fetched = context.mock.method(globalThis, 'fetch', () => Promise.resolve(new Response('content')));
+  const urlWith = async (name: string, variables: Record<string, string>): Promise<unknown> => {
+    await bucketOf({ AWS_ACCESS_KEY_ID: 'me', AWS_SECRET_ACCESS_KEY: 's', ...variables }, name, 'f').read('k');
+    return (fetched.mock.calls.at(-1)?.arguments[0] as URL).href;
+  };
+  const store = { AWS_ENDPOINT_URL: 'http://store.test:9000' };
+  const virtual = { AWS_S3_ADDRESSING_STYLE: 'virtual' };
+  assert.equal(await urlWith('things', store), 'http://store.test:9000/things/f/k');
+  assert.equal(await urlWith('things', { ...store, ...virtual }), 'http://things.store.test:9000/f/k');
+  assert.equal(await urlWith('things', {}), 'https://things.s3.us-east-1.amazonaws.com/f/k');
+  assert.equal(await urlWith('my.things', {}), 'https://s3.us-east-1.amazonaws.com/my.things/f/k');
+  await assert.rejects(urlWith('things', { AWS_ENDPOINT_URL: 'http://127.0.0.1:9000', ...virtual }), /host name/);
+  await assert.rejects(urlWith('things', { AWS_S3_ADDRESSING_STYLE: 'other' }), /auto, path or virtual/);
+});
