@@ -206,7 +206,10 @@ export interface Listener {
 
 export type TlsVersion = 'TLSv1' | 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3';
 
-/** The PEM texts for mutual TLS. Each side shows its certificate, and accepts any signed by an authority in `ca`. */
+/**
+ * The PEM texts for TLS. Each side shows its certificate, and accepts any signed by an authority in `ca`. A side that only
+ * connects may leave `cert` and `key` empty. If it leaves `ca` empty, it trusts the public authorities and checks the name.
+ */
 export interface TlsIdentity {
   readonly cert: string;
   readonly key: string;
@@ -215,6 +218,8 @@ export interface TlsIdentity {
   readonly ca: string;
   /** What this side shows when it connects; default: the same as when it listens. */
   readonly outgoing?: { readonly cert: string; readonly key: string; readonly passphrase?: string };
+  /** The name that this side asks for when it connects (SNI); default: the host, unless that is an IP address. */
+  readonly serverName?: string;
   /** Default: 1.2 to 1.3. */
   readonly versions?: { readonly min: TlsVersion; readonly max: TlsVersion };
   /** As in OpenSSL, with those of TLS 1.3 first; default: those of Node.js. */

@@ -150,7 +150,7 @@ class Demo {
   }
 
   private connect(port: number): Promise<ServerClient> {
-    return ServerClient.connect(this.env.network, { host: '127.0.0.1', port });
+    return ServerClient.connect(this.env.network, { host: '127.0.0.1', port, tls: undefined });
   }
 
   /** In a process group of its own: Ctrl-C reaches only this process, which then stops the nodes cleanly. */

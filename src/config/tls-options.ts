@@ -47,7 +47,11 @@ export const tlsOptions = {
     change: 'restart',
     summary: 'nodes use TLS between them, with certificates of one authority',
   }),
-  'tls-replication': yesNo({ initial: false, change: 'restart', summary: 'the same as tls-cluster' }),
+  'tls-replication': yesNo({
+    initial: false,
+    change: 'restart',
+    summary: 'REPLICAOF and MIGRATE use TLS; with tls-cert-file, so does the bus',
+  }),
   'tls-cert-file': text({ initial: '', summary: 'certificate of this node, PEM' }),
   'tls-key-file': text({ initial: '', summary: 'its private key, PEM' }),
   'tls-key-file-pass': text({ initial: '', summary: 'what the key is encrypted with' }),

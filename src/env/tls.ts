@@ -1,6 +1,7 @@
 /** TLS behind `Network`: node:tls. Between nodes both sides have a certificate signed by the same authority. */
 
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
 import {
   connect,
   createSecureContext,
@@ -59,10 +60,13 @@ export function connectTls(
   onOpen: () => void,
 ): TLSSocket {
   const { host, port, timeoutMs } = to;
+  // Node.js sends no SNI unless it is given a name, and RFC 6066 forbids IP addresses there.
+  const servername = tls.serverName ?? (isIP(host) === 0 ? host : undefined);
   const socket = connect({
     ...contextOf({ ...tls, ...tls.outgoing }),
     host,
     port,
+    ...(servername === undefined ? {} : { servername }),
     rejectUnauthorized: true,
     // Authorities of the system sign for everybody, so then the name counts too.
     ...(tls.ca === '' ? {} : { checkServerIdentity: () => undefined }),
@@ -121,8 +125,7 @@ function parsed(certificate: string): X509Certificate | undefined {
 function contextOf(tls: TlsIdentity): SecureContextOptions {
   const { cert, key, passphrase, ca, versions, ciphers, dhParameters, sessionSeconds = DEFAULT_SESSION_SECONDS } = tls;
   return {
-    cert,
-    key,
+    ...(cert === '' ? {} : { cert, key }),
     ...(passphrase === undefined ? {} : { passphrase }),
     ...(ca === '' ? {} : { ca }),
     minVersion: versions?.min ?? MIN_VERSION,

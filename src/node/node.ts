@@ -33,7 +33,7 @@ import { RECOUNT, recountRows } from '../repl/rows/recount.ts';
 import { rowFilterState } from '../repl/rows/row-filter-state.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import { Transfer } from '../transfer/follow/transfer.ts';
-import { busTls } from './tls.ts';
+import { outgoingTls } from './tls.ts';
 import { RespServer } from '../resp/server.ts';
 import { defaultSessionLimits, type SessionLimits } from '../resp/limits.ts';
 
@@ -140,7 +140,7 @@ export class Node {
     const server = new Server({ env, keyspace, config, machine, version, nodeId, values: engine });
     const dispatcher = new Dispatcher(server, allCommands(server));
     server.setCommands(dispatcher.table.rows);
-    const transfer = new Transfer({ server, dispatcher, tls: () => busTls(config, env.disk).tls });
+    const transfer = new Transfer({ server, dispatcher, tls: () => outgoingTls(config, env.disk) });
     server.transfer = this.transfer = transfer;
     this.engine = engine;
     this.server = server;

@@ -40,9 +40,12 @@ export function followCertificates<T>(
   return env.timers.every((config.get('tls-auto-reload-interval') || RELOAD_SECONDS) * 1000, look);
 }
 
-/** Whether nodes use TLS between them: copies take the same way as all else. */
+/**
+ * Whether nodes use TLS between them. `tls-replication` includes the bus, which carries the copies. On a node without a
+ * certificate it can only mean the connections that the node opens to other servers.
+ */
 export function isBusTls(config: Config): boolean {
-  return config.get('tls-cluster') || config.get('tls-replication');
+  return config.get('tls-cluster') || (config.get('tls-replication') && config.get('tls-cert-file') !== '');
 }
 
 /** Certificates for the bus, if it uses TLS. */
@@ -50,14 +53,34 @@ export function busTls(config: Config, disk: Disk): { readonly tls?: TlsIdentity
   if (!isBusTls(config)) return {};
   const needer = config.get('tls-cluster') ? 'tls-cluster' : 'tls-replication';
   const own = ownTls(config, disk, needer);
-  const ca = authorities(config, disk, needer);
-  if (config.get('tls-client-cert-file') === '') return { tls: { ...own, ca } };
+  return { tls: { ...own, ca: authorities(config, disk, needer), ...clientCertificate(config, disk, needer) } };
+}
+
+/**
+ * TLS for the connections of REPLICAOF and MIGRATE; undefined: they are plain. Managed services ask for no client
+ * certificate and have one of a public authority, so every file is optional here.
+ */
+export function outgoingTls(config: Config, disk: Disk): TlsIdentity | undefined {
+  if (!config.get('tls-cluster') && !config.get('tls-replication')) return undefined;
+  const needer = 'an outgoing TLS connection';
+  const hasAuthorities = config.get('tls-ca-cert-file') !== '' || config.get('tls-ca-cert-dir') !== '';
+  return {
+    ...(config.get('tls-cert-file') === ''
+      ? { cert: '', key: '', ...protocolOf(config) }
+      : ownTls(config, disk, needer)),
+    ca: hasAuthorities ? authorities(config, disk, needer) : '',
+    ...clientCertificate(config, disk, needer),
+  };
+}
+
+function clientCertificate(config: Config, disk: Disk, needer: string): Pick<TlsIdentity, 'outgoing'> {
+  if (config.get('tls-client-cert-file') === '') return {};
   const outgoing = {
     cert: fileOf(config, disk, 'tls-client-cert-file', needer),
     key: fileOf(config, disk, 'tls-client-key-file', 'tls-client-cert-file'),
     ...passphraseOf(config, 'tls-client-key-file-pass'),
   };
-  return { tls: { ...own, ca, outgoing } };
+  return { outgoing };
 }
 
 /** Certificates for `tls-port`. */
@@ -68,17 +91,23 @@ export function clientTls(config: Config, disk: Disk): TlsServerIdentity {
   return { ...ownTls(config, disk, 'tls-port'), ca, asks };
 }
 
-function ownTls(config: Config, disk: Disk, needer: string): Omit<TlsIdentity, 'ca'> {
+function protocolOf(config: Config): Pick<TlsIdentity, 'versions' | 'ciphers'> {
   const versions = config.get('tls-protocols');
   const [min] = versions;
   const max = versions.at(-1);
   const suites = [config.get('tls-ciphersuites'), config.get('tls-ciphers')].filter((each) => each !== '');
   return {
+    ...(min === undefined || max === undefined ? {} : { versions: { min, max } }),
+    ...(suites.length === 0 ? {} : { ciphers: ciphersOf(config) }),
+  };
+}
+
+function ownTls(config: Config, disk: Disk, needer: string): Omit<TlsIdentity, 'ca'> {
+  return {
     cert: fileOf(config, disk, 'tls-cert-file', needer),
     key: fileOf(config, disk, 'tls-key-file', needer),
     ...passphraseOf(config, 'tls-key-file-pass'),
-    ...(min === undefined || max === undefined ? {} : { versions: { min, max } }),
-    ...(suites.length === 0 ? {} : { ciphers: ciphersOf(config) }),
+    ...protocolOf(config),
     prefersOwnCiphers: config.get('tls-prefer-server-ciphers'),
     ...(config.get('tls-dh-params-file') === ''
       ? {}

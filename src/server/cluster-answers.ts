@@ -140,6 +140,7 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
     const slots = owned.get(id) ?? 0;
     const first = (firsts.get(id) ?? []).reduce((sum, { from, to }) => sum + to - from + 1, 0);
     const rttMs = cluster.rttMs(id);
+    const tlsPort = cluster.portsOf(id)?.tls ?? 0;
     return new MapReply([
       ['id', member.identity],
       ['number', id],
@@ -148,6 +149,7 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
       ['reachable', new BooleanReply(cluster.isHealthy(id))],
       ['incarnation', incarnation],
       ['address', formatHostPort(member)],
+      ['tls-address', tlsPort === 0 ? '' : formatHostPort({ host: member.host, port: tlsPort })],
       ['shard-address', formatHostPort({ host: member.host, port: cluster.portFor(member, PLAIN_PORT) })],
       ['bus-address', formatHostPort({ host: member.host, port: member.busPort })],
       ['rack', member.rack],

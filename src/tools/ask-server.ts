@@ -1,6 +1,6 @@
 /** A client of a running server, for tools. */
 
-import type { Network, Timers } from '../env.ts';
+import type { Network, Timers, TlsIdentity } from '../env.ts';
 import { RemoteServer } from '../transfer/remote-server.ts';
 
 /** A reply of RESP2, except errors. */
@@ -14,6 +14,8 @@ export interface Login {
   readonly user: string;
   /** Empty: none. */
   readonly password: string;
+  /** undefined: a plain connection. */
+  readonly tls?: TlsIdentity | undefined;
 }
 
 /** What the work comes to; rejects if that takes longer. */
@@ -41,9 +43,10 @@ export class ServerClient {
   /** Rejects with an error for the operator if nobody listens there. */
   static async connect(
     network: Network,
-    at: { host: string; port: number; connectMs?: number },
+    { tls, ...at }: { host: string; port: number; connectMs?: number; tls: TlsIdentity | undefined },
   ): Promise<ServerClient> {
-    return new ServerClient(await RemoteServer.open(network, { ...at, user: '', password: '' }));
+    const address = { ...at, user: '', password: '', ...(tls === undefined ? {} : { tls }) };
+    return new ServerClient(await RemoteServer.open(network, address));
   }
 
   /** Without a password nothing is said. */

@@ -3,7 +3,7 @@
  * rows gets time to fetch them first.
  */
 
-import { sleep, type Network, type Timers } from '../env.ts';
+import { sleep, type Network, type Timers, type TlsIdentity } from '../env.ts';
 import { ServerClient } from './ask-server.ts';
 import { RemoteError } from '../transfer/remote-server.ts';
 import { copyStore, type Copied } from './copy-store.ts';
@@ -24,6 +24,7 @@ export interface OnlineBackup {
   readonly port: number;
   /** Empty: none. */
   readonly password: string;
+  readonly tls: TlsIdentity | undefined;
   readonly target: string;
   readonly link: boolean;
 }
@@ -44,8 +45,8 @@ export async function backupRunning(options: OnlineBackup): Promise<Copied> {
 
 /** The directory of a checkpoint that was begun after this call. */
 async function takeCheckpoint(options: OnlineBackup): Promise<string> {
-  const { host, port, password, parts, timers } = options;
-  const server = await ServerClient.connect(options.network, { host, port });
+  const { host, port, password, tls, parts, timers } = options;
+  const server = await ServerClient.connect(options.network, { host, port, tls });
   try {
     if (password !== '') await server.call('AUTH', password);
     await refuseWithoutCheckpoints(server);

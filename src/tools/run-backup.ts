@@ -1,7 +1,7 @@
 /** The command lines `kvorum backup` and `kvorum restore`. */
 
 import { bytesText } from '../bytes.ts';
-import { messageOf } from '../env.ts';
+import { messageOf, type TlsIdentity } from '../env.ts';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Config, ConfigError } from '../config/config.ts';
@@ -18,14 +18,15 @@ import { backupRunning } from './online-backup.ts';
 import { counted } from './tool.ts';
 import { exitCode } from './run-tool.ts';
 import { addressIn } from './address.ts';
+import { LineMistake, tlsFlags, tlsHelp, tlsOf, wantsTls } from './transfer-line.ts';
 
-const backupHelp = `kvorum backup [--host HOST] [--port N] [--pass WORD] [--link] [kvorum.conf] TARGET
+const backupHelp = `kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvorum.conf] TARGET
     Copies the data of the running server there into the new or empty directory TARGET: all that was acknowledged
-    before, as a checkpoint (BGSAVE) has it. On the machine of the server, as its user. kvorum.conf gives address and
-    password; the password may also stand in the environment variable KVORUM_AUTH.
+    before, as a checkpoint (BGSAVE) has it. On the machine of the server, as its user. kvorum.conf gives address,
+    password and certificates; the password may also be in the environment variable KVORUM_AUTH.
 kvorum backup --dir DIR [--link] TARGET
     The same for the data of a server that does not run.
-kvorum backup --cluster HOST:PORT [--user NAME] [--pass WORD] [--keep N] [--rate MB] [--force] TARGET
+kvorum backup --cluster HOST:PORT [--user NAME] [--pass WORD] [--tls ...] [--keep N] [--rate MB] [--force] TARGET
     Backs up all nodes of the cluster at one moment, from any machine that reaches their ports for clients. One address is
     enough; of several, with commas between them, the first that answers is asked for the others. TARGET is a directory or
     s3://BUCKET/FOLDER for any number of backups; what it has already is not sent again.
@@ -41,8 +42,10 @@ kvorum restore SOURCE --dir DIR [--backup NAME]
 --force  makes a backup though nodes are missing, which may lack the newest writes of some slots
 --link   hard links instead of copies: at once and without more space, on the same file system; the tables are not read
 
+${tlsHelp}
+
 For s3:// the environment has AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, unless the bucket is at Amazon,
-AWS_ENDPOINT_URL.
+AWS_ENDPOINT_URL. AWS_S3_ADDRESSING_STYLE may be auto, path or virtual.
 
 Copies are checked with every checksum. Exit codes: 0 done, 1 failed (and left nothing in TARGET that could be taken for a
 backup), 2 wrong command line.`;
@@ -61,10 +64,10 @@ export interface BackupParts extends ClusterToolParts {
   readonly password: string | undefined;
 }
 
-/** An invalid command line. */
-class Mistake extends Error {}
+const TLS_FLAGS = Object.keys(tlsFlags) as (keyof typeof tlsFlags)[];
 
 const flags = {
+  ...tlsFlags,
   help: { type: 'boolean', short: 'h' },
   host: { type: 'string' },
   port: { type: 'string' },
@@ -90,7 +93,7 @@ export async function runBackup(argv: readonly string[], parts: BackupParts): Pr
     else await backup(line, parts);
     return exitCode.FINE;
   } catch (error) {
-    const isMistake = error instanceof Mistake;
+    const isMistake = error instanceof LineMistake;
     parts.printError(`kvorum ${argv[0]}: ${messageOf(error)}`);
     // Without a TARGET it is taken for one, as a directory of that name always was.
     const asked = shown.find((name) => argv.length === 2 && name === argv[1]);
@@ -109,14 +112,14 @@ function parse(argv: readonly string[]) {
     return { name, values, words: positionals };
   } catch (error) {
     // Node goes on with advice for words that begin with a dash.
-    throw new Mistake(messageOf(error).replace(/\. To specify a positional argument.*/s, ''), { cause: error });
+    throw new LineMistake(messageOf(error).replace(/\. To specify a positional argument.*/s, ''), { cause: error });
   }
 }
 
 /** Flags that say nothing to a command. */
 function refuse(values: Line['values'], flagNames: readonly (keyof Line['values'])[], what: string): void {
   const other = flagNames.find((flag) => values[flag] !== undefined);
-  if (other !== undefined) throw new Mistake(`--${other} says nothing to ${what}`);
+  if (other !== undefined) throw new LineMistake(`--${other} says nothing to ${what}`);
 }
 
 const shown = ['list', 'verify'] as const;
@@ -129,7 +132,11 @@ function isShown(words: readonly string[]): words is [Shown, ...string[]] {
 
 async function show({ values, words }: Line, parts: BackupParts): Promise<number> {
   const [what, target] = words as [Shown, string];
-  refuse(values, ['cluster', 'host', 'port', 'pass', 'dir', 'link', 'user', 'keep', 'rate', 'force'], what);
+  refuse(
+    values,
+    ['cluster', 'host', 'port', 'pass', 'dir', 'link', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS],
+    what,
+  );
   if (what === 'list') refuse(values, ['backup'], what);
   return (await showBackups(what, target, values.backup, parts)) === 0 ? exitCode.FINE : exitCode.PROBLEMS;
 }
@@ -137,18 +144,23 @@ async function show({ values, words }: Line, parts: BackupParts): Promise<number
 /** All nodes of a cluster. */
 async function backupAll({ values, words }: Line, parts: BackupParts): Promise<void> {
   const [target, ...more] = words;
-  if (target === undefined) throw new Mistake('TARGET is missing: where the backups are kept');
-  if (more.length > 0) throw new Mistake(`too many words: ${words.join(' ')}`);
+  if (target === undefined) throw new LineMistake('TARGET is missing: where the backups are kept');
+  if (more.length > 0) throw new LineMistake(`too many words: ${words.join(' ')}`);
   refuse(values, ['host', 'port', 'dir', 'link', 'backup'], 'a backup of a cluster');
   const at = (values.cluster ?? '').split(',').map(addressIn);
   if (at.some(({ host, port }) => host === '' || !isPort(port))) {
-    throw new Mistake('--cluster wants HOST:PORT of any node, or of several with commas between them');
+    throw new LineMistake('--cluster wants HOST:PORT of any node, or of several with commas between them');
   }
   const keep = values.keep === undefined ? undefined : Number(values.keep);
-  if (keep !== undefined && !(Number.isInteger(keep) && keep > 0)) throw new Mistake('--keep wants a number from 1 on');
+  if (keep !== undefined && !(Number.isInteger(keep) && keep > 0))
+    throw new LineMistake('--keep wants a number from 1 on');
   const rate = Number(values.rate ?? 0) * 1_000_000;
-  if (!(rate > 0) && values.rate !== undefined) throw new Mistake('--rate wants megabytes a second');
-  const login = { user: values.user ?? '', password: values.pass ?? parts.password ?? '' };
+  if (!(rate > 0) && values.rate !== undefined) throw new LineMistake('--rate wants megabytes a second');
+  const login = {
+    user: values.user ?? '',
+    password: values.pass ?? parts.password ?? '',
+    tls: tlsOf(values, parts.disk),
+  };
   await runClusterBackup({ at, login, target, keep, rate, force: values.force === true }, parts);
 }
 
@@ -159,8 +171,8 @@ function isPort(port: number): boolean {
 async function backup({ values, words }: Line, parts: BackupParts): Promise<void> {
   refuse(values, ['user', 'keep', 'rate', 'force', 'backup'], 'a backup of one node: see --cluster');
   const target = words.at(-1);
-  if (target === undefined) throw new Mistake('TARGET is missing: the directory that is to hold the backup');
-  if (words.length > 2) throw new Mistake(`too many words: ${words.join(' ')}`);
+  if (target === undefined) throw new LineMistake('TARGET is missing: the directory that is to hold the backup');
+  if (words.length > 2) throw new LineMistake(`too many words: ${words.join(' ')}`);
   const link = values.link === true;
   const path = resolve(target);
   if (values.dir === undefined) {
@@ -169,10 +181,11 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
     return;
   }
   if (words.length === 2 || values.host !== undefined || values.port !== undefined || values.pass !== undefined) {
-    throw new Mistake(
+    throw new LineMistake(
       '--dir is for a server that does not run; --host, --port, --pass and kvorum.conf for one that does',
     );
   }
+  refuse(values, TLS_FLAGS, 'a backup of a server that does not run');
   const source = resolve(values.dir);
   if (!parts.disk.exists(source)) throw new Error(`there is no directory ${source}`);
   const lock = await parts.lock(source);
@@ -185,16 +198,17 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
 
 async function restore({ values, words }: Line, parts: BackupParts): Promise<void> {
   const [source, ...more] = words;
-  if (source === undefined || more.length > 0) throw new Mistake('say kvorum restore SOURCE --dir DIR');
-  if (values.dir === undefined) throw new Mistake('--dir is missing: the directory that is to hold the data');
-  refuse(values, ['host', 'port', 'pass', 'link', 'cluster', 'user', 'keep', 'rate', 'force'], 'restore');
+  if (source === undefined || more.length > 0) throw new LineMistake('say kvorum restore SOURCE --dir DIR');
+  if (values.dir === undefined) throw new LineMistake('--dir is missing: the directory that is to hold the data');
+  refuse(values, ['host', 'port', 'pass', 'link', 'cluster', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS], 'restore');
   const from = resolve(source);
   if (!isBucket(source) && !parts.disk.exists(from)) throw new Error(`there is no directory ${from}`);
   if (hasClusterBackups(parts, source)) {
     await restoreAll(source, values.backup, resolve(values.dir), parts);
     return;
   }
-  if (values.backup !== undefined) throw new Mistake(`${from} is the backup of one node: --backup says nothing to it`);
+  if (values.backup !== undefined)
+    throw new LineMistake(`${from} is the backup of one node: --backup says nothing to it`);
   const sourceLock = await lockIfUsed(from, parts);
   try {
     await into(resolve(values.dir), parts, async (target) => {
@@ -250,12 +264,26 @@ function serverOf(
   values: Line['values'],
   path: string | undefined,
   parts: BackupParts,
-): { host: string; port: number; password: string } {
+): { host: string; port: number; password: string; tls: TlsIdentity | undefined } {
   const config = path === undefined ? undefined : loadConfig(path, parts);
-  const port = values.port === undefined ? (config?.get('port') ?? DEFAULT_PORT) : Number(values.port);
-  if (!isPort(port)) throw new Mistake(`there is no port ${values.port}`);
+  const isTls = wantsTls(values) || (values.port === undefined && config?.get('port') === 0);
+  const configured = config?.get(isTls ? 'tls-port' : 'port') ?? DEFAULT_PORT;
+  const port = values.port === undefined ? configured : Number(values.port);
+  if (!isPort(port)) throw new LineMistake(`there is no port ${values.port ?? port}`);
   const host = values.host ?? localHost(config?.get('bind') ?? []);
-  return { host, port, password: values.pass ?? parts.password ?? config?.get('requirepass') ?? '' };
+  const password = values.pass ?? parts.password ?? config?.get('requirepass') ?? '';
+  if (!isTls || config === undefined) return { host, port, password, tls: tlsOf(values, parts.disk) };
+  return { host, port, password, tls: configuredTls(values, config, parts) };
+}
+
+/** The server's own certificates stand in for the flags that are not given. */
+function configuredTls(values: Line['values'], config: Config, { disk }: BackupParts): TlsIdentity | undefined {
+  const prefix = config.get('tls-client-cert-file') === '' ? 'tls' : 'tls-client';
+  const cacert = config.get('tls-ca-cert-file') || undefined;
+  const files = { cacert, cert: config.get(`${prefix}-cert-file`), key: config.get(`${prefix}-key-file`) };
+  const tls = tlsOf({ ...files, ...values }, disk);
+  const passphrase = config.get(`${prefix}-key-file-pass`);
+  return tls === undefined || passphrase === '' ? tls : { ...tls, passphrase };
 }
 
 function loadConfig(path: string, parts: BackupParts): Config {

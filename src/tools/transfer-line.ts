@@ -1,4 +1,4 @@
-/** What the command lines of `kvorum import`, `export` and `compare` share: servers, and which keys are meant. */
+/** What the command lines of the tools share: how to reach a server, and which keys are meant. */
 
 import { type PemKind, readPem } from '../config/pem.ts';
 import type { Disk, TlsIdentity } from '../env.ts';
@@ -8,14 +8,25 @@ import type { ServerAddress } from '../transfer/remote-server.ts';
 /** An invalid command line. */
 export class LineMistake extends Error {}
 
-/** Flags for the server; the password may also come from the environment. */
-export const serverFlags = {
-  user: { type: 'string' },
-  pass: { type: 'string' },
+/** Named as in redis-cli. Each of them turns TLS on. */
+export const tlsFlags = {
   tls: { type: 'boolean' },
   cacert: { type: 'string' },
   cert: { type: 'string' },
   key: { type: 'string' },
+  sni: { type: 'string' },
+} as const;
+
+export const tlsHelp = `--tls           connects with TLS; each of the next four options implies it
+--cacert FILE   the authority that signed the server's certificate; default: the public authorities
+--cert FILE, --key FILE     a client certificate, if the server asks for one
+--sni NAME      the server name to ask for; default: the host`;
+
+/** Flags for the server; the password may also come from the environment. */
+export const serverFlags = {
+  user: { type: 'string' },
+  pass: { type: 'string' },
+  ...tlsFlags,
 } as const;
 
 export const filterFlags = {
@@ -23,7 +34,7 @@ export const filterFlags = {
   match: { type: 'string' },
 } as const;
 
-export type ServerValues = { readonly [Name in keyof typeof serverFlags]?: string | boolean };
+export type ServerValues = { readonly [Name in keyof typeof serverFlags]?: string | boolean | undefined };
 
 const DEFAULT_PORT = 6379;
 const MAX_PORT = 65_535;
@@ -47,9 +58,15 @@ export function serverAt(
   };
 }
 
-function tlsOf({ tls, cacert, cert, key }: ServerValues, disk: Disk): TlsIdentity | undefined {
-  const isAsked = tls === true || cacert !== undefined || cert !== undefined || key !== undefined;
-  if (!isAsked) return undefined;
+/** Whether one of the TLS flags is given. */
+export function wantsTls({ tls, cacert, cert, key, sni }: ServerValues): boolean {
+  return [tls, cacert, cert, key, sni].some((value) => value !== undefined);
+}
+
+/** Returns undefined for a plain connection. Throws `LineMistake`. */
+export function tlsOf(values: ServerValues, disk: Disk): TlsIdentity | undefined {
+  if (!wantsTls(values)) return undefined;
+  const { cacert, cert, key, sni } = values;
   if ((cert === undefined) !== (key === undefined)) throw new LineMistake('--cert and --key belong together');
   const read = (path: string | boolean | undefined, flag: string, kind: PemKind): string => {
     if (path === undefined) return '';
@@ -60,6 +77,7 @@ function tlsOf({ tls, cacert, cert, key }: ServerValues, disk: Disk): TlsIdentit
     ca: read(cacert, '--cacert', 'CERTIFICATE'),
     cert: read(cert, '--cert', 'CERTIFICATE'),
     key: read(key, '--key', 'PRIVATE KEY'),
+    ...(sni === undefined ? {} : { serverName: String(sni) }),
   };
 }
 

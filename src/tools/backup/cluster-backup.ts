@@ -157,7 +157,7 @@ async function firstToAnswer({
   for (const address of at) {
     const first = new NodeLink(parts, address, login);
     try {
-      return { first, members: membersIn(await first.call('KV.MEMBERS').catch(whenAlone)) };
+      return { first, members: membersIn(await first.call('KV.MEMBERS').catch(whenAlone), login.tls !== undefined) };
     } catch (error) {
       first.close();
       if (error instanceof NodeError && error.isAnswer) throw error;

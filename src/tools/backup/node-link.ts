@@ -80,7 +80,7 @@ export class NodeLink {
 
   private async connected(): Promise<ServerClient> {
     if (this.client !== undefined) return this.client;
-    const client = await ServerClient.connect(this.parts.network, this.at);
+    const client = await ServerClient.connect(this.parts.network, { ...this.at, tls: this.login.tls });
     this.client = client;
     await client.login(this.login);
     return client;

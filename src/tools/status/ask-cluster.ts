@@ -38,7 +38,7 @@ export interface AskParts {
 export async function askCluster(parts: AskParts, first: Address, login: Login): Promise<ClusterFacts> {
   const asked = await withNode(parts, first, login, async (server) => ({
     cluster: fieldsIn(await server.call('CLUSTER', 'INFO').catch(whenRefused)),
-    members: membersIn(await server.call('KV.MEMBERS').catch(whenRefused)),
+    members: membersIn(await server.call('KV.MEMBERS').catch(whenRefused), login.tls !== undefined),
   }));
   if (asked.members.length === 0) return { cluster: new Map(), nodes: [await askNode(parts, first, login, undefined)] };
   const nodes = asked.members.map((member) => askNode(parts, addressIn(member.address), login, member));
@@ -109,7 +109,7 @@ async function withNode<T>(
   let isOver = false;
   try {
     return await inTime(timers, TIMEOUT_MS, async () => {
-      server = await ServerClient.connect(network, { ...at, connectMs: TIMEOUT_MS });
+      server = await ServerClient.connect(network, { ...at, connectMs: TIMEOUT_MS, tls: login.tls });
       // Nobody would close it any more, and it would keep this process.
       if (isOver) server.close();
       await server.login(login);

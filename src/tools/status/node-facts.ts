@@ -141,13 +141,13 @@ export function hotKeysIn(reply: Answer): HotKey[] {
   }));
 }
 
-/** The members in a reply to KV.MEMBERS. */
-export function membersIn(reply: Answer): Member[] {
+/** The members in a reply to KV.MEMBERS. With `isTls`, their addresses are those of their TLS ports. */
+export function membersIn(reply: Answer, isTls = false): Member[] {
   return mapsIn(reply).map((fields) => {
     const text = (name: string): string => fields.get(name) ?? '';
     return {
       id: text('id'),
-      address: text('address'),
+      address: (isTls && text('tls-address')) || text('address'),
       status: text('status'),
       isReachable: text('reachable') === '1',
       votes: text('votes') === '1',

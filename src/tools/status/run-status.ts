@@ -3,21 +3,23 @@
 import type { Login } from '../ask-server.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
 import { parseArgs } from 'node:util';
-import { sleep, messageOf } from '../../env.ts';
+import { type Disk, sleep, messageOf } from '../../env.ts';
 import { exitCode } from '../run-tool.ts';
 import { type Address, addressIn } from '../address.ts';
+import { serverFlags, tlsHelp, tlsOf } from '../transfer-line.ts';
 import { askCluster, type AskParts, SilentNodeError } from './ask-cluster.ts';
 import { type Finding, findingsOf } from './findings.ts';
 import { type ClusterFacts } from './node-facts.ts';
 import { statusText } from './status-text.ts';
 
-const statusHelp = `kvorum status [host:port] [--user NAME] [--pass WORD] [--json] [--watch [SECONDS]]
+const statusHelp = `kvorum status [host:port] [--user NAME] [--pass WORD] [--tls ...] [--json] [--watch [SECONDS]]
     Asks a node (127.0.0.1:6379) for the others, and each of them for its state; prints a line a node, then what is
     wrong and what to do about it.
 
 --user, --pass  as with AUTH; the password may also stand in the environment variable KVORUM_AUTH
 --json          the same for programs: {"cluster": …, "nodes": […], "findings": […]}
 --watch         again and again, every 2 seconds or as often as said, until Ctrl-C
+${tlsHelp}
 
 Exit codes: 0 nothing is wrong, 1 there is a problem or no answer, 2 wrong command line.`;
 
@@ -28,6 +30,7 @@ const WATCH_SECONDS = 2;
 const CLEAR = '\u001b[H\u001b[2J\u001b[3J';
 
 export interface StatusParts extends AskParts {
+  readonly disk: Disk;
   readonly print: (line: string) => void;
   readonly printError: (line: string) => void;
   /** Password from the environment. */
@@ -48,7 +51,7 @@ interface StatusLine {
 export async function runStatus(argv: readonly string[], parts: StatusParts): Promise<number> {
   let line: StatusLine;
   try {
-    line = parse(argv, parts.password);
+    line = parse(argv, parts);
   } catch (error) {
     parts.printError(`kvorum status: ${messageOf(error)}\nsee kvorum status --help`);
     return exitCode.MISTAKE;
@@ -70,7 +73,7 @@ async function show(line: StatusLine, parts: StatusParts, before: string): Promi
   try {
     facts = await askCluster(parts, line.first, line.login);
   } catch (error) {
-    const advice = error instanceof RemoteError ? '' : `\n${adviceFor(error)}`;
+    const advice = error instanceof RemoteError ? '' : `\n${adviceFor(error, line.login)}`;
     parts.printError(`${before}kvorum status: ${messageOf(error)}${advice}`);
     return exitCode.PROBLEMS;
   }
@@ -79,7 +82,12 @@ async function show(line: StatusLine, parts: StatusParts, before: string): Promi
   return findings.some(({ isProblem }) => isProblem) ? exitCode.PROBLEMS : exitCode.FINE;
 }
 
-function adviceFor(error: unknown): string {
+function adviceFor(error: unknown, { tls }: Login): string {
+  if (/closed the connection|certificate|SSL|TLS/.test(messageOf(error))) {
+    return tls === undefined
+      ? 'if that is a TLS port, give --tls and --cacert, and --cert and --key if the node asks for a client certificate'
+      : 'check that this is a TLS port, that --cacert signed its certificate, and that it accepts --cert and --key';
+  }
   return error instanceof SilentNodeError
     ? 'it takes connections, so it is busy or hangs: ask another node of its cluster, or this one again in a minute'
     : 'start that node, or ask another one of its cluster';
@@ -92,14 +100,13 @@ function jsonOf({ cluster, nodes }: ClusterFacts, findings: readonly Finding[]):
 
 const flags = {
   help: { type: 'boolean', short: 'h' },
-  user: { type: 'string' },
-  pass: { type: 'string' },
+  ...serverFlags,
   json: { type: 'boolean' },
   watch: { type: 'boolean' },
 } as const;
 
 /** Throws an error that says what is wrong with the command line. */
-function parse(argv: readonly string[], password: string | undefined): StatusLine {
+function parse(argv: readonly string[], { password, disk }: StatusParts): StatusLine {
   const { values, positionals } = parseArgs({ args: [...argv], options: flags, allowPositionals: true, strict: true });
   const words = [...positionals];
   const seconds = values.watch === true ? words.findIndex((word) => /^\d+(?:\.\d+)?$/.test(word)) : -1;
@@ -113,7 +120,7 @@ function parse(argv: readonly string[], password: string | undefined): StatusLin
   return {
     help: values.help === true,
     first,
-    login: { user: values.user ?? '', password: values.pass ?? password ?? '' },
+    login: { user: values.user ?? '', password: values.pass ?? password ?? '', tls: tlsOf(values, disk) },
     json: values.json === true,
     everySeconds: values.watch === true ? every : undefined,
   };
