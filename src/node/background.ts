@@ -56,7 +56,7 @@ class Ticker implements Background {
     this.server = server;
     this.hlc = options.hlc;
     this.sweepShared = () => options.sweepShared();
-    this.mayWrite = () => !options.isShared() && !server.busy.isOn;
+    this.mayWrite = () => !options.isShared() && !server.busy.isOn && !server.following.isOn;
     server.config.follow('hz', (hz) => {
       this.timer?.cancel();
       if (!this.stopped) this.timer = server.env.timers.every(1000 / Math.min(hz, MAX_HZ), () => this.tick());
@@ -104,7 +104,7 @@ class Ticker implements Background {
     const { keyspace } = this.server;
     while (!this.stopped && !this.server.busy.isOn && keyspace.store.refusal === undefined) {
       const beganUs = clock.monotonicUs();
-      const shared = this.sweepShared();
+      const shared = this.server.following.isOn ? Promise.resolve(false) : this.sweepShared();
       const mayBeMore = await (shared ?? keyspace.sweepExpired(clock.wallMs(), this.mayWrite));
       const mayBeMoreFields = shared === undefined && (await keyspace.sweepFields(clock.wallMs(), this.mayWrite));
       keyspace.sweptUs += clock.monotonicUs() - beganUs;

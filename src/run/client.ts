@@ -47,6 +47,8 @@ export class Client {
   permissions: AclUser | undefined = undefined;
   /** Whether it runs the commands of scripts. */
   isOfScript = false;
+  /** Whether it applies what the source of REPLICAOF has sent (following.ts). */
+  isSource = false;
   authenticated: boolean;
   database = 0;
   protocol: 2 | 3 = 2;

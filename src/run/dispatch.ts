@@ -127,7 +127,7 @@ export class Dispatcher {
     this.sequence = 0;
     if (!follows) this.endedUs = 0;
     const { server } = this;
-    const args = server.renamed === undefined ? given : server.renamed.withOwnName(given);
+    const args = server.renamed === undefined || client.isSource ? given : server.renamed.withOwnName(given);
     const command = this.table.resolve(args);
     const refusal = this.refusals.of(client, command, args);
     if (refusal !== undefined || command === undefined) {
@@ -448,6 +448,7 @@ export class Dispatcher {
     const { notify, tracking } = this.server;
     const { client } = context;
     this.running = client;
+    view.expiryMs = this.server.following.expiryMs(client, command, view.nowMs);
     if (client.tracking !== undefined) tracking.note(client, command, args);
     const isSliced = command.run === undefined || command.isLong?.(view, args) === true;
     if (isSliced) return this.runSliced(view, command, args, context);
@@ -501,6 +502,7 @@ export class Dispatcher {
     view.waitsForHeld = false;
     const { clock, timers } = this.server.env;
     view.begin(context.client.database, clock.wallMs());
+    view.expiryMs = this.server.following.expiryMs(context.client, command, view.nowMs);
     const words = args.copy();
     const slices = (command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, words, context);
     const first = slices.next();

@@ -20,7 +20,8 @@ export function countHits(server: Pick<Server, 'keyspaceHits' | 'keyspaceMisses'
 }
 
 /** They end now, as in Redis, and not when the sweep comes to them. Requires: this node has them alone. */
-export function endExpired({ keyspace, pause }: Server, { rows, rowCount }: View): void {
+export function endExpired({ keyspace, pause, following }: Server, { rows, rowCount }: View): void {
+  if (following.isOn) return;
   if (pause.mode !== 'none' || keyspace.store.refusal !== undefined || keyspace.held.size > 0) return;
   try {
     for (let i = 0; i < rowCount; i++) {

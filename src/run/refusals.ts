@@ -1,11 +1,13 @@
 /** Why a command is refused before it runs, with Redis's texts. */
 
 import { deny } from './acl/acl-deny.ts';
+import { USERS_KEY } from './acl/acl-users.ts';
 import { isWrite } from '../commands/command.ts';
 import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from './client.ts';
 import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
+import { READ_ONLY } from './following.ts';
 import type { Server } from './server-state.ts';
 import type { CommandTable } from '../commands/table.ts';
 
@@ -15,6 +17,11 @@ const QUOTED_ARGUMENTS_LENGTH = 128;
 /** In RESP2 replies look like messages, so a subscriber may send only commands whose replies can be told apart. */
 function isRefusedToSubscriber(client: Client, command: AnyCommand): boolean {
   return client.subscriptions !== undefined && client.protocol === 2 && command.isForSubscribers !== true;
+}
+
+/** Users do not come from a source, so a replica may change them. */
+function isOnUsers(command: AnyCommand): boolean {
+  return command.systemRow === USERS_KEY;
 }
 
 export class Refusals {
@@ -57,6 +64,7 @@ export class Refusals {
     const writes =
       command.runs === 'queue' ? client.queue?.some((queued) => isWrite(queued.command)) : isWrite(command);
     if (writes !== true) return undefined;
+    if (this.server.following.isOn && !client.isSource && !isOnUsers(command)) return new ErrorReply(READ_ONLY);
     const refused = this.server.keyspace.store.refusal;
     // An overload is temporary: the command waits for it (`untilWritable`).
     if (refused === undefined || refused.code === 'overloaded') return undefined;

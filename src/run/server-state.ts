@@ -16,6 +16,7 @@ import type { ClusterFacade } from './cluster/cluster-facade.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import { AclLog } from './acl/acl-log.ts';
 import { AclUsers } from './acl/acl-users.ts';
+import { Following } from './following.ts';
 import { FunctionLibraries } from './scripts/function-libraries.ts';
 import { CommandStats, ErrorStats } from './observe/command-stats.ts';
 import { HotKeys } from './observe/hot-keys.ts';
@@ -101,6 +102,8 @@ export class Server {
   cluster: ClusterFacade | undefined = undefined;
   /** Moves data between this node and servers of Redis; set by the node. */
   transfer: TransferControl | undefined = undefined;
+  /** When following begins, blocked clients are released: they would take the source's elements. */
+  readonly following = new Following(() => this.blocked.unblockAll());
   /** Runs commands on rows in a cluster, if there is one. */
   rows: SharedRows | undefined = undefined;
   /** Set if a cluster is configured. */

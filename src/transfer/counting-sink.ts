@@ -16,7 +16,7 @@ export class CountingSink implements RowSink {
   }
 
   row(row: RdbRow): undefined {
-    if (!isTaken(row, this.clock.wallMs(), this.counts, this.tell) || !row.isFirst) return undefined;
+    if (!isTaken(row, this.clock.wallMs(), this.counts, { tell: this.tell }) || !row.isFirst) return undefined;
     this.counts.written++;
     const name = `database ${row.database}: ${row.value.kind}`;
     this.kinds.set(name, (this.kinds.get(name) ?? 0) + 1);

@@ -64,7 +64,7 @@ export class DirectRows implements RowSink {
     if (!row.isFirst || !row.isLast) return this.byOthers(row);
     const [first] = this.rows;
     if (first !== undefined && first.database !== row.database) return this.afterOthers(row);
-    if (!isTaken(row, this.nowMs, this.counts, this.options.tell)) return undefined;
+    if (!isTaken(row, this.nowMs, this.counts, this.options)) return undefined;
     this.rows.push(row);
     return this.rows.length < ROWS_IN_A_COMMIT ? undefined : this.release();
   }
@@ -93,6 +93,7 @@ export class DirectRows implements RowSink {
     const [first] = rows;
     if (first === undefined) return undefined;
     view.begin(first.database, this.nowMs);
+    if (this.options.isOfSource === true) view.expiryMs = 0;
     let done = 0;
     try {
       for (; done < rows.length; done++) this.stage(rows[done] as RdbRow);

@@ -16,7 +16,9 @@ export function localSink(
   { format, isNew }: { readonly format: () => Format; readonly isNew: boolean },
 ): RowSink {
   const { env } = server;
-  const others = new RowCommands({ stream: new LocalStream(server, dispatcher), env, options, format });
+  const stream = new LocalStream(server, dispatcher);
+  stream.client.isSource = options.isOfSource === true;
+  const others = new RowCommands({ stream, env, options, format });
   if (server.rows?.isShared === true) return others;
   return new DirectRows({ server, pace: new WritePace(server.keyspace.store, env.timers), options, others, isNew });
 }

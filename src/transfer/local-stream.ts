@@ -106,6 +106,10 @@ export class LocalStream implements CommandStream {
 }
 
 function outcomeOfReply(reply: Reply): Outcome {
-  const isError = reply instanceof ErrorReply;
-  return { error: isError ? reply.message : undefined, isNull: reply === null || reply instanceof NullArray };
+  // The reply to EXEC has the errors of its commands.
+  const failed: unknown = Array.isArray(reply) ? reply.find((each) => each instanceof ErrorReply) : reply;
+  return {
+    error: failed instanceof ErrorReply ? failed.message : undefined,
+    isNull: reply === null || reply instanceof NullArray,
+  };
 }

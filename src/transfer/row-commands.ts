@@ -57,7 +57,7 @@ export class RowCommands implements RowSink {
   }
 
   row(row: RdbRow): Promise<void> | undefined {
-    if (!isTaken(row, this.clock.wallMs(), this.counts, this.options.tell)) return undefined;
+    if (!isTaken(row, this.clock.wallMs(), this.counts, this.options)) return undefined;
     if (!row.isFirst || !row.isLast) return this.part(row);
     const { value, database } = row;
     const words = wordsOf(value.kind === 'string' ? this.setWords(row, value.value) : this.restoreWords(row));

@@ -18,6 +18,8 @@ export interface RowSink {
 export interface RowOptions {
   /** Keys that exist get the new value; otherwise they stay as they are. */
   readonly replaces: boolean;
+  /** The rows come from the source of REPLICAOF, which alone decides when a key or field has expired. */
+  readonly isOfSource?: boolean;
   /** Called for each key, or other thing, that was not taken over as it is. */
   readonly tell: (what: string) => void;
 }
@@ -42,7 +44,8 @@ export function rowName({ key, database }: Pick<RdbRow, 'key' | 'database'>): st
 }
 
 /** Notes that a row is not taken, or not wholly; false: there is nothing of it to be written. */
-export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, tell: RowOptions['tell']): boolean {
+export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, options: Omit<RowOptions, 'replaces'>): boolean {
+  const { tell, isOfSource = false } = options;
   const { value, expiresAtMs, database } = row;
   if (database > counts.highestDatabase) counts.highestDatabase = database;
   if (value.kind === 'foreign') {
@@ -50,7 +53,7 @@ export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, tell: Row
     tell(`${rowName(row)} is ${value.what}, which Kvorum does not have`);
     return false;
   }
-  if (expiresAtMs > 0 && expiresAtMs <= nowMs) {
+  if (expiresAtMs > 0 && expiresAtMs <= nowMs && !isOfSource) {
     if (row.isFirst) counts.expired++;
     return false;
   }

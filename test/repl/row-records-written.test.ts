@@ -11,6 +11,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { RowHandler } from '../../src/run/cluster/row-handler.ts';
+import { Following } from '../../src/run/following.ts';
 import { hashCommands } from '../../src/commands/collections/hash.ts';
 import { listCommands } from '../../src/commands/collections/list.ts';
 import { setCommands } from '../../src/commands/collections/set.ts';
@@ -161,6 +162,7 @@ function byAccept(): string[] {
   const { context } = client;
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
+    following: new Following(() => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,

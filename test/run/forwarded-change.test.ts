@@ -7,6 +7,7 @@ import type { AnyCommand } from '../../src/run/client.ts';
 import { NotChosen } from '../../src/repl/coordinator/learner-reply.ts';
 import { decodeForwardAnswer } from '../../src/run/cluster/forward-codec.ts';
 import { RowHandler } from '../../src/run/cluster/row-handler.ts';
+import { Following } from '../../src/run/following.ts';
 import { ForwardedChange } from '../../src/run/cluster/forwarded-change.ts';
 import { lookup } from '../../src/engine/store.ts';
 import { Keyspace } from '../../src/repl/rows/keyspace.ts';
@@ -44,6 +45,7 @@ void test('replies of a change that waits for its owners are in memory of their 
   const { client: standIn, server } = new CommandRunner();
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
+    following: new Following(() => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,

@@ -9,6 +9,7 @@ import { Keyspace } from '../../src/repl/rows/keyspace.ts';
 import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
 import { deletedRowState, encodeRowState } from '../../src/repl/owner/row-state.ts';
 import { RowHandler } from '../../src/run/cluster/row-handler.ts';
+import { Following } from '../../src/run/following.ts';
 import type { AnyCommand } from '../../src/run/client.ts';
 import { ballot, BENCH_MS, benchClock, rowOf, stringState } from '../repl/owner-bench.ts';
 import { argsOf, CommandRunner } from '../support/command-runner.ts';
@@ -21,6 +22,7 @@ void test('the state of a SET is the same by both ways', () => {
   const { client, server } = new CommandRunner();
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
+    following: new Following(() => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,

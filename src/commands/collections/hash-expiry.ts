@@ -131,7 +131,7 @@ function setDeadlines(view: View, args: Args, name: string, unit: ExpiryUnit): R
     const key = fieldKeyAt(args, i);
     if (fields?.get(key) === undefined) answers.push(answer.NO_FIELD);
     else if (!isMet(condition, fields.deadline(key), deadlineMs)) answers.push(answer.NOT_MET);
-    else answers.push(endAt(fields, key, deadlineMs, view.nowMs) ? answer.SET : answer.DELETED);
+    else answers.push(endAt(fields, key, deadlineMs, view.expiryMs) ? answer.SET : answer.DELETED);
   }
   view.removeIfEmpty(row);
   return answers;

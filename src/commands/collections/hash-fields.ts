@@ -166,18 +166,18 @@ export function fieldKeyAt(args: Args, i: number): Bytes {
 /** The fields of the hash in word 1, for reading; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
 export function fieldsAt(view: View, args: Args): HashFields | undefined {
   const row = typedRowAt(view, args, 1, rowType.HASH);
-  return row.live ? new HashFields(view.elements(row), view.nowMs) : undefined;
+  return row.live ? new HashFields(view.elements(row), view.expiryMs) : undefined;
 }
 
 /** As `fieldsAt`, for a reader that takes more than one turn. */
 export function lastingFieldsAt(view: View, args: Args): HashFields | undefined {
   const row = typedRowAt(view, args, 1, rowType.HASH);
-  return row.live ? new HashFields(view.lastingElements(row), view.nowMs) : undefined;
+  return row.live ? new HashFields(view.lastingElements(row), view.expiryMs) : undefined;
 }
 
 /** The fields of an existing hash, for changes. Throws `Miss`. */
 export function fieldsOf(view: View, row: Row): HashFields {
-  const fields = new HashFields(view.elements(row), view.nowMs);
+  const fields = new HashFields(view.elements(row), view.expiryMs);
   fields.sweep();
   return fields;
 }
@@ -185,5 +185,5 @@ export function fieldsOf(view: View, row: Row): HashFields {
 /** The fields of the hash in word 1, for changes; a missing key becomes an empty hash, which the caller must fill. */
 export function fieldsToFill(view: View, args: Args): HashFields {
   const row = typedRowAt(view, args, 1, rowType.HASH);
-  return row.live ? fieldsOf(view, row) : new HashFields(view.create(row, rowType.HASH), view.nowMs);
+  return row.live ? fieldsOf(view, row) : new HashFields(view.create(row, rowType.HASH), view.expiryMs);
 }

@@ -77,7 +77,7 @@ function getAndExpire(view: View, args: Args): Reply {
   if (unit !== undefined) {
     const deadlineMs = fieldDeadlineOf(args, 3, unit, view.nowMs, 'hgetex');
     const first = firstFieldAfter(args, 4, NUMBER_OF_FIELDS);
-    return takeEach(view, args, first, (fields, key) => void endAt(fields, key, deadlineMs, view.nowMs));
+    return takeEach(view, args, first, (fields, key) => void endAt(fields, key, deadlineMs, view.expiryMs));
   }
   const isPersist = option === 'PERSIST';
   const first = firstFieldAfter(args, isPersist ? 3 : 2, NUMBER_OF_FIELDS);
@@ -143,7 +143,7 @@ function setWithOptions(view: View, args: Args): Reply {
     const key = fieldKeyAt(args, i);
     if (keepsDeadline) fields.change(key, args.at(i + 1));
     else fields.set(key, args.at(i + 1));
-    if (deadlineMs !== undefined) endAt(fields, key, deadlineMs, view.nowMs);
+    if (deadlineMs !== undefined) endAt(fields, key, deadlineMs, view.expiryMs);
   }
   view.removeIfEmpty(row);
   return 1;

@@ -35,7 +35,7 @@ export const wholeHashCommands: readonly Command[] = [
     type: rowType.HASH,
     category: 'hash',
     summary: 'Walks over the fields of a hash, a step for each call.',
-    open: (elements, view) => new HashFields(elements, view.nowMs),
+    open: (elements, view) => new HashFields(elements, view.expiryMs),
     show: (shown, key, value, withValues) => {
       shown.add(memberOf(key));
       if (withValues) shown.add(value);

@@ -31,7 +31,7 @@ export function membersOfSortedSet(view: View, row: Row): Scored[] {
 /** Fields and values in turn, without expired fields. */
 export function fieldsOfHash(view: View, row: Row): Uint8Array[] {
   const words: Uint8Array[] = [];
-  const fields = new HashFields(view.elements(row), view.nowMs);
+  const fields = new HashFields(view.elements(row), view.expiryMs);
   eachStep(fields.walk({}), (key, value) => {
     words.push(memberCopy(key), copyOf(value));
   });

@@ -88,7 +88,7 @@ function restore(view: View, args: Args): Reply {
     const becoming = { type, expiresAtMs: deadlineMs, isLong: true };
     const stored = inTurns(view, row, becoming, (cells) => restoredSliced(payload, type, cells));
     if (stored !== undefined) {
-      if (deadlineMs !== 0 && deadlineMs <= view.nowMs) view.remove(row);
+      if (deadlineMs !== 0 && deadlineMs <= view.expiryMs) view.remove(row);
       return stored;
     }
   }
@@ -96,7 +96,7 @@ function restore(view: View, args: Args): Reply {
   const value = restoreValue(payload);
   if (value === undefined || !fillRow(view, row, value)) throw new CommandError(BAD_DATA);
   if (ttl === 0) return OK;
-  if (deadlineMs <= view.nowMs) view.remove(row);
+  if (deadlineMs <= view.expiryMs) view.remove(row);
   else view.setExpiry(row, deadlineMs);
   return OK;
 }

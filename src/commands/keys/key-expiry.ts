@@ -104,7 +104,7 @@ function expire(view: View, args: Args, unit: ExpiryUnit, command: string): Repl
   const deadlineMs = deadlineOf(args, 2, unit, view.nowMs, command);
   const row = rowAt(view, args, 1);
   if (!row.live || !mayExpire(row, deadlineMs, conditions)) return 0;
-  if (deadlineMs <= view.nowMs) view.remove(row);
+  if (deadlineMs <= view.expiryMs) view.remove(row);
   else view.setExpiry(row, deadlineMs);
   return 1;
 }

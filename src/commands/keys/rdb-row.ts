@@ -36,7 +36,7 @@ export function valueOfRow(view: View, row: Row): RdbValue {
 
 function hashOfRow(view: View, row: Row): RdbValue {
   const words = fieldsOfHash(view, row);
-  const fields = new HashFields(view.elements(row), view.nowMs);
+  const fields = new HashFields(view.elements(row), view.expiryMs);
   const hasDeadlines = fields.elements.meta.length > 0;
   const names = words.filter((_, i) => i % 2 === 0);
   return { kind: 'hash', words, deadlines: hasDeadlines ? names.map((name) => fields.deadline(memberKey(name))) : [] };
@@ -98,7 +98,7 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
 }
 
 function fillHash(view: View, row: Row, words: readonly Uint8Array[], deadlines: readonly number[]): boolean {
-  const fields = new HashFields(view.create(row, rowType.HASH), view.nowMs);
+  const fields = new HashFields(view.create(row, rowType.HASH), view.expiryMs);
   for (let i = 0; i < words.length; i += 2) {
     const key = memberKey(words[i] as Uint8Array);
     if (!fields.elements.set(ELEMENT, key, words[i + 1] as Uint8Array)) return false;

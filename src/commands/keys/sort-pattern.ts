@@ -42,6 +42,6 @@ export function lookUpPattern(view: View, pattern: SortPattern, element: Uint8Ar
   if (!row.live) return undefined;
   if (field === undefined) return row.type === rowType.STRING ? copyOf(view.string(row)) : undefined;
   if (row.type !== rowType.HASH) return undefined;
-  const value = new HashFields(view.elements(row), view.nowMs).get(memberKey(field));
+  const value = new HashFields(view.elements(row), view.expiryMs).get(memberKey(field));
   return value === undefined ? undefined : copyOf(value);
 }

@@ -264,7 +264,7 @@ export function unseen(run: Run): Run {
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
       const { expiresAtMs } = row.before;
-      const wasLive = row.counted && (expiresAtMs === 0 || expiresAtMs > view.nowMs);
+      const wasLive = row.counted && (expiresAtMs === 0 || expiresAtMs > view.expiryMs);
       if (row.isSeen && !seen.has(row)) row.isSeen = !wasLive;
     }
     return reply;

@@ -163,7 +163,7 @@ function getAndExpire(view: View, args: Args): Reply {
 }
 
 function expireAt(view: View, row: Row, deadlineMs: number): void {
-  if (deadlineMs <= view.nowMs) view.remove(row);
+  if (deadlineMs <= view.expiryMs) view.remove(row);
   else view.setExpiry(row, deadlineMs);
 }
 

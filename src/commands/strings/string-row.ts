@@ -47,7 +47,7 @@ export function checkLength(context: Context, length: number): void {
 /** Sets a string; if its deadline has already passed, it expires at once. */
 export function setUnlessPast(view: View, row: Row, value: Uint8Array, deadlineMs: number): void {
   view.setString(row, value, deadlineMs);
-  if (deadlineMs === 0 || deadlineMs > view.nowMs) return;
+  if (deadlineMs === 0 || deadlineMs > view.expiryMs) return;
   view.remove(row);
   row.expired = true;
 }

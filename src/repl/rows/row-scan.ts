@@ -71,7 +71,7 @@ interface ScannedView {
   readonly keyspace: ScannedKeyspace;
   /** Logical. */
   readonly database: number;
-  readonly nowMs: number;
+  readonly expiryMs: number;
   /** Physical databases that it flushes. */
   readonly flushes: ReadonlySet<number>;
   sequenceSeen: number;
@@ -293,7 +293,7 @@ export class StoredRows implements RowScan {
     readHead(head, value, 0, value.length);
     if (head.type === rowType.DELETED) return false;
     if (view.keyspace.isFlushed(this.physical, this.current, head.stamp, head.actor)) return false;
-    return head.expiresAtMs === 0 || head.expiresAtMs > view.nowMs;
+    return head.expiresAtMs === 0 || head.expiresAtMs > view.expiryMs;
   }
 
   /** Seeks the first slot from `from` on that has rows. */

@@ -76,6 +76,8 @@ export class View {
   database = 0;
   /** The command's wall clock in ms: the same moment for all its keys. */
   nowMs = 0;
+  /** Deadlines up to this time have passed. It is `nowMs`, except for commands of a source (run/following.ts). */
+  expiryMs = 0;
   /** The highest sequence of a record that was read or written: the reply waits for it. */
   sequenceSeen = 0;
   /** Whether somebody may still read bytes of the rows' old values after the commit. */
@@ -118,7 +120,7 @@ export class View {
   /** Forgets everything staged and starts a command at `nowMs` in `database`. */
   begin(database: number, nowMs: number): void {
     this.database = database;
-    this.nowMs = nowMs;
+    this.nowMs = this.expiryMs = nowMs;
     this.sequenceSeen = 0;
     this.showsBytes = true;
     this.hasSeenAll = false;
@@ -575,7 +577,7 @@ export class View {
   private show(row: Row): void {
     const before = row.before;
     row.counted = true;
-    row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.nowMs;
+    row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.expiryMs;
     if (row.expired) return;
     row.live = true;
     row.type = before.type;

@@ -39,6 +39,8 @@ import { WaitTable } from './wait-table.ts';
 /** Timers take 31 bits; a longer wait is renewed. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
+const BECAME_REPLICA = 'UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)';
+
 /** What it needs of the dispatcher. */
 export interface BlockedHost {
   /** The error reply for what a handler or the store threw. */
@@ -203,6 +205,11 @@ export class BlockedClients {
     if (waiting === undefined) return false;
     this.endWithout(waiting, withError ? new ErrorReply(UNBLOCKED) : NULL_ARRAY);
     return true;
+  }
+
+  /** The node becomes a replica: every wait ends with an error. */
+  unblockAll(): void {
+    for (const waiter of this.byClient.values()) this.endWithout(waiter, new ErrorReply(BECAME_REPLICA));
   }
 
   /** The connection is closed, or about to be. */

@@ -83,7 +83,7 @@ export class ClusterKeyspace {
     // Clients of Redis Cluster ask every node if the command says so.
     const isOfShard = command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
     const covers = (): SpeaksFor | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
-    const wallMs = (): number => env.clock.wallMs();
+    const wallMs = (): number => this.server.following.expiryMs(client, command, env.clock.wallMs());
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
     const count = (): Promise<Uint32Array> => covered(lists.counts(ALL_SLOTS, database), covers);

@@ -26,6 +26,7 @@ import { View } from '../../repl/rows/view.ts';
 import { isRowChanged, type Row, type RowMark } from '../../repl/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
+import type { Following } from '../following.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { DAMAGED_ROW, NO_QUORUM, NOT_WHOLE, notAtomic, OTHER_ROWS, TOO_LARGE } from '../../commands/errors-cluster.ts';
@@ -86,6 +87,7 @@ export interface HandlingServer {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly keyspace: Keyspace;
   readonly notify: NotifyFeed;
+  readonly following: Following;
   readonly observer: Pick<CommandObserver, 'worked'>;
 }
 
@@ -125,8 +127,9 @@ export class RowHandler {
     return !this.server.notify.isOn && (ends[count - 1] as number) - (starts[0] as number) <= DIRECT_WORD_BYTES;
   }
 
-  /** Whether the last run met a row past its deadline. */
+  /** Whether the last run met a row past its deadline that has to be deleted. */
   get metExpired(): boolean {
+    if (this.server.following.isOn) return false;
     const { rows, rowCount } = this.view;
     for (let i = 0; i < rowCount; i++) if ((rows[i] as Row).expired) return true;
     return false;
@@ -142,7 +145,8 @@ export class RowHandler {
 
   /** The handler's reply over the given rows. Errors are replies; if a row was missing, see `given.missed`. */
   reply(command: AnyCommand, args: Args, context: ClientContext): Reply {
-    const { notify } = this.server;
+    const { notify, following } = this.server;
+    this.view.expiryMs = following.expiryMs(context.client, command, this.view.nowMs);
     // Left by a run that was abandoned.
     notify.clear();
     const before = notify.isActive ? notify.mark(this.view) : undefined;
@@ -358,7 +362,8 @@ export class RowHandler {
   /** The new state of a row. A row past its deadline is ended by whoever meets it. */
   private afterRow(row: Row, name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { view, ttlMsOf } = this;
-    if (!row.dirty) return row.expired && state !== undefined ? tombstoneOf(state) : state;
+    if (!row.dirty)
+      return row.expired && state !== undefined && !this.server.following.isOn ? tombstoneOf(state) : state;
     if (ttlMsOf !== undefined && row.live && row.replaced && row.expiresAtMs === 0) {
       const ttlMs = ttlMsOf(name);
       if (ttlMs > 0) row.expiresAtMs = view.nowMs + ttlMs;

@@ -96,7 +96,7 @@ export class NotifyFeed {
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
       const known = before?.get(row);
-      const isPast = isPastBefore(row, view.nowMs);
+      const isPast = isPastBefore(row, view.expiryMs);
       const wasLive = known?.isLive ?? (row.counted && !isPast);
       if (row.dirty && !isComposed) {
         const wasExpired = known === undefined && row.counted && isPast;
@@ -113,7 +113,7 @@ export class NotifyFeed {
       if (known?.isDirty === true) row.dirty = true;
       if (!wasLive && !isComposed) this.collectMiss(view, command, row);
     }
-    if (touched.length > 0) addNotes(this.notes, command, args, touched, view.nowMs);
+    if (touched.length > 0) addNotes(this.notes, command, args, touched, view.expiryMs);
   }
 
   /** Puts back what was collected before the command was paused. */

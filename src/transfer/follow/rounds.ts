@@ -73,7 +73,8 @@ export class RoundsFollower {
     const { server, dispatcher } = this.world;
     const { env } = server;
     const stream = new LocalStream(server, dispatcher);
-    const options = { replaces: true, tell: (what: string) => env.log.warn(what) };
+    stream.client.isSource = true;
+    const options = { replaces: true, isOfSource: true, tell: (what: string) => env.log.warn(what) };
     const sink = new RowCommands({ stream, env, options, format: () => COMMON });
     for (const code of await remoteLibraries(source)) await sink.library(code);
     const databases = new Set(await databasesOf(source));

@@ -235,6 +235,7 @@ export class ShardFollower {
     const reader = new AofReader(window);
     const { server, dispatcher } = this.world;
     const stream = new LocalStream(server, dispatcher);
+    stream.client.isSource = true;
     const base = this.applied;
     let drainedMs = this.world.nowMs();
     const drain = async (): Promise<void> => {

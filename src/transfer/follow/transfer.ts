@@ -110,6 +110,7 @@ export class Transfer implements TransferControl {
     const isPartial = this.shards.some(({ phase }) => phase === 'loading') || (this.isFlushed && !this.isWhole);
     await this.end(!isPartial);
     this.removeState();
+    this.parts.server.following.setHere(false);
     if (isPartial) {
       log.warn('REPLICAOF NO ONE came before the data were complete: what had come is deleted');
       await this.clear(undefined);
@@ -173,6 +174,7 @@ export class Transfer implements TransferControl {
     const address = this.addressOf(host, port);
     // Writes of clients are refused from now on, whether the source answers or not.
     this.source = address;
+    this.parts.server.following.setHere(true);
     this.isFlushed = isPartial;
     const { env } = this.parts.server;
     for (;;) {
@@ -189,6 +191,7 @@ export class Transfer implements TransferControl {
 
   private open(address: ServerAddress, masters: readonly ClusterShard[], places: NonNullable<Saved['places']>): void {
     this.source = address;
+    this.parts.server.following.setHere(true);
     const { disk } = this.parts.server.env;
     disk.makeDirectory(this.world.directory);
     // Of a run that has crashed.
@@ -238,7 +241,7 @@ export class Transfer implements TransferControl {
     const { source: followed } = this;
     if (followed !== undefined) this.writeState({ host: followed.host, port: followed.port, isPartial: true });
     await this.clear(isFirst ? undefined : own);
-    const options: RowOptions = { replaces: true, tell: (what) => log.warn(what) };
+    const options: RowOptions = { replaces: true, isOfSource: true, tell: (what) => log.warn(what) };
     const importing: { current?: FileImport } = {};
     const sink = localSink(this.parts, options, { format: () => importing.current?.format ?? COMMON, isNew: false });
     importing.current = new FileImport({ disk, sink, filter: EVERYTHING, tell: options.tell, advance });
@@ -255,6 +258,7 @@ export class Transfer implements TransferControl {
   private async clear(own: ClusterShard | undefined): Promise<void> {
     const { server, dispatcher } = this.parts;
     const stream = new LocalStream(server, dispatcher);
+    stream.client.isSource = true;
     const run = async (words: readonly (string | Uint8Array)[]): Promise<void> => {
       const all = wordsOf(words);
       const { error } = await outcomeOf(stream, 0, all);
