@@ -14,8 +14,10 @@
  * - A turn runs only on rows that have all entries before it, and is proposed only on top of them: if the journal has one
  *   that is not known to be chosen, it is proposed again first.
  * - Nobody is answered before the entry is chosen.
+ * - A transaction neither reads nor changes a row that another one has locked.
  */
 
+import { assert } from '../../assert.ts';
 import { pushAll, unshiftAll } from '../../arrays.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
@@ -286,7 +288,9 @@ export class JournalWriter {
     const { world } = this;
     const writes = new Map<RowName, Uint8Array | undefined>();
     for (const [row, state] of this.transactAll(turn)) {
-      writes.set(row, state === undefined ? undefined : stamped(state, world.held(row)?.value, ballot));
+      const before = world.held(row)?.value;
+      assert(!isLockedState(before), 'a transaction in a journal changes no row that another one has locked');
+      writes.set(row, state === undefined ? undefined : stamped(state, before, ballot));
     }
     const byRow = new Map<RowName, JournaledChange[]>();
     for (const change of turn.changes) {

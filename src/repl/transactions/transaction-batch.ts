@@ -72,7 +72,8 @@ export class TransactionBatch {
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
       if (written.has(row)) return { value: written.get(row) };
-      return states.has(row) ? { value: states.get(row) } : guess(row);
+      // In a journal, a watched row may be locked by another transaction. A body that overwrote it would remove that lock.
+      return states.has(row) && !isLockedState(states.get(row)) ? { value: states.get(row) } : guess(row);
     };
     const untilMs = world.nowMs() + MOST_MS;
     let bytes = 0;
@@ -148,10 +149,9 @@ function partOf(member: TransactionRun, states: States, now: Guess): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
   for (const row of member.rows.keys()) {
     if (!states.has(row)) continue;
-    const state = now(row)?.value;
-    // It was not locked for this batch: the slot has a journal (journal/journal-writer.ts).
-    if (isLockedState(state)) return 'alone';
-    own.set(row, state);
+    // Another transaction has locked the row. That happens only in a journal (journal/journal-writer.ts).
+    if (isLockedState(states.get(row))) return 'alone';
+    own.set(row, now(row)?.value);
   }
   try {
     const ran = member.body(own, now);
