@@ -9,6 +9,7 @@ export class AbleMembers {
   /** undefined: no answer. */
   private readonly ask: (to: MemberId) => Promise<Uint8Array | undefined>;
   private readonly able = new Set<string>();
+  private readonly greeted = new Set<string>();
   private readonly greetings = new Map<string, Promise<void>>();
 
   constructor(view: ClusterView, ask: AbleMembers['ask']) {
@@ -23,6 +24,17 @@ export class AbleMembers {
     return false;
   }
 
+  /**
+   * Tells whether the member knows it, after waiting for the answer to the first greeting on this connection. A member that
+   * has left that one unanswered is not waited for again.
+   */
+  whenKnown(member: MemberId, told: (isAble: boolean) => void): void {
+    const name = this.view.nameOf(member);
+    const isAble = this.knows(member);
+    if (isAble || this.greeted.has(name)) told(isAble);
+    else void this.greet(member).then(() => told(this.able.has(name)));
+  }
+
   async allKnow(owners: Owners): Promise<boolean> {
     const all = distinctOwners(owners);
     const unknown = all.filter((id) => !this.knows(id));
@@ -33,6 +45,7 @@ export class AbleMembers {
   /** The connection to this member has ended, or there is one again: it may have come back in another release. `asksNow`: else when it is needed. */
   met(name: string, asksNow: boolean): void {
     this.able.delete(name);
+    this.greeted.delete(name);
     const member = this.view.topology?.members.find(({ identity }) => identity === name)?.id;
     if (asksNow && member !== undefined) void this.greet(member);
   }
@@ -43,6 +56,7 @@ export class AbleMembers {
     if (greeting === undefined) {
       greeting = this.ask(member).then((answer) => {
         this.greetings.delete(name);
+        this.greeted.add(name);
         if (answer !== undefined) this.able.add(name);
       });
       this.greetings.set(name, greeting);

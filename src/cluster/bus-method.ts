@@ -54,6 +54,8 @@ export const busMethod = {
   JOURNAL: 37,
   /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
   TAKES_DIRECT: 38,
+  /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/coordinator/parked-writes.ts */
+  TAKES_EVENTUAL: 39,
 } as const;
 
 /** Method of a normal answer. */

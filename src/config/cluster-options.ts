@@ -181,6 +181,13 @@ export const clusterOptions = {
     change: 'live',
     summary: 'this node makes short changes of its keys itself; no: it sends all to the coordinator of the key',
   }),
+  'cluster-journals': choice({
+    initial: 'all',
+    choices: ['no', 'slot', 'all'],
+    change: 'live',
+    summary:
+      'the journals that this node opens to speed up frequent transactions: none, those of one slot, or all kinds',
+  }),
   replicas: integer({
     initial: 3,
     min: 1,

@@ -18,9 +18,10 @@ import { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { Forwarder } from '../repl/coordinator/forward.ts';
 import { Hints } from '../repl/coordinator/hints.ts';
 import { Ledger } from '../repl/coordinator/ledger.ts';
-import { LevelRun } from '../repl/coordinator/level-run.ts';
+import { type Deliver, LevelRun } from '../repl/coordinator/level-run.ts';
 import type { KeepHint } from '../repl/coordinator/missed-writes.ts';
 import { NewOwners } from '../repl/coordinator/new-owners.ts';
+import { ParkedWrites } from '../repl/coordinator/parked-writes.ts';
 import { ClusterExpiry } from '../repl/owner/cluster-expiry.ts';
 import { Owner } from '../repl/owner/owner.ts';
 import { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
@@ -77,6 +78,7 @@ export class ClusterRows {
   readonly hints: Hints;
   readonly coordinator: Coordinator;
   readonly repair: NodeRepair;
+  readonly parked: ParkedWrites;
   /** Answers the requests of other coordinators. */
   readonly endpoint: OwnerEndpoint;
   readonly expiry: ClusterExpiry;
@@ -95,6 +97,7 @@ export class ClusterRows {
     this.hints = this.newHints();
     this.coordinator = this.newCoordinator();
     this.repair = this.newRepair();
+    this.parked = this.newParked();
     this.endpoint = this.newEndpoint();
     this.expiry = this.newExpiry();
     this.levelRun = this.newLevelRun();
@@ -159,11 +162,18 @@ export class ClusterRows {
     });
   }
 
+  private newParked(): ParkedWrites {
+    const { env, identity, keeper } = this.options;
+    const { owner, hints, keepHint } = this;
+    return new ParkedWrites({ timers: env.timers, view: keeper, clock: identity.hlc, owner, hints, keepHint });
+  }
+
   private newEndpoint(): OwnerEndpoint {
     const { env, engine, keeper, state } = this.options;
     return new OwnerEndpoint({
       env,
       owner: this.owner,
+      parked: this.parked,
       store: engine,
       state,
       view: keeper,
@@ -197,12 +207,19 @@ export class ClusterRows {
 
   // --- changes that it coordinates ---------------------------------------------------------------------------------
 
+  /** Tracks which members answer this method, which stands for a part of the protocol that earlier releases lack. */
+  private membersWith(method: number): AbleMembers {
+    const { bus, calls, keeper } = this.options;
+    const greeting = { method, payload: EMPTY };
+    const able = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
+    bus.onHealth((name) => able.met(name, false));
+    calls.serve(method, (_arrival, answer) => answer(EMPTY));
+    return able;
+  }
+
   private newCoordinator(): Coordinator {
-    const { bus, calls, config, env, identity, keeper } = this.options;
-    const greeting = { method: busMethod.TAKES_DIRECT, payload: EMPTY };
-    const direct = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
-    bus.onHealth((name) => direct.met(name, false));
-    calls.serve(busMethod.TAKES_DIRECT, (_arrival, answer) => answer(EMPTY));
+    const { bus, config, env, identity, keeper } = this.options;
+    const direct = this.membersWith(busMethod.TAKES_DIRECT);
     return new Coordinator({
       env,
       view: keeper,
@@ -230,10 +247,26 @@ export class ClusterRows {
       ledger: this.ledger,
       onWrite: () => this.repair.weakWrites.announce(),
       hasNewOwner: (slot) => newOwners.has(slot),
+      deliver: this.newEventualDelivery(),
       keepHint: this.keepHint,
       whenKept: (run) => this.owner.whenDurable(engine.lastSequence, run),
       centreOf: (id) => keeper.topology?.members.find((member) => member.id === id)?.dataCentre ?? '',
     });
+  }
+
+  /** Sends a request below quorum. A member of an earlier release gets it as an ordinary request. */
+  private newEventualDelivery(): Deliver {
+    const { coordinator, parked } = this;
+    const { keeper } = this.options;
+    const able = this.membersWith(busMethod.TAKES_EVENTUAL);
+    return (to, request, answered) => {
+      if (to === keeper.self && parked.concerns(request)) parked.ask(request, keeper.epoch, answered);
+      else {
+        able.whenKnown(to, (isAble) => {
+          coordinator.deliver(to, isAble ? request : { ...request, isEventual: false }, priority.CLIENT, answered);
+        });
+      }
+    };
   }
 
   private newForwarder(): Forwarder {

@@ -394,9 +394,11 @@ export class NodeCluster {
   /** Transactions on rows of one slot. */
   private newJournals(): Journals {
     const { calls, coordinator, keeper, news, owner, rows } = this;
-    const { env } = this.options;
+    const { config, env } = this.options;
     const journals = new Journals({
       env,
+      isAllowed: ({ isWide }) =>
+        config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
       view: keeper,
       coordinator,
       owner,

@@ -152,6 +152,11 @@ export class Hints {
     return isKept;
   }
 
+  /** The version of the loose hint that is kept for this target and row, if there is one. */
+  looseVersion(target: MemberId, row: RowName): Version | undefined {
+    return this.core.looseVersion(target, row);
+  }
+
   /** Hints kept for a target. */
   count(target: MemberId): number {
     return this.core.count(target);
@@ -302,7 +307,7 @@ export class Hints {
   }
 
   /** Reads a stored hint; `then` gets undefined if there is none. */
-  private read(target: MemberId, row: RowName, then: (stored: StoredHint | 'refused' | undefined) => void): void {
+  read(target: MemberId, row: RowName, then: (stored: StoredHint | 'refused' | undefined) => void): void {
     const key = keyOf(target, row);
     const { found } = this;
     let outcome;
@@ -398,7 +403,7 @@ export class Hints {
   }
 }
 
-interface StoredHint {
+export interface StoredHint {
   readonly version: Version;
   readonly state: Uint8Array | undefined;
   readonly loose: boolean;

@@ -23,14 +23,22 @@ import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env, type Timer } from '../../env.ts';
 import type { Coordinator, ReadFailure } from './coordinator.ts';
 import type { CoordinatorView } from './coordinator-world.ts';
-import { modifiedOf } from './given-rows.ts';
+import { HolderRun } from './holder-run.ts';
 import type { Hlc } from '../register/hlc.ts';
 import type { Ledger } from './ledger.ts';
 import { centresOf, type Level, levelText } from './level.ts';
 import type { KeepHint } from './missed-writes.ts';
-import { slotOfRow, type AcceptRequest, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
+import type { Answered } from './owner-asks.ts';
+import {
+  slotOfRow,
+  type AcceptRequest,
+  type OwnerAnswer,
+  type OwnerRequest,
+  type RowName,
+} from '../register/owner-message.ts';
 import { tallyOf, type Tally } from '../register/quorum.ts';
 import { type ElementsSent, type ReadDone, readOutcome } from './row-tasks.ts';
+import { RETRY_MS, type Run, WRITE_PHASE_MS } from './timed-run.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 
 /** Reads, writes and confirmations under way; more are refused before anything is sent. */
@@ -39,14 +47,8 @@ const MAX_LEVEL_RUNS = 100_000;
 /** How often timeouts are checked while anything is under way. */
 const TICK_MS = 4;
 
-/** Wait before owners are asked again. */
-const RETRY_MS = 10;
-
 /** A write gives up after meeting promises this often: another coordinator is at work on the row. */
 const MAX_TRIES = 8;
-
-/** How long a write waits for an owner before it counts as out of reach. */
-const WRITE_PHASE_MS = 1_000;
 
 export interface WriteTask {
   /** The state to write under this version. May be called again with a higher one. */
@@ -56,14 +58,7 @@ export interface WriteTask {
   failed(reason: ReadFailure | 'uncertain'): void;
 }
 
-/** Something that waits for a time. */
-interface Run {
-  readonly deadlineMs: number;
-  dueMs: number;
-  /** `dueMs` has come. */
-  wake(nowMs: number): void;
-  isOver: boolean;
-}
+export type Deliver = (to: MemberId, request: OwnerRequest<Uint8Array>, answered: Answered) => void;
 
 export interface LevelOptions {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -78,6 +73,8 @@ export interface LevelOptions {
   hasNewOwner?(slot: number): boolean;
   /** Hears of each write (weak-writes.ts). */
   readonly onWrite?: () => void;
+  /** Sends a request to an owner. The default is `Coordinator.deliver`. */
+  readonly deliver?: Deliver;
   readonly keepHint?: KeepHint;
   /** Calls `run` once all hints that were kept are durable. Required with `keepHint`. */
   whenKept?(run: () => void): void;
@@ -89,6 +86,7 @@ export class LevelRun {
   readonly hlc: Hlc;
   readonly actor: number;
   readonly ledger: Ledger;
+  readonly deliver: Deliver;
   readonly keepHint: KeepHint | undefined;
   readonly whenKept: (run: () => void) => void;
   readonly hasNewOwner: (slot: number) => boolean;
@@ -107,6 +105,8 @@ export class LevelRun {
     this.hlc = options.hlc;
     this.actor = options.actor;
     this.ledger = options.ledger;
+    this.deliver =
+      options.deliver ?? ((to, request, answered) => this.coordinator.deliver(to, request, priority.CLIENT, answered));
     this.keepHint = options.keepHint;
     this.onWrite = options.onWrite;
     this.whenKept = (run) => options.whenKept?.(run);
@@ -295,12 +295,12 @@ class ReadRun implements Run {
   }
 
   private askUpTo(count: number): void {
-    const { host, row, round } = this;
+    const { host, row, round, level, tally } = this;
     while (this.asked < count && !this.isOver && round === this.round) {
       const to = this.ranked[this.asked++] as MemberId;
-      const isAlone = this.level.isEnoughToRead(this.tally, this.tally.bitOf(host.view.self), host.centres);
-      const request = { kind: 'read', row, digest: false, byReference: this.elements === 'none', isAlone } as const;
-      host.coordinator.deliver(to, request, priority.CLIENT, (answer) => {
+      const isAlone = level.takesAnyCopy === true || level.isEnoughToRead(tally, tally.bitOf(to), host.centres);
+      const byReference = this.elements === 'none';
+      host.deliver(to, { kind: 'read', row, digest: false, byReference, isEventual: true, isAlone }, (answer) => {
         if (!this.isOver && round === this.round) this.take(to, answer);
       });
     }
@@ -416,14 +416,16 @@ class WriteRun implements Run {
       ballot,
       value: this.task.stateFor(ballot),
       next: ballot,
-      isAlone: this.level.isEnoughToWrite(this.tally, this.tally.bitOf(host.view.self), host.centres),
+      isEventual: true,
+      isAlone: this.tally.members.every((to) =>
+        this.level.isEnoughToWrite(this.tally, this.tally.bitOf(to), host.centres),
+      ),
     };
     this.request = request;
     this.dueMs = Math.min(this.deadlineMs, host.nowMs() + WRITE_PHASE_MS);
     for (const to of this.tally.members) {
-      if (host.view.isHealthy(to)) {
-        host.coordinator.deliver(to, request, priority.CLIENT, (answer) => this.take(to, request, answer));
-      } else this.take(to, request, { kind: 'unsent' });
+      if (host.view.isHealthy(to)) host.deliver(to, request, (answer) => this.take(to, request, answer));
+      else this.take(to, request, { kind: 'unsent' });
     }
   }
 
@@ -521,79 +523,5 @@ class WriteRun implements Run {
     const silent = ~(this.written | this.refused | this.missed);
     const mayStand = this.touched !== 0 || !tally.isAll(~silent);
     this.task.failed(mayStand ? 'uncertain' : 'no-quorum');
-  }
-}
-
-class HolderRun implements Run {
-  readonly deadlineMs: number;
-  dueMs = Number.POSITIVE_INFINITY;
-  isOver = false;
-  private readonly host: LevelRun;
-  private readonly row: RowName;
-  private readonly version: Version;
-  private readonly tell: (mask: number, isLast: boolean) => boolean;
-  private mask = 0;
-  private open = 0;
-
-  constructor(
-    host: LevelRun,
-    row: RowName,
-    version: Version,
-    deadlineMs: number,
-    tell: (mask: number, isLast: boolean) => boolean,
-  ) {
-    this.host = host;
-    this.row = row;
-    this.version = version;
-    this.deadlineMs = deadlineMs;
-    this.tell = tell;
-  }
-
-  start(): void {
-    this.host.begin(this);
-    this.ask();
-  }
-
-  wake(nowMs: number): void {
-    if (nowMs < this.deadlineMs) this.ask();
-    else if (!this.isOver) {
-      this.host.end(this);
-      this.tell(this.mask, true);
-    }
-  }
-
-  private ask(): void {
-    const { host, row } = this;
-    const tally = tallyOf(host.view.owners(slotOfRow(row)));
-    this.dueMs = Math.min(this.deadlineMs, host.nowMs() + WRITE_PHASE_MS);
-    this.open = 0;
-    for (const to of tally.members) if ((this.mask & tally.bitOf(to)) === 0) this.open++;
-    for (const to of tally.members) {
-      if ((this.mask & tally.bitOf(to)) !== 0) continue;
-      host.coordinator.deliver(to, { kind: 'read', row, digest: true }, priority.CLIENT, (answer) => {
-        if (this.isOver || answer.kind !== 'held') this.answered(0);
-        else if (compareVersions(answer.version, this.version) >= 0) this.answered(tally.bitOf(to));
-        else this.askWhenModified(to, tally.bitOf(to));
-      });
-    }
-    if (this.open === 0 && !this.isOver && this.tell(this.mask, false)) host.end(this);
-  }
-
-  /** The row's version may be a ballot that is older than the change: then its state tells when it was changed. */
-  private askWhenModified(to: MemberId, bit: number): void {
-    const { host, row } = this;
-    host.coordinator.deliver(to, { kind: 'read', row, digest: false, byReference: true }, priority.CLIENT, (answer) => {
-      const holds = answer.kind === 'held' && compareVersions(modifiedOf(answer.value), this.version) >= 0;
-      this.answered(holds ? bit : 0);
-    });
-  }
-
-  /** `bit`: of the owner, if it has the version. */
-  private answered(bit: number): void {
-    const { host } = this;
-    this.mask |= bit;
-    if (--this.open > 0 || this.isOver) return;
-    if (this.tell(this.mask, false)) host.end(this);
-    else this.dueMs = Math.min(this.deadlineMs, host.nowMs() + RETRY_MS);
   }
 }

@@ -72,6 +72,8 @@ export interface JournalsOptions {
   readonly coordinator: Coordinator;
   readonly owner: Owner;
   readonly trees: HashTrees;
+  /** Whether `cluster-journals` allows a journal of this span. */
+  isAllowed(span: Span): boolean;
   /** Settles when the hashes of the slot's rows are known, or cannot be. */
   know(slot: number): Promise<void>;
   /** Whether this node coordinates the slot. */
@@ -329,10 +331,11 @@ export class Journals implements RowJournals {
     await this.closeOwn(span.home);
   }
 
-  private mayOpen({ home }: Span, { incoming }: Owners): boolean {
-    const { owner, view, coordinator } = this.options;
+  private mayOpen(span: Span, { incoming }: Owners): boolean {
+    const { owner, view, coordinator, isAllowed } = this.options;
+    const { home } = span;
     if (this.isFinishing || incoming.length > 0 || !owner.owns(home) || !view.isShared) return false;
-    return coordinator.mayCoordinate(home);
+    return isAllowed(span) && coordinator.mayCoordinate(home);
   }
 
   /** From now on changes of the span's rows wait here; undefined: some have a journal here. */
@@ -423,7 +426,7 @@ export class Journals implements RowJournals {
         this.demand.rest(span, LONGEST_REST_MS, nowMs);
         return true;
       }
-      return nowMs - writer.usedMs > IDLE_MS;
+      return nowMs - writer.usedMs > IDLE_MS || !this.options.isAllowed(span);
     });
   }
 

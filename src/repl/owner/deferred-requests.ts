@@ -130,7 +130,8 @@ export class DeferredRequests {
       if (group === undefined) this.until(request, epoch, answer, journals.load(slot));
       return true;
     }
-    if (journals.isFree(slot) || (request.kind === 'read' && !journals.isPending(slot, row))) return false;
+    if (journals.isFree(slot)) return false;
+    if (request.kind === 'read' && (request.skipsPending === true || !journals.isPending(slot, row))) return false;
     // It will be refused in any case: whoever asks must not wait for that.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
     if (group !== undefined) return true;
@@ -146,7 +147,7 @@ export class DeferredRequests {
     };
     const waiter = { again: () => this.takeUp(kept, epoch, answer), giveUp };
     if (request.kind === 'read') journals.waitForRows(slot, waiter);
-    else journals.waitForEnd(slot, waiter, request.kind === 'accept');
+    else journals.waitForEnd(slot, waiter, request.kind === 'accept' && request.isEventual !== true);
     return true;
   }
 

@@ -22,6 +22,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Env } from '../../env.ts';
+import type { ParkedWrites } from '../coordinator/parked-writes.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { ACCEPTED_BYTES, decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
@@ -47,6 +48,8 @@ const MAX_LISTS = 64;
 export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly owner: Owner;
+  /** Serves requests below quorum that the owner might keep waiting. */
+  readonly parked?: Pick<ParkedWrites, 'concerns' | 'ask'>;
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: ClusterView;
@@ -60,6 +63,7 @@ export type Failed = { readonly failed: string };
 export class OwnerEndpoint {
   private readonly env: OwnerEndpointOptions['env'];
   private readonly owner: Owner;
+  private readonly parked: OwnerEndpointOptions['parked'];
   private readonly store: Store;
   private readonly state: KeyspaceState;
   private readonly view: ClusterView;
@@ -69,6 +73,7 @@ export class OwnerEndpoint {
   constructor(options: OwnerEndpointOptions) {
     this.env = options.env;
     this.owner = options.owner;
+    this.parked = options.parked;
     this.store = options.store;
     this.state = options.state;
     this.view = options.view;
@@ -114,8 +119,13 @@ export class OwnerEndpoint {
     const group = { sequence: 0 };
     try {
       const plain = owner.answerPlain(payload, 0, payload.length, epoch, group);
-      if (plain !== undefined) owner.whenDurable(group.sequence, () => answer(plain));
-      else owner.ask(decodeRequest(payload), epoch, (told) => answer(bytesOf(told)));
+      if (plain !== undefined) {
+        owner.whenDurable(group.sequence, () => answer(plain));
+        return;
+      }
+      const request = decodeRequest(payload);
+      const asked = this.parked?.concerns(request) === true ? this.parked : owner;
+      asked.ask(request, epoch, (told) => answer(bytesOf(told)));
     } catch (error) {
       this.fail(arrival, answer, error);
     }
@@ -143,8 +153,9 @@ export class OwnerEndpoint {
           continue;
         }
         const request = decodeRequest(payload, start, end);
-        const answer = owner.answerNow(request, epoch, group);
-        if (answer === undefined) owner.ask(request, epoch, (late) => batch.answer(place, bytesOf(late)));
+        const asked = this.parked?.concerns(request) === true ? this.parked : owner;
+        const answer = asked === owner ? owner.answerNow(request, epoch, group) : undefined;
+        if (answer === undefined) asked.ask(request, epoch, (late) => batch.answer(place, bytesOf(late)));
         else told[place] = bytesOf(answer);
       } catch (error) {
         this.fail(arrival, (text, method) => batch.answer(place, text, method), error);

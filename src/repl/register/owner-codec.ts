@@ -7,6 +7,7 @@
  *   2 accept    version ballot | version next | u8 has a state | state
  *   3 read      u8: 0 whole, 1 digest, 2 by reference
  *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method TAKES_DIRECT)
+ *   An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind, for nodes that know that (method TAKES_EVENTUAL).
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted
  *   3 held      version | u8 has a state | state          4 conflict  version max | version held
@@ -29,6 +30,8 @@ import { writeStamp } from '../rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from './version.ts';
 
 const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3, DIRECT: 4 } as const;
+const kindFlag = { EVENTUAL: 0x40, ALONE: 0x80 } as const;
+const KIND_MASK = 0x3f;
 const answerKind = { PROMISED: 1, ACCEPTED: 2, HELD: 3, CONFLICT: 4, STALE: 5, UNABLE: 6, NEED: 7 } as const;
 
 /** Append-only: a reason is encoded as its index. */
@@ -57,13 +60,18 @@ export function encodeRequest(request: OwnerRequest<Uint8Array>): Uint8Array {
       return bytes;
     }
     case 'read': {
-      const bytes = begin(requestKind.READ, request.row, 1);
+      const bytes = begin(requestKind.READ | flagsOf(request), request.row, 1);
       bytes[at] = request.digest ? 1 : request.byReference === true ? 2 : 0;
       return bytes;
     }
     default:
       return unreachable(request);
   }
+}
+
+function flagsOf({ isEventual, isAlone }: OwnerRequest<Uint8Array>): number {
+  if (isEventual !== true) return 0;
+  return isAlone === true ? kindFlag.EVENTUAL | kindFlag.ALONE : kindFlag.EVENTUAL;
 }
 
 function begin(kind: number, row: RowName, more: number): Uint8Array {
@@ -98,7 +106,8 @@ export function acceptLength(row: RowName, value: Uint8Array | undefined): numbe
 /** Writes an ACCEPT to bytes[start…], and returns where it ends. Requires: there is room. */
 export function writeAccept(bytes: Uint8Array, start: number, request: AcceptRequest<Uint8Array>): number {
   const { value, builtOn } = request;
-  const at = writeStart(bytes, start, builtOn === undefined ? requestKind.ACCEPT : requestKind.DIRECT, request.row);
+  const kind = builtOn === undefined ? requestKind.ACCEPT | flagsOf(request) : requestKind.DIRECT;
+  const at = writeStart(bytes, start, kind, request.row);
   writeVersion(bytes, at, request.ballot);
   writeVersion(bytes, at + VERSION_BYTES, builtOn ?? request.next);
   writeState(bytes, at + 2 * VERSION_BYTES, value);
@@ -107,13 +116,22 @@ export function writeAccept(bytes: Uint8Array, start: number, request: AcceptReq
 
 /** The request in payload[start, end); its state is a view into `payload`. Throws `DamagedError`. */
 export function decodeRequest(payload: Uint8Array, start = 0, end = payload.length): OwnerRequest<Uint8Array> {
+  const request = decodeFields(payload, start, end);
+  const flags = (payload[start] as number) & ~KIND_MASK;
+  if (flags === 0) return request;
+  const kind = (payload[start] as number) & KIND_MASK;
+  expect((flags & kindFlag.EVENTUAL) !== 0 && (kind === requestKind.ACCEPT || kind === requestKind.READ));
+  return { isEventual: true, isAlone: (flags & kindFlag.ALONE) !== 0, ...request };
+}
+
+function decodeFields(payload: Uint8Array, start: number, end: number): OwnerRequest<Uint8Array> {
   if (end - start < NAME_AT + MIN_NAME_BYTES) throw new DamagedError('a request without a row');
   const nameAt = start + NAME_AT;
   const at = nameAt + readU32(payload, start + 1);
   const left = end - at;
   if (at < nameAt + MIN_NAME_BYTES || left < 0) throw new DamagedError('a request with half a row’s name');
   const row = latin1(payload, nameAt, at);
-  const kind: number = payload[start] as number;
+  const kind: number = (payload[start] as number) & KIND_MASK;
   switch (kind) {
     case requestKind.PREPARE:
       expect(left === 2 * VERSION_BYTES);
@@ -174,7 +192,8 @@ export class AcceptPlaces {
 /** Sets `places` if payload[start, end) is an ACCEPT with a state; false: it is something else, or damaged. */
 export function findAccept(payload: Uint8Array, start: number, end: number, places: AcceptPlaces): boolean {
   const isDirect = payload[start] === requestKind.DIRECT;
-  if (end - start < NAME_AT + MIN_NAME_BYTES || (!isDirect && payload[start] !== requestKind.ACCEPT)) return false;
+  const isAccept = ((payload[start] as number) & KIND_MASK) === requestKind.ACCEPT;
+  if (end - start < NAME_AT + MIN_NAME_BYTES || (!isDirect && !isAccept)) return false;
   const nameStart = start + NAME_AT;
   const nameEnd = nameStart + readU32(payload, start + 1);
   const state = nameEnd + 2 * VERSION_BYTES + 1;

@@ -60,13 +60,15 @@ export function isSystemRow(row: RowName): boolean {
   return row.charCodeAt(2) === 0xff && !isMarkRow(row);
 }
 
-/** What requests of this node to itself may say besides; it is not sent. */
-interface OwnRequest {
-  /** The answer is no vote: it is enough by itself, at a level that needs one owner only. */
+/** What requests at levels other than `quorum` say in addition. Only members that answer TAKES_EVENTUAL are sent this. */
+interface LevelRequest {
+  /** The request is no part of a register's protocol, so it may park a write or see one (coordinator/parked-writes.ts). */
+  readonly isEventual?: boolean;
+  /** The answer is no vote: it is enough by itself, at a level that needs one owner only. Requires: `isEventual`. */
   readonly isAlone?: boolean;
 }
 
-export interface PrepareRequest extends OwnRequest {
+export interface PrepareRequest extends LevelRequest {
   readonly kind: 'prepare';
   readonly row: RowName;
   readonly ballot: Version;
@@ -74,7 +76,7 @@ export interface PrepareRequest extends OwnRequest {
   readonly have: Version;
 }
 
-export interface AcceptRequest<V> extends OwnRequest {
+export interface AcceptRequest<V> extends LevelRequest {
   readonly kind: 'accept';
   readonly row: RowName;
   readonly ballot: Version;
@@ -88,13 +90,15 @@ export interface AcceptRequest<V> extends OwnRequest {
   readonly builtOn?: Version | undefined;
 }
 
-export interface ReadRequest extends OwnRequest {
+export interface ReadRequest extends LevelRequest {
   readonly kind: 'read';
   readonly row: RowName;
   /** Only the version is wanted: a version has only one state. */
   readonly digest: boolean;
   /** A collection in cells is answered as a reference, without its elements (row-delta.ts). */
   readonly byReference?: boolean;
+  /** The read does not wait for a journal's pending entry. This is never sent to another node. */
+  readonly skipsPending?: boolean;
 }
 
 export type OwnerRequest<V> = PrepareRequest | AcceptRequest<V> | ReadRequest;

@@ -492,8 +492,8 @@ export const mutants = {
   readsPendingRows: {
     why: 'an owner shows the old state of a row whose new one may be chosen',
     file: 'repl/owner/deferred-requests.js',
-    find: "(request.kind === 'read' && !journals.isPending(slot, row))",
-    replace: "request.kind === 'read'",
+    find: '!journals.isPending(slot, row)',
+    replace: 'true',
     nodes: 3,
     swarm: {},
     schedule: 'untoldEntry',

@@ -1,0 +1,102 @@
+/** Reads and writes below quorum at a replica that has lost its majority while a journal is open, or while it recovers. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { must } from '../../../src/assert.ts';
+import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { clusterOf, rowOf } from './inside.ts';
+import { Stage } from './stage.ts';
+
+const KEY = '{a}key';
+const LEVELS = ['one', 'available', 'session'] as const;
+
+function hasJournal(stage: Stage, index: number): boolean {
+  const { journals } = must(clusterOf(must(stage.machines[index]?.node, 'it serves')), 'a cluster').owner;
+  return journals.writerOf(slotOfRow(rowOf(KEY))) !== undefined;
+}
+
+/** Runs transactions on KEY and `other` until all owners have a journal. Returns whether that happened. */
+async function openJournal(stage: Stage, other: string): Promise<boolean> {
+  const owners = stage.ownersOf(KEY);
+  for (let i = 0; i < 100; i++) {
+    assert.equal(await stage.ask(must(owners[0], 'an owner'), 'MSET', KEY, 'before', other, 'x'), '+OK');
+    if (owners.every((index) => hasJournal(stage, index))) return true;
+  }
+  return false;
+}
+
+async function expectWrites(stage: Stage, index: number): Promise<void> {
+  assert.equal(await stage.ask(index, 'KV.WITH', 'one', 'GET', KEY), '$before');
+  for (const level of LEVELS) {
+    assert.equal(await stage.ask(index, 'KV.WITH', level, 'SET', KEY, level), '+OK', level);
+    assert.equal(await stage.ask(index, 'KV.WITH', level, 'GET', KEY), `$${level}`);
+  }
+}
+
+async function expectAfterHealing(stage: Stage, value: string): Promise<void> {
+  for (const machine of stage.machines) machine.start();
+  await stage.loop.advance(15_000);
+  for (const index of stage.machines.keys()) assert.equal(await stage.ask(index, 'GET', KEY), value);
+}
+
+for (const [name, nodes, other] of [
+  ['a wide journal', 3, '{b}other'],
+  ['the journal of a slot', 3, '{a}other'],
+  ['the journal of a slot among five nodes', 5, '{a}other'],
+] as const) {
+  for (const survivor of [0, 1]) {
+    void test(`with ${name} open, weak levels are served by replica ${survivor} alone`, async () => {
+      const stage = await Stage.open({ nodes, seed: 70 + survivor });
+      const owners = stage.ownersOf(KEY);
+      const left = must(owners[survivor], 'an owner');
+      const asked = [...stage.machines.keys()].find((index) => !owners.includes(index)) ?? left;
+      assert.ok(await openJournal(stage, other));
+      // The last entry is still pending at a replica that is not the writer.
+      for (const index of owners) if (index !== left) stage.machines[index]?.end('killed');
+      await expectWrites(stage, asked);
+      // The writer closes its own copy of the journal. Any other replica needs a majority for that.
+      assert.equal(hasJournal(stage, left), survivor > 0);
+      assert.match((await stage.ask(asked, 'GET', KEY)) ?? '', /^-NOQUORUM/);
+      // The parked write is as durable as any other.
+      stage.machines[left]?.end('power cut');
+      stage.machines[left]?.start();
+      await stage.loop.advance(3_000);
+      assert.equal(await stage.ask(asked, 'KV.WITH', 'one', 'GET', KEY), '$session');
+      await expectAfterHealing(stage, '$session');
+      assert.deepEqual(stage.violations, []);
+    });
+  }
+}
+
+void test('a weak write to a key with a journal is seen at quorum at once while the majority is there', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 72 });
+  assert.ok(await openJournal(stage, '{b}other'));
+  assert.equal(await stage.ask(1, 'KV.WITH', 'available', 'SET', KEY, 'weak'), '+OK');
+  assert.equal(await stage.ask(2, 'GET', KEY), '$weak');
+});
+
+void test('a replica that recovers from a power loss alone takes writes at level one', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 73, appendfsync: 'everysec' });
+  for (const machine of stage.machines) machine.end('power cut');
+  stage.machines[0]?.start();
+  await stage.loop.advance(3_000);
+  assert.ok(stage.suspectSlots(0) > 0);
+  assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'SET', KEY, 'alone'), '+OK');
+  await expectAfterHealing(stage, '$alone');
+});
+
+void test('cluster-journals decides which journals are opened, and closes the others', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 74 });
+  const allow = async (which: string): Promise<void> => {
+    for (const index of [0, 1, 2])
+      assert.equal(await stage.ask(index, 'CONFIG', 'SET', 'cluster-journals', which), '+OK');
+  };
+  await allow('no');
+  assert.equal(await openJournal(stage, '{a}other'), false);
+  await allow('slot');
+  assert.equal(await openJournal(stage, '{b}other'), false);
+  assert.equal(await openJournal(stage, '{a}other'), true);
+  await allow('no');
+  await stage.loop.advance(3_500);
+  assert.equal(hasJournal(stage, 0), false);
+});
