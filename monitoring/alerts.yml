@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} takes no writes'
           what_to_do: 'Mostly a full disk: free space or add nodes. INFO, writes_refused has the reason.'
+      - alert: KvorumSourceLinkDown
+        expr: redis_master_link_up == 0 and on (instance) (kvorum_follow_error or kvorum_follow_stopped == 1)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} no longer follows {{ $labels.master_host }}:{{ $labels.master_port }}'
+          what_to_do: 'kvorum status names the error. Do not cut over until the link is up again.'
       - alert: KvorumDiskLow
         # As kvorum status: less than 1 GiB, or than a quarter of the data, may be gone after the next compaction.
         expr: >

@@ -8,6 +8,8 @@
  * ```
  */
 
+import { oneLine } from './one-line.ts';
+
 export type LogFormat = 'auto' | 'json' | 'legacy' | 'logfmt';
 
 /** What pino adds to each record: names the process or its machine, or stands at the beginning of the line. */
@@ -44,7 +46,7 @@ export function syslogEntry(json: string): { readonly severity: number; readonly
 
 function messageOf(record: LogRecord): string {
   // A line feed in the text would make a second entry of it.
-  const text = String(record['msg']).replaceAll('\n', String.raw`\n`);
+  const text = oneLine(String(record['msg']));
   return [text, ...pairsOf(fieldsOf(record))].join(' ');
 }
 
@@ -66,7 +68,7 @@ function textOf(value: unknown): string {
 }
 
 function quoted(text: string): string {
-  return /^[^\s"=\\]+$/.test(text) ? text : JSON.stringify(text);
+  return oneLine(/^[^\s"=\\\p{Cc}]+$/u.test(text) ? text : JSON.stringify(text));
 }
 
 /** `23 Dec 2026 21:47:46.406`, in the time zone of the machine. */

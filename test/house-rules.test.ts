@@ -32,7 +32,7 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Root files that every folder may import; the others belong to the program (`main.ts`). */
-const commonRoot = /^(?:env|arrays|assert|bytes|integer-text|recurring-text)\.ts$/;
+const commonRoot = /^(?:env|arrays|assert|bytes|integer-text|one-line|recurring-text)\.ts$/;
 
 const bannedModules = ['node:fs', 'node:fs/promises', 'node:net', 'node:tls', 'node:worker_threads', 'node:timers'];
 const bannedCalls =

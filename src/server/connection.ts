@@ -3,6 +3,7 @@
 import type { View } from '../repl/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { Client } from '../run/client.ts';
+import { modeFor } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, SYNTAX_ERROR, wrongArity } from '../commands/errors.ts';
 import { databaseAt } from '../commands/key-row.ts';
@@ -76,13 +77,14 @@ function hello(_view: View, args: Args, { client, server }: ServerContext): Repl
   if (options.name !== undefined) client.name = options.name;
   client.protocol = protocol;
   client.connection.setProtocol(protocol);
+  const mode = modeFor(server, client);
   return new MapReply([
     ['server', 'redis'],
     ['version', REDIS_VERSION],
     ['proto', protocol],
     ['id', client.id],
-    ['mode', 'standalone'],
-    ['role', 'master'],
+    ['mode', mode],
+    ...(mode === 'sentinel' ? [] : [['role', 'master'] as const]),
     ['modules', []],
   ]);
 }

@@ -5,15 +5,17 @@
 
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { typeOf } from '../run/client-list.ts';
+import type { Client } from '../run/client.ts';
 import { humanBytes, type InfoFields, percent, secondsOf } from './info-format.ts';
 import { topicKind } from '../run/pubsub/pubsub-topics.ts';
 import { REDIS_VERSION, type Server } from '../run/server-state.ts';
+import { modeFor } from './sentinel.ts';
 
 const SECONDS_A_DAY = 86_400;
 /** Redis's LRU clock: seconds, 24 bits. */
 const LRU_CLOCK_MASK = 0xff_ffff;
 
-export function serverFields(server: Server): InfoFields {
+export function serverFields(server: Server, client?: Client): InfoFields {
   const { config, machine, env } = server;
   const uptime = Math.floor((env.clock.wallMs() - server.startedMs) / 1000);
   return [
@@ -21,7 +23,7 @@ export function serverFields(server: Server): InfoFields {
     ['redis_git_sha1', '00000000'],
     ['redis_git_dirty', 0],
     ['redis_build_id', '0'],
-    ['redis_mode', 'standalone'],
+    ['redis_mode', modeFor(server, client)],
     ['os', machine.system],
     ['arch_bits', 64],
     ['monotonic_clock', 'libuv'],

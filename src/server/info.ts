@@ -2,6 +2,7 @@
 
 import type { View } from '../repl/rows/view.ts';
 import type { Args } from '../commands/args.ts';
+import { isAtSentinelPort, isReadyCheck, sentinelFields } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import type { Client } from '../run/client.ts';
 import { coverageOf } from '../run/cluster/shard.ts';
@@ -76,6 +77,7 @@ function wanted(args: Args): ReadonlySet<string> {
   const words = Array.from({ length: args.count - 1 }, (_, i) => args.text(i + 1).toLowerCase());
   const names = new Set<string>();
   for (const word of words.length === 0 ? ['default'] : words) {
+    if (word === 'all' || word === 'everything' || word === 'default') names.add('sentinel');
     if (word === 'all' || word === 'everything') for (const name of SECTIONS.keys()) names.add(name);
     else if (word === 'default') {
       for (const [name, section] of SECTIONS) if (section.isDefault) names.add(name);
@@ -87,15 +89,21 @@ function wanted(args: Args): ReadonlySet<string> {
 /** The reply of INFO to these words. */
 export function infoOf(server: Server, args: Args, client?: Client): string {
   const names = wanted(args);
-  return [...SECTIONS]
+  const texts = [...SECTIONS]
     .filter(([name]) => names.has(name))
-    .map(([, section]) => infoText(section.title, section.fields(server, client)))
-    .join('\r\n');
+    .map(([, section]) => infoText(section.title, section.fields(server, client)));
+  if (names.has('sentinel') && isAtSentinelPort(server, client)) {
+    texts.push(infoText('Sentinel', sentinelFields(server, client)));
+  }
+  return texts.join('\r\n');
 }
 
 function info(_view: View, args: Args, { client, server }: ServerContext): Reply {
-  if (args.count === 1) client.cluster.infoAt = client.commandsRun;
-  return new VerbatimReply('txt', infoOf(server, args, client));
+  const text = infoOf(server, args, client);
+  if (args.count > 1) return new VerbatimReply('txt', text);
+  const omitsRole = isReadyCheck(client);
+  client.cluster.infoAt = client.commandsRun;
+  return new VerbatimReply('txt', omitsRole ? text.replace('\nrole:master\r', '') : text);
 }
 
 export const infoCommands: readonly ServerCommand[] = [

@@ -8,6 +8,7 @@ import { sleep, messageOf } from '../env.ts';
 import type { View } from '../repl/rows/view.ts';
 import type { Client } from '../run/client.ts';
 import type { Server } from '../run/server-state.ts';
+import { isAtSentinelPort, sentinelRole } from './sentinel.ts';
 import type { ServerContext } from './server-command.ts';
 import { ADMIN, integerOf, type PlainRow, refusing, syntaxError } from './server-row.ts';
 
@@ -143,7 +144,8 @@ export const replicationRows: readonly PlainRow[] = [
     categories: ['admin', 'dangerous'],
     since: '2.8.12',
     summary: 'Master without replicas, or whom this node follows.',
-    run: (_view, _args, { server }) => server.transfer?.role() ?? ['master', 0, []],
+    run: (_view, _args, { server, client }) =>
+      isAtSentinelPort(server, client) ? sentinelRole(server) : (server.transfer?.role() ?? ['master', 0, []]),
   },
   {
     name: 'replicaof',

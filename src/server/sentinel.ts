@@ -2,10 +2,11 @@
  * SENTINEL: for clients that ask a Sentinel where the master is. Every node is a master here, so each connection is sent
  * to one that is reachable; different connections to different ones, and each always to the same as long as it lives.
  *
- * When a member is lost, `+switch-master` tells subscribers to ask again.
+ * The other nodes are named as its replicas, for applications that read from replicas. When a member is lost, `+switch-master` tells subscribers to ask again.
  */
 
 import { utf8 } from '../bytes.ts';
+import { formatHostPort } from '../config/cluster-options.ts';
 import type { Timer } from '../env.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -14,6 +15,7 @@ import type { View } from '../repl/rows/view.ts';
 import type { Client } from '../run/client.ts';
 import { topicKind } from '../run/pubsub/pubsub-topics.ts';
 import type { Server } from '../run/server-state.ts';
+import type { InfoFields } from './info-format.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { container, plainRow } from './server-row.ts';
 
@@ -51,6 +53,13 @@ function chosen(server: Server, client: Client): Place {
   return all[client.id % all.length] as Place;
 }
 
+/** The nodes besides this client's master. If none of them is healthy, the master itself serves the reads. */
+function replicasFor(server: Server, client: Client): Place[] {
+  const master = chosen(server, client);
+  const others = placesFor(server, client).filter(({ id }) => id !== master.id);
+  return others.some(({ isHealthy }) => isHealthy) ? others : [...others, master];
+}
+
 function nameOf(server: Server): string {
   return server.config.get('sentinel-master-name');
 }
@@ -79,7 +88,7 @@ function masterFields(server: Server, client: Client): Reply {
     ['role-reported', 'master'],
     ['role-reported-time', 0],
     ['config-epoch', server.cluster?.topology?.epoch ?? 0],
-    ['num-slaves', 0],
+    ['num-slaves', replicasFor(server, client).length],
     ['num-other-sentinels', others],
     ['quorum', Math.floor((others + 1) / 2) + 1],
     ['failover-timeout', 0],
@@ -89,6 +98,36 @@ function masterFields(server: Server, client: Client): Reply {
 
 function describe(fields: readonly (readonly [string, string | number])[]): Reply {
   return new MapReply(fields.map(([name, value]) => [name, String(value)] as const));
+}
+
+function replicas(_view: View, args: Args, { server, client }: ServerContext): Reply {
+  checkName(args, server);
+  const master = chosen(server, client);
+  return replicasFor(server, client).map(({ id, host, port, isHealthy }) =>
+    describe([
+      ['name', formatHostPort({ host, port })],
+      ['ip', host],
+      ['port', port],
+      ['runid', id],
+      ['flags', isHealthy ? 'slave' : 's_down,slave,disconnected'],
+      ['link-pending-commands', 0],
+      ['link-refcount', 1],
+      ['last-ping-sent', 0],
+      ['last-ok-ping-reply', 0],
+      ['last-ping-reply', 0],
+      ['down-after-milliseconds', 2000],
+      ['info-refresh', 0],
+      ['role-reported', 'slave'],
+      ['role-reported-time', 0],
+      ['master-link-down-time', 0],
+      ['master-link-status', isHealthy ? 'ok' : 'err'],
+      ['master-host', master.host],
+      ['master-port', master.port],
+      ['slave-priority', 100],
+      ['slave-repl-offset', 0],
+      ['replica-announced', 1],
+    ]),
+  );
 }
 
 function sentinels(_view: View, args: Args, { server, client }: ServerContext): Reply {
@@ -127,6 +166,49 @@ function checkQuorum(_view: View, args: Args, { server, client }: ServerContext)
   throw new CommandError(`NOQUORUM ${healthy} usable Sentinels. Not enough available Sentinels to reach the majority`);
 }
 
+/** Whether the client has connected to `sentinel-port`, where the node presents itself as a Sentinel. */
+export function isAtSentinelPort(server: Server, client: Client | undefined): client is Client {
+  const port = server.config.get('sentinel-port');
+  return port !== 0 && client?.connection.local.endsWith(`:${port}`) === true;
+}
+
+/** `redis_mode` of INFO, and `mode` of HELLO. */
+export function modeFor(server: Server, client: Client | undefined): 'sentinel' | 'standalone' {
+  return isAtSentinelPort(server, client) ? 'sentinel' : 'standalone';
+}
+
+/** The reply to ROLE at `sentinel-port`. */
+export function sentinelRole(server: Server): Reply {
+  return ['sentinel', [nameOf(server)]];
+}
+
+/** The section Sentinel of INFO. */
+export function sentinelFields(server: Server, client: Client): InfoFields {
+  const address = formatHostPort(chosen(server, client));
+  const counts = `slaves=${replicasFor(server, client).length},sentinels=${placesFor(server, client).length}`;
+  return [
+    ['sentinel_masters', 1],
+    ['sentinel_tilt', 0],
+    ['sentinel_tilt_since_seconds', -1],
+    ['sentinel_running_scripts', 0],
+    ['sentinel_scripts_queue_length', 0],
+    ['sentinel_simulate_failure_flags', 0],
+    ['master0', `name=${nameOf(server)},status=ok,address=${address},${counts}`],
+  ];
+}
+
+/** The most commands that ioredis sends when it connects, its INFO included. */
+const HANDSHAKE_COMMANDS = 8;
+
+/**
+ * Whether a bare INFO is the check with which ioredis ends its handshake. If it was told to read from replicas, it drops a
+ * connection whose INFO says `role:master`, and reconnects for ever. It accepts a reply that names no role.
+ */
+export function isReadyCheck({ libraryName, commandsRun, cluster, connection }: Client): boolean {
+  const isFirst = cluster.infoAt === 0 && commandsRun <= HANDSHAKE_COMMANDS;
+  return isFirst && libraryName.startsWith('ioredis') && !connection.portKind.isShard;
+}
+
 const SINCE = '2.8.4';
 
 function row(name: string, arity: number, summary: string, run: ServerCommand['run'] & {}): ServerCommand {
@@ -160,10 +242,7 @@ export const sentinelCommand: ServerCommand = container({
       return masterFields(server, client);
     }),
     ...['replicas', 'slaves'].map((name) =>
-      row(name, 3, 'None: every node is a master.', (_view, args, { server }) => {
-        checkName(args, server);
-        return [];
-      }),
+      row(name, 3, 'The other nodes, for clients that read from replicas.', replicas),
     ),
     row('sentinels', 3, 'The other nodes that can be asked.', sentinels),
     row('ckquorum', 3, 'Whether most nodes are there.', checkQuorum),
@@ -175,7 +254,7 @@ export const sentinelCommand: ServerCommand = container({
     'MASTERS | MASTER <master-name>',
     '    Show the master and its state.',
     'REPLICAS <master-name> | SENTINELS <master-name>',
-    '    Show replicas, of which there are none, and the other nodes.',
+    '    Show the other nodes, as replicas or as Sentinels.',
     'CKQUORUM <master-name>',
     '    Check that most nodes are there.',
     'MYID',

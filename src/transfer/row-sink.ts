@@ -1,6 +1,7 @@
 /** Takes the rows of an RDB file, and counts what becomes of them. */
 
 import { latin1 } from '../bytes.ts';
+import { oneLine } from '../one-line.ts';
 import type { RdbRow } from '../rdb/row.ts';
 
 export interface RowSink {
@@ -40,7 +41,7 @@ export class RowCounts {
 
 /** `key "user:1" of database 0`. */
 export function rowName({ key, database }: Pick<RdbRow, 'key' | 'database'>): string {
-  return `key ${JSON.stringify(latin1(key))} of database ${database}`;
+  return `key ${oneLine(JSON.stringify(latin1(key)))} of database ${database}`;
 }
 
 /** Notes that a row is not taken, or not wholly; false: there is nothing of it to be written. */

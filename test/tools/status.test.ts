@@ -73,10 +73,10 @@ function found(facts: ClusterFacts): { problems: string[]; notices: string[] } {
 }
 
 void test('a healthy cluster has a line for each node and nothing to say', () => {
-  const facts = cluster([node('a:1'), node('b:1')]);
+  const facts = cluster([node('a:1'), node('b:1'), node('c:1')], { cluster_size: '3' });
   assert.deepEqual(findingsOf(facts, NOW_MS), []);
   const text = statusText(facts, []);
-  assert.match(text, /2 nodes, 3 copies of each key, every slot is served/);
+  assert.match(text, /3 nodes, 3 copies of each key, every slot is served/);
   assert.match(text, /^a:1 +ok +100 % +1,234 +1\.0 GiB +100\.0 GiB/m);
   assert.match(text, /nothing is wrong$/);
 });
@@ -308,4 +308,69 @@ void test('replies of RESP2 are read', () => {
       ['at', 'a:1'],
     ],
   );
+});
+
+function textOf(facts: ClusterFacts): string {
+  return statusText(facts, findingsOf(facts, NOW_MS));
+}
+
+void test('a cluster has no more copies than nodes that hold data', () => {
+  const two = textOf(cluster([node('a:1'), node('b:1')], { cluster_size: '2' }));
+  assert.match(two, /2 nodes, 2 copies of each key/);
+  assert.match(
+    two,
+    /only 2 copies instead of 3: the loss of any one node makes keys unavailable\n +let 1 more node join/,
+  );
+  const three = [node('a:1'), node('b:1'), node('c:1')];
+  assert.match(textOf(cluster(three, { cluster_size: '2' })), /3 nodes, 2 copies of each key/);
+  assert.deepEqual(found(cluster(three, { cluster_size: '3', cluster_replicas: '5' })).notices, [
+    'each key has only 3 copies instead of 5',
+  ]);
+  assert.deepEqual(found(cluster(three, { cluster_size: '3', cluster_replicas: '1' })).notices, [
+    'each key has only 1 copy: the loss of any one node makes keys unavailable',
+  ]);
+});
+
+void test('a node that reports cluster_state:fail is never "ok"', () => {
+  const alone = { cluster: new Map(), nodes: [node('a:1', {}, { member: undefined, clusterState: 'fail' })] };
+  assert.deepEqual(found(alone).problems, ['a:1 has not joined its cluster, and refuses all keys']);
+  assert.match(textOf(alone), /^a:1 +not joined +none /m);
+  const cutOff = cluster([node('a:1'), node('b:1', {}, { clusterState: 'fail' })]);
+  assert.deepEqual(found(cutOff).problems, ['b:1 does not serve every slot: it reports cluster_state:fail']);
+  assert.match(textOf(cutOff), /^b:1 +not serving /m);
+});
+
+void test('keys and commands of clients cannot begin a line or control the terminal', () => {
+  const key = 'é\nPROBLEM\u001b[31m\u009b\u2028';
+  const hotKeys = [{ key, database: 0, perSecond: 1_000, share: 1 }];
+  const slowCommands = [{ words: `GET ${key}`, kind: 'get', ms: 500, secondsAgo: 1, client: 'c' }];
+  const text = textOf(cluster([node('a:1', {}, { hotKeys, slowCommands })]));
+  assert.equal(text.split(String.raw`é\nPROBLEM\u001b[31m\u009b\u2028`).length, 3, text);
+});
+
+void test('a node that follows a source shows its progress, its lag, or why its link is down', () => {
+  const following = (info: Readonly<Record<string, string>>): ClusterFacts =>
+    cluster([node('a:1', { role: 'slave', master_host: 's', master_port: '2', master_link_status: 'down', ...info })]);
+  const copying = following({
+    master_sync_in_progress: '1',
+    master_sync_total_bytes: String(4 * GIB),
+    master_sync_read_bytes: String(2 * GIB),
+    master_sync_loaded_bytes: String(GIB),
+    master_sync_seconds_left: '90',
+  });
+  assert.deepEqual(found(copying), {
+    problems: [],
+    notices: ['a:1 is copying s:2: 2.0 GiB of 4.0 GiB received, 1.0 GiB loaded, about 90 s left'],
+  });
+  assert.deepEqual(found(following({ master_link_status: 'up', lag_bytes: String(GIB), lag_seconds: '7' })), {
+    problems: [],
+    notices: ['a:1 follows s:2 and refuses writes: lag 1.0 GiB, 7 s'],
+  });
+  const stopped = following({ master_link_stopped: '1', master_link_error: 'JSON.SET failed' });
+  assert.deepEqual(found(stopped).problems, ['a:1 has stopped following s:2: JSON.SET failed']);
+  assert.match(textOf(stopped), /^a:1 +link stopped /m);
+  const down = following({ master_link_down_since_seconds: '9', master_link_error: 'WRONGPASS', rounds: '0' });
+  assert.deepEqual(found(down).problems, ['the link from a:1 to its source s:2 has been down for 9 s: WRONGPASS']);
+  const skipped = following({ master_link_status: 'up', refused_commands: '2' });
+  assert.deepEqual(found(skipped).problems, ['a:1 has skipped 2 commands of its source s:2']);
 });

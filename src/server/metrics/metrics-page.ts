@@ -20,6 +20,7 @@ import {
 } from '../info-sections.ts';
 import { commandMetrics, slowlogMetrics } from './command-metrics.ts';
 import { expositionOf, single } from './exposition.ts';
+import { followMetrics } from './follow-metrics.ts';
 import { kvorumMetrics } from './kvorum-metrics.ts';
 import { redisMetrics } from './redis-metrics.ts';
 
@@ -37,12 +38,17 @@ const SECTIONS: readonly ((server: Server) => InfoFields)[] = [
 
 const OWN_SECTIONS: readonly ((server: Server) => InfoFields)[] = [kvorumFields, coordinationFields, engineFields];
 
+const ALONE: InfoFields = [['cluster_enabled', 0]];
+const NOT_JOINED: InfoFields = [
+  ['cluster_enabled', 1],
+  ['cluster_state', 'fail'],
+];
+
 /** `loopDelay`: of the event loop since the last page. */
 export function metricsPage(server: Server, loopDelay: LoopDelay): string {
   const { cluster, config, settings } = server;
   const topology = cluster?.topology;
-  const shared =
-    cluster === undefined || topology === undefined ? [['cluster_enabled', 0] as const] : sharedInfo(cluster, topology);
+  const shared = cluster === undefined ? ALONE : topology === undefined ? NOT_JOINED : sharedInfo(cluster, topology);
   const members = (topology?.members ?? []).map(({ id, host, port }) => ({
     address: `${host}:${port}`,
     isUp: cluster?.isHealthy(id) === true,
@@ -51,6 +57,7 @@ export function metricsPage(server: Server, loopDelay: LoopDelay): string {
   const own = new Map([...OWN_SECTIONS.flatMap((fields) => fields(server)), ...shared]);
   return expositionOf([
     ...redisMetrics(redis, settings.databases),
+    ...followMetrics(redis),
     single('redis_config_maxmemory', 'gauge', config.get('maxmemory')),
     single('redis_config_io_threads', 'gauge', 1),
     ...commandMetrics(server.commandStats.all(), config.get('latency-tracking-info-percentiles')),

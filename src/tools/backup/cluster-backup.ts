@@ -125,7 +125,13 @@ async function linksToAll(options: ClusterBackupOptions): Promise<Nodes> {
   const { parts, login, force } = options;
   const { first, members } = await firstToAnswer(options);
   if (members.length === 0) {
-    await refuseOlder(first);
+    try {
+      await refuseNotJoined(first);
+      await refuseOlder(first);
+    } catch (error) {
+      first.close();
+      throw error;
+    }
     return { links: [first], members: new Set() };
   }
   const links: NodeLink[] = [];
@@ -211,6 +217,12 @@ function whenAlone(error: unknown): Answer {
 function explained(error: unknown, { status }: Member): Error {
   const why = `it is ${status} as the others see it, and writes of its clients must be held back for a moment`;
   return new Error(`${messageOf(error)}; ${why}`, { cause: error });
+}
+
+/** A node that has not joined has no members either, and its backup would be an empty one that looks complete. */
+async function refuseNotJoined(link: NodeLink): Promise<void> {
+  if (fieldsIn(await link.call('CLUSTER', 'INFO').catch(whenAlone)).get('cluster_state') !== 'fail') return;
+  throw new NodeError(link.address, 'it has not joined its cluster: name a member', true);
 }
 
 /** Also the first question to a node: whether it answers, and lets this tool in. */

@@ -3,7 +3,6 @@
  * and what was decided (transactions/row-lock.ts). What was committed is written, and every lock removed.
  */
 
-import { latin1 } from '../../bytes.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import { HeldRows } from '../../repl/owner/held-rows.ts';
 import { OwnerRows } from '../../repl/owner/owner-rows.ts';
@@ -19,6 +18,7 @@ import { readNow } from '../../repl/rows/read-now.ts';
 import { elementKey } from '../../repl/rows/row-key.ts';
 import { applyRowOp, type Decision, decisionAt } from '../../repl/transactions/row-op.ts';
 import { decisionRow, type RowLock } from '../../repl/transactions/row-lock.ts';
+import { printable } from '../tool.ts';
 import type { RowSource } from './row-source.ts';
 
 export class LockEnding {
@@ -92,7 +92,7 @@ export class LockEnding {
     let value = (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
     if ((head.flags & headFlag.APART) !== 0) {
       const element = await readNow(source.store, elementKey(key, key.length));
-      if (element === undefined) throw new Error(`the decision ${latin1(key)} is missing in the backup`);
+      if (element === undefined) throw new Error(`the decision ${printable(key)} is missing in the backup`);
       value = element.subarray(ELEMENT_HEADER);
     }
     const modified = { stamp: head.modifiedStamp, actor: head.modifiedActor };

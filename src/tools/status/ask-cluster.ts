@@ -85,6 +85,7 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
       return {
         ...node,
         info,
+        clusterState: fieldsIn(await server.call('CLUSTER', 'INFO').catch(whenRefused)).get('cluster_state'),
         contact: 'answers',
         failure: undefined,
         slowReaders: isPiling ? slowReadersIn(await server.call('CLIENT', 'LIST'), UNREAD_BYTES) : [],

@@ -7,9 +7,11 @@ import { maxOf } from '../../arrays.ts';
 import { bytesText } from '../../bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
-import { addressIn } from '../address.ts';
+import { cli, type Finding, notice, problem } from './finding.ts';
+import { ofFollowing } from './following.ts';
 import {
   type ClusterFacts,
+  copiesIn,
   hasSuccessor,
   isBusy,
   isThere,
@@ -19,14 +21,6 @@ import {
   type SlowCommand,
   type SlowReader,
 } from './node-facts.ts';
-
-export interface Finding {
-  /** Something does not work, or will stop working; otherwise it is only worth knowing. */
-  readonly isProblem: boolean;
-  readonly what: string;
-  /** What to do. */
-  readonly remedy: string;
-}
 
 /** A disk with less free space than this share of the data may be full after the next compaction. */
 const FREE_SHARE = 0.25;
@@ -54,18 +48,12 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
   return [
     ...ofCluster(facts),
     ...nodes.flatMap((node) => ofNode(node, nodes, asked)),
+    ...ofNotServing(facts),
     ...ofLostCopies(facts),
+    ...ofFewCopies(facts),
     ...ofComparing(nodes),
     ...ofBackups(facts, nowMs),
   ].sort((a, b) => Number(b.isProblem) - Number(a.isProblem));
-}
-
-function problem(what: string, remedy: string): Finding {
-  return { isProblem: true, what, remedy };
-}
-
-function notice(what: string, remedy: string): Finding {
-  return { isProblem: false, what, remedy };
 }
 
 function ofCluster({ cluster, nodes }: ClusterFacts): Finding[] {
@@ -101,6 +89,44 @@ function ofCluster({ cluster, nodes }: ClusterFacts): Finding[] {
   return [...found, ...ofHotKeys(nodes)];
 }
 
+/** Each node is judged by its own view, which may be worse than that of the node that was asked. */
+function ofNotServing({ cluster, nodes }: ClusterFacts): Finding[] {
+  if (numberIn(cluster, 'cluster_slots_fail') > 0) return [];
+  return nodes
+    .filter(({ clusterState }) => clusterState === 'fail')
+    .map(({ address, member }) =>
+      member === undefined
+        ? problem(
+            `${address} has not joined its cluster, and refuses all keys`,
+            'its log says why; check that join names a member, that its bus port is open, and that cluster-secret is the same',
+          )
+        : problem(
+            `${address} does not serve every slot: it reports cluster_state:fail`,
+            `${cli(address)} KV.MEMBERS shows which nodes it does not reach, and its log says more`,
+          ),
+    );
+}
+
+/** A majority of fewer copies than this is all of them. */
+const TOLERANT_COPIES = 3;
+
+/** A cluster that is too small or configured so, although no node is missing. */
+function ofFewCopies({ cluster }: ClusterFacts): Finding[] {
+  const wanted = numberIn(cluster, 'cluster_replicas');
+  const copies = copiesIn(cluster);
+  if (copies === 0 || copies >= Math.max(wanted, TOLERANT_COPIES)) return [];
+  const instead = copies < wanted ? ` instead of ${wanted}` : '';
+  const risk = copies < TOLERANT_COPIES ? ': the loss of any one node makes keys unavailable' : '';
+  return [
+    notice(
+      `each key has only ${copies === 1 ? '1 copy' : `${copies} copies`}${instead}${risk}`,
+      copies < wanted
+        ? `let ${counted(wanted - copies, 'more node')} join`
+        : `a cluster that is founded with replicas ${TOLERANT_COPIES} survives that`,
+    ),
+  ];
+}
+
 /** What the loss of nodes means for the keys; the nodes themselves are named before. */
 function ofLostCopies({ cluster, nodes }: ClusterFacts): Finding[] {
   const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
@@ -111,12 +137,6 @@ function ofLostCopies({ cluster, nodes }: ClusterFacts): Finding[] {
       'do not stop further nodes until they have them again',
     ),
   ];
-}
-
-/** `redis-cli` for this node. */
-function cli(address: string): string {
-  const { host, port } = addressIn(address);
-  return `redis-cli -h ${host} -p ${port}`;
 }
 
 /** Nodes that were away do not know of the newest one. */
@@ -166,7 +186,13 @@ function ofHotKeys(nodes: readonly NodeFacts[]): Finding[] {
 function ofNode(node: NodeFacts, nodes: readonly NodeFacts[], asked: NodeFacts | undefined): Finding[] {
   const { address, contact, failure = '', info } = node;
   if (contact === 'answers') {
-    return [...ofLostNode(node), ...ofDisk(address, info), ...ofCopies(address, info), ...ofLoad(node)];
+    return [
+      ...ofLostNode(node),
+      ...ofFollowing(address, info),
+      ...ofDisk(address, info),
+      ...ofCopies(address, info),
+      ...ofLoad(node),
+    ];
   }
   if (hasSuccessor(node, nodes)) {
     return [

@@ -63,6 +63,8 @@ export interface NodeFacts {
   readonly member: Member | undefined;
   /** The fields of INFO; none if the node did not answer. */
   readonly info: ReadonlyMap<string, string>;
+  /** `ok` or `fail`, as its own CLUSTER INFO says. */
+  readonly clusterState?: string | undefined;
   readonly contact: Contact;
   /** Why it did not answer. */
   readonly failure: string | undefined;
@@ -77,6 +79,12 @@ export interface ClusterFacts {
   /** The fields of CLUSTER INFO; none if the node is alone. */
   readonly cluster: ReadonlyMap<string, string>;
   readonly nodes: readonly NodeFacts[];
+}
+
+/** The copies that each key has while all nodes are up: a cluster has no more copies than nodes that hold data. */
+export function copiesIn(cluster: ClusterFacts['cluster']): number {
+  const wanted = numberIn(cluster, 'cluster_replicas');
+  return Math.min(wanted, Number(cluster.get('cluster_size') ?? wanted));
 }
 
 /** Whether the node that was asked reaches it too. */

@@ -1,14 +1,16 @@
 /** The command line `kvorum status`. */
 
+import { oneLine } from '../../one-line.ts';
 import type { Login } from '../ask-server.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
 import { parseArgs } from 'node:util';
 import { type Disk, sleep, messageOf } from '../../env.ts';
 import { exitCode } from '../run-tool.ts';
 import { type Address, addressIn } from '../address.ts';
-import { serverFlags, tlsHelp, tlsOf } from '../transfer-line.ts';
+import { serverFlags, tlsHelp, tlsOf, wantsTls } from '../transfer-line.ts';
 import { askCluster, type AskParts, SilentNodeError } from './ask-cluster.ts';
-import { type Finding, findingsOf } from './findings.ts';
+import type { Finding } from './finding.ts';
+import { findingsOf } from './findings.ts';
 import { type ClusterFacts } from './node-facts.ts';
 import { statusText } from './status-text.ts';
 
@@ -42,6 +44,8 @@ interface StatusLine {
   readonly help: boolean;
   readonly first: Address;
   readonly login: Login;
+  /** As they are written after a command, with a leading space; empty without TLS. */
+  readonly tlsOptions: string;
   readonly json: boolean;
   /** undefined: once. */
   readonly everySeconds: number | undefined;
@@ -74,12 +78,18 @@ async function show(line: StatusLine, parts: StatusParts, before: string): Promi
     facts = await askCluster(parts, line.first, line.login);
   } catch (error) {
     const advice = error instanceof RemoteError ? '' : `\n${adviceFor(error, line.login)}`;
-    parts.printError(`${before}kvorum status: ${messageOf(error)}${advice}`);
+    parts.printError(`${before}kvorum status: ${oneLine(messageOf(error))}${advice}`);
     return exitCode.PROBLEMS;
   }
-  const findings = findingsOf(facts, parts.clock.wallMs());
+  const findings = findingsOf(facts, parts.clock.wallMs()).map((finding) => withOptions(finding, line.tlsOptions));
   parts.print(before + (line.json ? jsonOf(facts, findings) : statusText(facts, findings)));
   return findings.some(({ isProblem }) => isProblem) ? exitCode.PROBLEMS : exitCode.FINE;
+}
+
+/** The commands that a remedy suggests need the TLS options that this one was given. */
+function withOptions(finding: Finding, options: string): Finding {
+  const commands = /\bredis-cli(?= -h)|\bkvorum (?:backup|compare|cutover)(?= )/g;
+  return { ...finding, remedy: finding.remedy.replaceAll(commands, (command) => command + options) };
 }
 
 function adviceFor(error: unknown, { tls }: Login): string {
@@ -95,7 +105,7 @@ function adviceFor(error: unknown, { tls }: Login): string {
 
 function jsonOf({ cluster, nodes }: ClusterFacts, findings: readonly Finding[]): string {
   const shown = nodes.map((node) => ({ ...node, info: Object.fromEntries(node.info) }));
-  return JSON.stringify({ cluster: Object.fromEntries(cluster), nodes: shown, findings });
+  return oneLine(JSON.stringify({ cluster: Object.fromEntries(cluster), nodes: shown, findings }));
 }
 
 const flags = {
@@ -117,10 +127,14 @@ function parse(argv: readonly string[], { password, disk }: StatusParts): Status
   const first = addressIn(address);
   const isPort = Number.isInteger(first.port) && first.port > 0 && first.port <= MAX_PORT;
   if (!isPort || first.host === '') throw new Error(`'${address}' is no address: say host:port`);
+  const files = (['cacert', 'cert', 'key', 'sni'] as const).map((name) =>
+    values[name] === undefined ? '' : ` --${name} ${values[name]}`,
+  );
   return {
     help: values.help === true,
     first,
     login: { user: values.user ?? '', password: values.pass ?? password ?? '', tls: tlsOf(values, disk) },
+    tlsOptions: wantsTls(values) ? ` --tls${files.join('')}` : '',
     json: values.json === true,
     everySeconds: values.watch === true ? every : undefined,
   };

@@ -3,9 +3,20 @@
 import { maxOf } from '../../arrays.ts';
 import { bytesText } from '../../bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { oneLine } from '../../one-line.ts';
 import { counted } from '../tool.ts';
-import type { Finding } from './findings.ts';
-import { type ClusterFacts, hasSuccessor, isBusy, isThere, keysIn, type NodeFacts, numberIn } from './node-facts.ts';
+import type { Finding } from './finding.ts';
+import { linkStateOf } from './following.ts';
+import {
+  type ClusterFacts,
+  copiesIn,
+  hasSuccessor,
+  isBusy,
+  isThere,
+  keysIn,
+  type NodeFacts,
+  numberIn,
+} from './node-facts.ts';
 
 const COLUMNS = [
   'node',
@@ -26,30 +37,34 @@ const UNKNOWN = '-';
 
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
   const lines = [headline(facts), '', ...table([COLUMNS, ...facts.nodes.map((node) => cellsOf(node, facts.nodes))])];
-  if (findings.length === 0) return [...lines, '', 'nothing is wrong'].join('\n');
+  if (findings.length === 0) lines.push('', 'nothing is wrong');
   for (const { isProblem, what, remedy } of findings) {
     lines.push('', `${isProblem ? 'PROBLEM' : 'notice '} ${what}`, `        ${remedy}`);
   }
-  return lines.join('\n');
+  // Keys, commands and error texts come from clients.
+  return lines.map(oneLine).join('\n');
 }
 
 function headline({ cluster, nodes }: ClusterFacts): string {
-  if (!cluster.has('cluster_id')) return 'a node on its own';
+  if (!cluster.has('cluster_id')) {
+    return nodes[0]?.clusterState === 'fail' ? 'a node that HAS NOT JOINED its cluster' : 'a node on its own';
+  }
   const state = cluster.get('cluster_state') === 'ok' ? 'every slot is served' : 'NOT EVERY SLOT IS SERVED';
   return `cluster ${cluster.get('cluster_id')}: ${counted(nodes.length, 'node')}, ${copiesOf(cluster)}, ${state}`;
 }
 
 function copiesOf(cluster: ClusterFacts['cluster']): string {
-  const wanted = numberIn(cluster, 'cluster_replicas');
+  const copies = copiesIn(cluster);
   const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
-  if (short > 0) return `fewer than ${wanted} live copies of ${short === SLOT_COUNT ? 'each key' : 'some keys'}`;
-  return `${counted(wanted, 'copy').replace('copys', 'copies')} of each key`;
+  if (short > 0) return `fewer than ${copies} live copies of ${short === SLOT_COUNT ? 'each key' : 'some keys'}`;
+  return `${copies === 1 ? '1 copy' : `${copies} copies`} of each key`;
 }
 
 function cellsOf(node: NodeFacts, nodes: readonly NodeFacts[]): string[] {
   const { address, member, info } = node;
   const state = hasSuccessor(node, nodes) ? 'replaced' : stateOf(node);
-  const share = member === undefined ? 'all' : `${Math.round(member.slotsShare * 100)} %`;
+  const share =
+    member === undefined ? (node.clusterState === 'fail' ? 'none' : 'all') : `${Math.round(member.slotsShare * 100)} %`;
   const version = info.get('kvorum_version') ?? (member?.version || UNKNOWN);
   if (info.size === 0) return [address, state, share, ...Array<string>(6).fill(UNKNOWN), version];
   return [
@@ -72,7 +87,9 @@ function stateOf(node: NodeFacts): string {
   if (contact === 'silent') return 'no answer';
   const isUp = contact === 'answers' || contact === 'refuses';
   if (!isThere(node)) return member?.status === 'alive' || isUp ? 'out of reach' : `${member?.status}`;
-  return contact === 'answers' ? 'ok' : 'no answer';
+  if (contact !== 'answers') return 'no answer';
+  if (node.clusterState === 'fail') return member === undefined ? 'not joined' : 'not serving';
+  return linkStateOf(node.info) ?? 'ok';
 }
 
 function table(rows: readonly (readonly string[])[]): string[] {
