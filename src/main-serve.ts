@@ -21,6 +21,7 @@ import { announce, boundClients } from './main-start.ts';
 import { Node } from './node/node.ts';
 import { importAtStart } from './node/start-import.ts';
 import { readMachine } from './node/machine.ts';
+import { heapGuard } from './repl/rows/heap-guard.ts';
 import { CONTENT_TYPE } from './server/metrics/exposition.ts';
 import { keepPrintsSecret } from './repl/register/row-records.ts';
 import { warmUpLua } from './run/scripts/lua-warm-up.ts';
@@ -131,6 +132,8 @@ class Service {
     if (this.lock === undefined)
       log.warn('this file system has no sockets: nothing keeps a second process off the data');
     let node: Node;
+    const machine = readMachine(this.supervisor);
+    heapGuard.watch(machine);
     const openManifest = (directory: string): LmdbManifest => LmdbManifest.open(env.disk, directory);
     try {
       await importAtStart({ env, openManifest }, config);
@@ -138,7 +141,7 @@ class Service {
         env,
         config,
         version,
-        machine: readMachine(this.supervisor),
+        machine,
         openManifest,
         onFatal(error) {
           log.error('the disk failed; nothing more is acknowledged, the process ends', { reason: error.message });

@@ -32,6 +32,9 @@ export const NOT_WHOLE =
 
 export const TOO_MANY_KEYS = 'ERR the command needs more than 100,000 keys at once; nothing was changed';
 
+export const TOO_MANY_COMMANDS =
+  'ERR a transaction in a cluster may have at most 65,535 commands on keys; nothing was changed';
+
 export const TOO_MANY_ROUNDS =
   'ERR the keys of this command depend on too many values that it reads; name them as its keys; nothing was changed';
 

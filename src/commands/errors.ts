@@ -12,6 +12,11 @@ export class CommandError extends Error {
   }
 }
 
+/** Checks stored data. Unlike a failed `assert`, a failure ends only the command: see run/handler-faults.ts. */
+export function checkStored(condition: boolean, expected: string): asserts condition {
+  if (!condition) throw new Error(`the stored value is inconsistent: expected ${expected}`);
+}
+
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value';
 export const SYNTAX_ERROR = 'ERR syntax error';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';

@@ -1,10 +1,14 @@
 /** Work in slices, so that long work does not block the event loop: see `runSliced` of command.ts. */
 
 import { turnEnd, type Timers } from '../env.ts';
+import { heapGuard } from '../repl/rows/heap-guard.ts';
 import { Miss } from '../repl/rows/miss.ts';
 
 /** Work in slices: yields a promise to wait for the disk, and `undefined` to let others run. */
 export type Sliced<T> = Generator<Promise<void> | undefined, T>;
+
+/** Slices between two measurements of the heap. */
+const CHECK_SLICES = 16;
 
 /** Runs all slices within this turn, as EXEC and scripts must. Throws `Miss` where one would wait. */
 export function inOneGo<T>(slices: Sliced<T>): T {
@@ -20,15 +24,16 @@ export function inOneGo<T>(slices: Sliced<T>): T {
   }
 }
 
-/** Runs the slices that follow one which has yielded `wait`, with turns of others in between. */
+/** Runs the slices that follow one which has yielded `wait`, with turns of others in between. May reject with `OutOfMemory`. */
 export async function overTurns<T>(
   slices: Sliced<T>,
   wait: Promise<void> | undefined,
   timers: Pick<Timers, 'atTurnEnd'>,
 ): Promise<T> {
   try {
-    for (let awaited = wait; ;) {
+    for (let awaited = wait, count = 1; ; count++) {
       await (awaited ?? turnEnd(timers));
+      if (count % CHECK_SLICES === 0) heapGuard.check();
       const step = slices.next();
       if (step.done === true) return step.value;
       awaited = step.value;

@@ -63,7 +63,12 @@ export class Client {
     | { readonly before: number; readonly database: number; readonly replies: (Reply | Promise<Reply>)[] }
     | undefined = undefined;
   watched: WatchedKey[] = [];
-  /** Keys of WATCH could not be read: EXEC answers EXECABORT, since it would be unguarded. */
+  /** The databases and keys in `watched`, once they are too many to search. */
+  watchedNames: Set<string> | undefined = undefined;
+  /** What `queue` and `watched` take, in the heap and outside it (transaction-memory.ts). */
+  heldHeapBytes = 0;
+  heldDataBytes = 0;
+  /** Keys of WATCH could not be read, or were too many: EXEC answers EXECABORT, since it would be unguarded. */
   watchFailed = false;
   monitor = false;
   /** Its command waits for rows (blocking/blocked-clients.ts). */

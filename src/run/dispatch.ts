@@ -12,10 +12,10 @@
  */
 
 import { pushAll } from '../arrays.ts';
-import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
-import { DiskError, turnEnd } from '../env.ts';
+import { turnEnd } from '../env.ts';
 import { LongChange, LongRun } from '../repl/cells/long-change.ts';
+import { heapGuard } from '../repl/rows/heap-guard.ts';
 import { Miss } from '../repl/rows/miss.ts';
 import type { View } from '../repl/rows/view.ts';
 import { PausedView, ScriptInTheWay } from '../repl/rows/paused-view.ts';
@@ -25,18 +25,20 @@ import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
 import type { ClusterHost } from './cluster/cluster-host.ts';
 import type { ClusterRun } from './cluster/cluster-run.ts';
+import { errorReplyOf } from './error-reply.ts';
+import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
 import { countHits, endExpired } from './hits.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { CommandError } from '../commands/errors.ts';
 import { localOnly } from '../commands/errors-cluster.ts';
 import { AFTER_PENDING, type AfterPending, PendingReply, whenSettled } from './pending-reply.ts';
-import { Refusals, refusedWrites, unknownCommand } from './refusals.ts';
-import { ErrorReply, ownBytes, QUEUED, type Reply, SimpleString } from '../commands/reply.ts';
+import { Refusals, unknownCommand } from './refusals.ts';
+import { type ErrorReply, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
 import { inOneGo, overTurns } from '../commands/sliced.ts';
 import type { Server } from './server-state.ts';
 import { WritePace } from './write-pace.ts';
 import { CommandTable } from '../commands/table.ts';
-import { forgetTransaction, queuedKeys, refuseQueued, transactionCommands } from './transaction.ts';
+import { enqueue, forgetTransaction, queuedKeys, refuseQueued, transactionCommands } from './transaction.ts';
 
 /** Limit for a handler that starts over after each miss: each round loads at least one more block. */
 const MAX_ROUNDS = 100_000;
@@ -88,10 +90,10 @@ export class Dispatcher {
     server.busy.view = this.view;
     const runQueued = (view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> =>
       this.runQueued(view, queued, context);
-    this.table = new CommandTable([...rows, ...transactionCommands(runQueued)]);
+    this.table = new CommandTable([...rows, ...transactionCommands(server, runQueued)]);
     this.refusals = new Refusals(server, this.table);
     server.blocked.attach({
-      errorReplyOf: (thrown) => this.errorReplyOf(thrown),
+      errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),
       committed: (view, by) => {
         this.running = by;
@@ -139,8 +141,7 @@ export class Dispatcher {
     if (client.queue !== undefined && command.isNeverQueued !== true) {
       const misplaced = this.cluster?.misplacedLevel(client);
       if (misplaced !== undefined) return refuseQueued(client, command, misplaced);
-      client.queue.push({ command, args: args.copy() });
-      return QUEUED;
+      return enqueue(server, client, command, args);
     }
     if (this.cluster?.mustWait(client, command, args) === true) return AFTER_PENDING;
     const delay = server.observer.before(client, command, args) ?? this.pace.untilWritable(command);
@@ -163,7 +164,7 @@ export class Dispatcher {
     try {
       return this.execute(client, unwrap(args, client.context));
     } catch (thrown) {
-      return this.errorReplyOf(thrown);
+      return errorReplyOf(thrown, this.server.env.log);
     } finally {
       client.cluster.once = undefined;
     }
@@ -340,7 +341,9 @@ export class Dispatcher {
             }
             long?.end();
             long = busy.isOn ? undefined : new LongRun(this.keyspace, view, thrown);
-            load = long?.run(this.pace);
+            load = long
+              ?.run(this.pace)
+              .catch((error: unknown) => Promise.reject(asFault(error, command.name, env.log)));
           } else if (thrown instanceof Miss) {
             isInTheWay = thrown instanceof ScriptInTheWay;
             if (isInTheWay) {
@@ -450,11 +453,24 @@ export class Dispatcher {
     this.running = client;
     view.expiryMs = this.server.following.expiryMs(client, command, view.nowMs);
     if (client.tracking !== undefined) tracking.note(client, command, args);
-    const isSliced = command.run === undefined || command.isLong?.(view, args) === true;
-    if (isSliced) return this.runSliced(view, command, args, context);
-    const reply = command.run(view, args, context);
-    if (notify.isActive) notify.collect(view, command, args);
-    return reply;
+    heapGuard.begin();
+    heapGuard.isOn = true;
+    try {
+      checkArguments(args);
+      const isSliced = command.run === undefined || command.isLong?.(view, args) === true;
+      const reply = isSliced ? this.runSliced(view, command, args, context) : command.run(view, args, context);
+      if (!isSliced && notify.isActive) notify.collect(view, command, args);
+      if (reply instanceof Promise) return guarded(reply, command.name, this.server.env.log);
+      if (command.runs !== 'queue') checkReply(reply);
+      return reply;
+    } catch (thrown) {
+      const fault = asFault(thrown, command.name, this.server.env.log);
+      // Events of the abandoned changes must not be published.
+      if (fault !== thrown) notify.clear();
+      throw fault;
+    } finally {
+      heapGuard.isOn = false;
+    }
   }
 
   private async prefetch(client: Client, command: AnyCommand, args: Args, miss: Miss): Promise<void> {
@@ -515,7 +531,7 @@ export class Dispatcher {
   /** As `errorReplyOf`. An EXEC that fails has ended its transaction all the same. */
   private failed(client: Client, command: AnyCommand, thrown: unknown): ErrorReply {
     if (command.runs === 'queue') forgetTransaction(client);
-    const reply = this.errorReplyOf(thrown);
+    const reply = errorReplyOf(thrown, this.server.env.log);
     // A script that has failed may have sent messages.
     this.server.notify.committed();
     return reply;
@@ -523,25 +539,12 @@ export class Dispatcher {
 
   /** Every promise of a reply passes here: what a handler throws later is its reply, and never ends the process. */
   private orError(promised: Promise<Reply>): Promise<Reply> {
-    return promised.catch((thrown: unknown) => this.errorReplyOf(thrown));
-  }
-
-  /** The error reply for what a handler or the store threw; rethrows bugs. */
-  private errorReplyOf(thrown: unknown): ErrorReply {
-    if (thrown instanceof CommandError) return thrown.reply;
-    if (thrown instanceof EngineError && (thrown.code === 'refused' || thrown.code === 'closed')) {
-      return new ErrorReply(refusedWrites(thrown.message));
-    }
-    if (thrown instanceof EngineError || thrown instanceof DiskError) {
-      this.server.env.log.error('a command failed at the disk', { code: thrown.code, cause: thrown.message });
-      return new ErrorReply(`ERR the data cannot be read or written: ${thrown.message}`);
-    }
-    throw thrown;
+    return promised.catch((thrown: unknown) => errorReplyOf(thrown, this.server.env.log));
   }
 
   private runQueued(view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> {
     const { command, args } = queued;
-    const { clock } = this.server.env;
+    const { clock, log } = this.server.env;
     const { notify } = this.server;
     const startUs = clock.monotonicUs();
     const before = notify.isActive ? notify.mark(view) : undefined;
@@ -549,15 +552,17 @@ export class Dispatcher {
     if (client.tracking !== undefined) this.server.tracking.note(client, command, args);
     let reply: Reply | Promise<Reply>;
     try {
+      checkArguments(args);
       if (command.run !== undefined) reply = command.run(view, args, context);
       else reply = inOneGo((command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));
     } catch (thrown) {
       if (thrown instanceof Resting && before !== undefined) notify.collect(view, command, args, before);
       if (thrown instanceof Miss || thrown instanceof Resting) throw thrown;
-      reply = this.errorReplyOf(thrown);
+      // A command on rows may be half staged, so its unexpected exception abandons the whole EXEC.
+      reply = errorReplyOf(command.access === 'none' ? asFault(thrown, command.name, log) : thrown, log);
     }
     if (before !== undefined) notify.collect(view, command, args, before);
-    if (reply instanceof Promise) return this.orError(reply);
+    if (reply instanceof Promise) return this.orError(guarded(reply, command.name, log));
     this.queuedRuns.push({ queued, tookUs: clock.monotonicUs() - startUs, reply });
     return reply;
   }

@@ -5,14 +5,22 @@
  * not even after a crash. WATCH remembers each row's modification version, and EXEC compares.
  */
 
+import { latin1 } from '../bytes.ts';
 import type { View } from '../repl/rows/view.ts';
+import { OutOfMemory } from '../repl/rows/heap-guard.ts';
 import { isRowChanged } from '../repl/rows/row.ts';
 import type { Args } from '../commands/args.ts';
-import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
+import type { AnyCommand, Client, ClientContext, QueuedCommand, WatchedKey } from './client.ts';
 import { CommandError } from '../commands/errors.ts';
 import { Resting } from './scripts/lua-host.ts';
-import { ErrorReply, NULL_ARRAY, OK, type Reply } from '../commands/reply.ts';
+import { ErrorReply, NULL_ARRAY, OK, QUEUED, type Reply } from '../commands/reply.ts';
 import { keyIndexes } from '../commands/table.ts';
+import { checkReply } from './handler-faults.ts';
+import type { Server } from './server-state.ts';
+import { ARGUMENT_BYTES, COMMAND_BYTES, holdMemory, WATCH_BYTES } from './transaction-memory.ts';
+
+/** Up to this many watched keys are searched one by one for a key that is watched again. */
+const FEW_WATCHED = 16;
 
 /** Runs one queued command in EXEC's view; errors are replies. Passed in by the dispatcher. */
 export type RunQueued = (view: View, queued: QueuedCommand, context: ClientContext) => Reply | Promise<Reply>;
@@ -28,10 +36,29 @@ export function forgetTransaction(client: Client): void {
 
 function forgetWatches(client: Client): void {
   client.watched = [];
+  client.watchedNames = undefined;
   client.watchFailed = false;
+  client.heldHeapBytes = client.heldDataBytes = 0;
 }
 
-export function transactionCommands(runQueued: RunQueued): readonly AnyCommand[] {
+/** Adds a command to the client's transaction. Requires: the client is in MULTI. */
+export function enqueue(server: Server, client: Client, command: AnyCommand, args: Args): Reply {
+  // As in Redis, a transaction that cannot run any more keeps no further commands.
+  if (client.queueFailed) return QUEUED;
+  const refusal = holdMemory(server, client, COMMAND_BYTES + ARGUMENT_BYTES * args.count, args.byteLength);
+  if (refusal === undefined) {
+    client.queue?.push({ command, args: args.copy() });
+    return QUEUED;
+  }
+  // Frees the memory now, instead of when the client sends EXEC.
+  forgetWatches(client);
+  client.queue = [];
+  client.queueFailed = true;
+  server.observer.rejected(client, command, refusal);
+  return refusal;
+}
+
+export function transactionCommands(server: Server, runQueued: RunQueued): readonly AnyCommand[] {
   return [
     {
       name: 'multi',
@@ -77,7 +104,7 @@ export function transactionCommands(runQueued: RunQueued): readonly AnyCommand[]
       access: 'read',
       categories: ['transaction'],
       doc: doc('Makes the next EXEC depend on these keys being unchanged.', '2.2.0', 'O(1) for each key'),
-      run: watch,
+      run: (view, args, { client }) => watch(server, view, args, client),
     },
     {
       name: 'unwatch',
@@ -108,20 +135,44 @@ function discard(_view: View, _args: Args, { client }: ClientContext): Reply {
   return OK;
 }
 
-function watch(view: View, args: Args, { client }: ClientContext): Reply {
+function watch(server: Server, view: View, args: Args, client: Client): Reply {
   if (client.queue !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const marks = [];
+  try {
+    addWatches(server, view, args, client);
+  } catch (thrown) {
+    // EXEC must not run unguarded after a WATCH that failed.
+    if (thrown instanceof CommandError || thrown instanceof OutOfMemory) client.watchFailed = true;
+    throw thrown;
+  }
+  return OK;
+}
+
+function addWatches(server: Server, view: View, args: Args, client: Client): void {
+  const marks: WatchedKey[] = [];
   for (let i = 1; i < args.count; i++) {
     const key = args.at(i);
     marks.push({ database: view.database, key: key.slice(), mark: view.row(key).mark });
   }
   for (const watched of marks) {
-    const known = client.watched.some(
-      (w) => w.database === watched.database && Buffer.compare(w.key, watched.key) === 0,
-    );
-    if (!known) client.watched.push(watched);
+    if (isWatched(client, watched)) continue;
+    const refusal = holdMemory(server, client, WATCH_BYTES + watched.key.length, watched.key.length);
+    if (refusal !== undefined) {
+      forgetWatches(client);
+      throw new CommandError(refusal.message);
+    }
+    client.watched.push(watched);
+    client.watchedNames?.add(nameOf(watched));
   }
-  return OK;
+}
+
+function isWatched(client: Client, wanted: WatchedKey): boolean {
+  const { watched } = client;
+  if (watched.length > FEW_WATCHED) return (client.watchedNames ??= new Set(watched.map(nameOf))).has(nameOf(wanted));
+  return watched.some(({ database, key }) => database === wanted.database && Buffer.compare(key, wanted.key) === 0);
+}
+
+function nameOf({ database, key }: WatchedKey): string {
+  return `${database} ${latin1(key)}`;
 }
 
 function unwatch(_view: View, _args: Args, { client }: ClientContext): Reply {
@@ -170,6 +221,7 @@ function runQueue(
   client.database = client.execRested?.database ?? before;
   client.execRested = undefined;
   let done = false;
+  let replyBytes = 0;
   try {
     for (let i = replies.length; i < queue.length; i++) {
       const queued = queue[i] as QueuedCommand;
@@ -181,6 +233,7 @@ function runQueue(
         reply = kept.get(i);
         if (reply === undefined) kept.set(i, (reply = runQueued(view, queued, context)));
       }
+      if (!(reply instanceof Promise)) replyBytes = checkReply(reply, replyBytes);
       replies.push(reply);
     }
     done = true;

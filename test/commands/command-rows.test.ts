@@ -10,7 +10,8 @@ import { CommandRunner } from '../support/command-runner.ts';
 import { transactionCommands } from '../../src/run/transaction.ts';
 import { allCommands } from '../../src/server/all-commands.ts';
 
-const rows = [...allCommands(new CommandRunner().server), ...transactionCommands(() => null)];
+const { server } = new CommandRunner();
+const rows = [...allCommands(server), ...transactionCommands(server, () => null)];
 const byName = new Map<string, CommandRow>(
   rows.flatMap((row) => [
     [row.name, row],

@@ -1,6 +1,7 @@
 /** What HRANDFIELD and SRANDMEMBER share: their count, and the choice between one turn and slices. */
 
 import type { RowType } from '../../repl/rows/head.ts';
+import { heapGuard } from '../../repl/rows/heap-guard.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Args } from '../args.ts';
 import { type Picked, pickDifferent, pickRepeated } from './collection-random.ts';
@@ -11,8 +12,12 @@ import { CommandError } from '../errors.ts';
 import { INT64_MAX, int64Of, parseInt64 } from '../number.ts';
 import type { Sliced } from '../sliced.ts';
 
-/** Elements of one reply, about 100 bytes of memory each: negative counts may ask for any number. */
+/** Elements of one reply: negative counts may ask for any number. */
 const PICKED_MAX = 10_000_000;
+
+/** Heap for an element of the reply, which is built in one step. Fewer than `MANY_PICKS` are not worth a measurement. */
+const PICKED_BYTES = 200;
+const MANY_PICKS = 10_000;
 
 /** From this count on the reply is made in slices. */
 const SLICED_PICKS = 100;
@@ -34,7 +39,9 @@ function outOfRange(most: bigint): string {
 export function* pickMany(from: Walkable, count: number, { random }: Context): Sliced<Picked[]> {
   if (count >= 0) return yield* pickDifferent(from, count, random);
   if (-count > PICKED_MAX) throw new CommandError(`ERR at most ${PICKED_MAX} elements are returned at once`);
-  return yield* pickRepeated(from, -count, random);
+  const picked = yield* pickRepeated(from, -count, random);
+  if (picked.length >= MANY_PICKS) heapGuard.check(picked.length * PICKED_BYTES);
+  return picked;
 }
 
 /** Whether the reply to this count, if word 2 has one, is made in slices. Throws `Miss`. */

@@ -9,7 +9,6 @@
  * Positions are safe integers: at a million pushes a second on one side they last for 142 years.
  */
 
-import { assert } from '../../assert.ts';
 import { copyOf, equalBytes } from '../../bytes.ts';
 import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
 import { CellElements } from '../../repl/cells/element-cells.ts';
@@ -22,6 +21,7 @@ import type { View } from '../../repl/rows/view.ts';
 import type { Row } from '../../repl/rows/row.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
+import { checkStored } from '../errors.ts';
 
 export const listCommand = commandsOf('list');
 export const listDoc = docsOf('list');
@@ -54,7 +54,7 @@ export class List {
   /** The element at an index in [0, length), valid until the turn ends. Throws `Miss`. */
   at(index: number): Uint8Array {
     const value = this.elements.get(ELEMENT, positionKey(this.first + index));
-    assert(value !== undefined, 'an element at every position of a list');
+    checkStored(value !== undefined, 'an element at every position of a list');
     return value;
   }
 
@@ -79,7 +79,7 @@ export class List {
     const isFirst = end === 'head' && elements.meta.length > 0;
     const key = isFirst ? elements.meta : positionKey(end === 'head' ? this.first : this.first + elements.count - 1);
     const value = elements.take(ELEMENT, key);
-    assert(value !== undefined, 'an element at each end of a list');
+    checkStored(value !== undefined, 'an element at each end of a list');
     if (end === 'head') this.startAt(this.first + 1);
     return value;
   }

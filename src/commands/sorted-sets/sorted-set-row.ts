@@ -12,7 +12,6 @@
  * Invariants: a member has both elements or none, with the same score; no score is NaN.
  */
 
-import { assert } from '../../assert.ts';
 import { compareBytes, copyOf, EMPTY } from '../../bytes.ts';
 import { ELEMENT, type Elements, keyAfter, keyPastPrefix } from '../../repl/cells/elements.ts';
 import type { ElementSteps, TagRange } from '../../repl/cells/element-steps.ts';
@@ -31,6 +30,7 @@ import { putSliced } from '../collections/long-store.ts';
 import { memberKey } from '../collections/member-key.ts';
 import type { Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
+import { checkStored } from '../errors.ts';
 
 export const sortedSetCommand = commandsOf('sortedset');
 export const sortedSetDoc = docsOf('sorted-set');
@@ -283,7 +283,7 @@ function scoreBytes(score: number): Uint8Array {
 
 /** The score in the value of an ELEMENT. */
 export function scoreOf(value: Uint8Array): number {
-  assert(value.length === SCORE_BYTES, 'a score of eight bytes');
+  checkStored(value.length === SCORE_BYTES, 'a score of eight bytes');
   doubleBytes.set(value);
   return double.getFloat64(0);
 }

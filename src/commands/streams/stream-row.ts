@@ -14,7 +14,6 @@
  * Invariants: no entry's id is above the last id; new entries are.
  */
 
-import { assert } from '../../assert.ts';
 import { compareBytes, copyInto, copyOf, pooledBytes } from '../../bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { varintBytes, writeVarint } from '../../engine/varint.ts';
@@ -29,6 +28,7 @@ import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from '../collections/collection-row.ts';
 import type { Run } from '../command.ts';
 import { ID_BYTES, idAfter, idIn, LEAST_ID, type StreamId } from './stream-id.ts';
+import { checkStored } from '../errors.ts';
 
 export const streamCommand = commandsOf('stream');
 export const streamDoc = docsOf('stream');
@@ -54,7 +54,7 @@ export class Stream {
 
   constructor(elements: Elements) {
     this.elements = elements;
-    assert(this.metaNow().length === META_BYTES, 'the meta bytes of a stream');
+    checkStored(this.metaNow().length === META_BYTES, 'the meta bytes of a stream');
   }
 
   get lastId(): StreamId {
@@ -331,6 +331,6 @@ export function wordsOfEntry(entry: Uint8Array): Uint8Array[] {
     words.push(new Uint8Array(buffer, varintEnd, length));
     varintEnd += length;
   }
-  assert(varintEnd === bytes.length, 'an entry that ends with its last word');
+  checkStored(varintEnd === bytes.length, 'an entry that ends with its last word');
   return words;
 }

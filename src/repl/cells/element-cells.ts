@@ -20,6 +20,7 @@ import type { EdgeRun } from './edge-run.ts';
 import { ElementBag, MAX_BAGGED } from './element-bag.ts';
 import type { ElementRanks } from './element-ranks.ts';
 import { ELEMENT_HEADER } from '../rows/head.ts';
+import { heapGuard } from '../rows/heap-guard.ts';
 import { CELL_ELEMENT, writeStamp } from '../rows/row-key.ts';
 import { type DroppedRange, ELEMENT } from './elements.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
@@ -392,6 +393,7 @@ class CellSteps implements ElementSteps {
 
   /** Throws `Miss`: await its `load`, then step again. */
   next(): boolean {
+    heapGuard.step();
     const step = this.cursor.next();
     if (step === lookup.MISS) throw new Miss(() => this.cursor.load());
     if (this.edge !== undefined && step === lookup.FOUND) this.tellEdge(this.edge);

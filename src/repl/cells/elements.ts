@@ -15,6 +15,7 @@
 
 import { assert } from '../../assert.ts';
 import { type Bytes, compareBytes, EMPTY, latin1 } from '../../bytes.ts';
+import { heapGuard } from '../rows/heap-guard.ts';
 import { Miss } from '../rows/miss.ts';
 import { packCollection, PackedElements, readCollectionHead } from './element-pack.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
@@ -158,6 +159,7 @@ export class Elements {
   /** As `add`, for many elements with one value, whose keys ascend. Requires: nothing is staged. */
   addRising(tag: number, keys: readonly Uint8Array[], value: Uint8Array): void {
     assert(this.staged.length === 0, 'nothing is staged');
+    heapGuard.step(keys.length);
     this.staged = keys.map((key) => ({ tag, key, value, stored: false }));
     this.sorted = this.staged.slice();
     this.places = undefined;
@@ -303,6 +305,7 @@ export class Elements {
   }
 
   private stage(tag: number, key: Uint8Array, value: Uint8Array | undefined, stored: boolean): void {
+    heapGuard.step(2);
     const change: StagedElement = { tag, key, value, stored };
     // Most commands change one element: an array that is pushed to reserves room for many.
     if (this.staged.length === 0) this.staged = [change];

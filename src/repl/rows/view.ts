@@ -20,6 +20,7 @@ import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { Elements } from '../cells/elements.ts';
 import type { ExpectedRows, Ranges } from './expected-rows.ts';
 import { ELEMENT_HEADER, Head, headFlag, readHead, rowType, type RowType } from './head.ts';
+import { heapGuard } from './heap-guard.ts';
 import { isHeadOf, KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
 import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '../cells/long-change.ts';
@@ -498,6 +499,7 @@ export class View {
     if (this.rowCount < this.rows.length) this.rows[this.rowCount] = row;
     else this.rows.push(row);
     this.rowCount++;
+    heapGuard.step(4);
   }
 
   private keepRows(stays: (row: Row) => boolean): void {

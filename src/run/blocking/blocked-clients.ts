@@ -30,6 +30,7 @@ import { type Beyond, NOTHING_BEYOND } from '../cluster/cluster-levels.ts';
 import type { Blocking } from '../../commands/command.ts';
 import { UNBLOCKED } from '../../commands/errors.ts';
 import { ErrorReply, NULL_ARRAY, NullArray, ownBytes, type Reply } from '../../commands/reply.ts';
+import { asFault } from '../handler-faults.ts';
 import type { Keyspace } from '../../repl/rows/keyspace.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import type { NotifyFeed } from '../pubsub/notify-feed.ts';
@@ -298,17 +299,20 @@ export class BlockedClients {
     }
     let reply: Reply;
     let sequence = 0;
+    let isCommitting = false;
     try {
       const words = blocks.only(args, at);
       reply = command.run?.(view, words, client.context) as Reply;
       if (isNothing(reply)) return;
       reply = ownBytes(reply);
       if (server.notify.isActive) server.notify.collect(view, command, words);
+      isCommitting = true;
       const written = command.access === 'read' ? 0 : server.keyspace.commit(view);
       sequence = Math.max(view.sequenceSeen, written);
     } catch (thrown) {
       if (thrown instanceof Miss) throw thrown;
-      const error = (this.host as BlockedHost).errorReplyOf(thrown);
+      const fault = isCommitting ? thrown : asFault(thrown, command.name, server.env.log);
+      const error = (this.host as BlockedHost).errorReplyOf(fault);
       this.end(waiter, blocks.failed?.(error) ?? error);
       return;
     }

@@ -22,6 +22,7 @@ import type { Version } from '../../repl/register/version.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
+import { asFault } from '../handler-faults.ts';
 import { DAMAGED_ROW, FLUSHED_IN_PART, NO_SWAP, UNLISTED } from '../../commands/errors-cluster.ts';
 import { ErrorReply, OK, ownBytes, type Reply } from '../../commands/reply.ts';
 import { likelyRows, WholeWanted } from '../scripts/script-wholes.ts';
@@ -104,7 +105,7 @@ export class ClusterKeyspace {
     context: Client['context'],
     database: number,
   ): Promise<Reply> {
-    const { clock, timers } = this.server.env;
+    const { clock, timers, log } = this.server.env;
     for (;;) {
       view.begin(database, clock.wallMs());
       try {
@@ -113,7 +114,7 @@ export class ClusterKeyspace {
         const first = slices.next();
         return first.done === true ? first.value : await overTurns(slices, first.value, timers);
       } catch (thrown) {
-        if (!(thrown instanceof Miss)) throw thrown;
+        if (!(thrown instanceof Miss)) throw asFault(thrown, command.name, log);
         await thrown.load();
       }
     }

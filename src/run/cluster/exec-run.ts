@@ -16,7 +16,7 @@ import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
 import type { RowMark } from '../../repl/rows/row.ts';
 import type { Client, QueuedCommand, WatchedKey } from '../client.ts';
 import { plan, Planned, planOf } from './cluster-plan.ts';
-import { failureText, notAtomic, NO_SWAP, type Failure } from '../../commands/errors-cluster.ts';
+import { failureText, NO_SWAP, TOO_MANY_COMMANDS, type Failure } from '../../commands/errors-cluster.ts';
 import { encodeForward, MAX_FORWARDED_COMMANDS, outcomeOf } from './forward-codec.ts';
 import { databaseAt } from '../../commands/key-row.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
@@ -54,6 +54,7 @@ export function planExec(
   const parts = [part];
   const planned = new Planned();
   let calls = 0;
+  let isPartOver = false;
   let { database } = options;
   for (const { key, database: of, mark } of watched) {
     const row = rowNameOf(options.physicalDatabase(of), key, 0, key.length);
@@ -71,9 +72,12 @@ export function planExec(
     if (planned.kind === plan.KEYSPACE) {
       if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
       part.places.push(AFTERWARDS);
+      isPartOver = true;
       continue;
     }
-    if (part.places.includes(AFTERWARDS)) parts.push((part = newPart()));
+    if (++calls > MAX_FORWARDED_COMMANDS) return new ErrorReply(TOO_MANY_COMMANDS);
+    if (isPartOver) parts.push((part = newPart()));
+    isPartOver = false;
     for (const i of keyIndexes(command, args)) {
       const physical = options.physicalDatabase(database);
       const row = rowNameOf(physical, args.bytes, args.starts[i] as number, args.ends[i] as number);
@@ -81,9 +85,8 @@ export function planExec(
     }
     part.places.push(part.calls.length);
     part.calls.push({ command, args, database });
-    calls++;
   }
-  return calls > MAX_FORWARDED_COMMANDS ? new ErrorReply(notAtomic('exec')) : parts;
+  return parts;
 }
 
 function newPart(): { rows: Map<RowName, RowMark[]>; calls: RowCommand[]; places: number[] } {

@@ -13,6 +13,7 @@ import { View } from '../../repl/rows/view.ts';
 import type { AnyCommand, ClientContext } from '../client.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { HandlingServer, RowCommand, States } from './row-handler.ts';
+import { asFault, checkReply } from '../handler-faults.ts';
 import { overTurns } from '../../commands/sliced.ts';
 
 export interface LongRead {
@@ -40,9 +41,14 @@ export async function readInSlices(
   const view = new View(keyspace, keyspace.store, given);
   view.begin(call.database, env.clock.wallMs());
   const runSliced = call.command.runSliced as NonNullable<AnyCommand['runSliced']>;
-  const slices = runSliced(view, call.args.copy(), context);
-  const first = slices.next();
-  const { sequenceSeen } = view;
-  const reply = first.done === true ? first.value : await overTurns(slices, first.value, env.timers);
-  return { reply, view, isOfOneMoment: view.sequenceSeen === sequenceSeen };
+  try {
+    const slices = runSliced(view, call.args.copy(), context);
+    const first = slices.next();
+    const { sequenceSeen } = view;
+    const reply = first.done === true ? first.value : await overTurns(slices, first.value, env.timers);
+    checkReply(reply);
+    return { reply, view, isOfOneMoment: view.sequenceSeen === sequenceSeen };
+  } catch (thrown) {
+    throw asFault(thrown, call.command.name, env.log);
+  }
 }

@@ -5,6 +5,7 @@
  * Invariant: handlers are synchronous, so one view serves all; its content is replaced by the next run.
  */
 
+import { pushAll } from '../../arrays.ts';
 import { copyInto } from '../../bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
@@ -12,6 +13,7 @@ import { type Env, sleep } from '../../env.ts';
 import { recurringText } from '../../recurring-text.ts';
 import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../repl/coordinator/given-rows.ts';
 import type { Keyspace } from '../../repl/rows/keyspace.ts';
+import { heapGuard } from '../../repl/rows/heap-guard.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
@@ -27,6 +29,7 @@ import { isRowChanged, type Row, type RowMark } from '../../repl/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { Following } from '../following.ts';
+import { asFault, checkArguments, checkReply, HandlerFault } from '../handler-faults.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { DAMAGED_ROW, NO_QUORUM, NOT_WHOLE, notAtomic, OTHER_ROWS, TOO_LARGE } from '../../commands/errors-cluster.ts';
@@ -84,7 +87,7 @@ export function plainState({ bytes, starts, ends }: Args, modified: Version): Ui
 
 /** What handlers on given states need of the server. */
 export interface HandlingServer {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly keyspace: Keyspace;
   readonly notify: NotifyFeed;
   readonly following: Following;
@@ -106,6 +109,10 @@ export class RowHandler {
   notes: readonly Note[] = NO_NOTES;
   /** The last command threw, so its changes are void. An error returned by a script that has written does not count. */
   private threw = false;
+  /** The error that has made the whole run void (handler-faults.ts). */
+  private fault: ErrorReply | undefined = undefined;
+  /** Of all replies since `begin`. */
+  private replyBytes = 0;
   readonly server: HandlingServer;
 
   constructor(server: HandlingServer) {
@@ -140,6 +147,9 @@ export class RowHandler {
     this.given.clear();
     this.wanted = undefined;
     this.notes = NO_NOTES;
+    this.fault = undefined;
+    this.replyBytes = 0;
+    heapGuard.begin();
     this.view.begin(database, this.server.env.clock.wallMs());
   }
 
@@ -154,9 +164,10 @@ export class RowHandler {
     if (before !== undefined) notify.collect(this.view, command, args, before);
     const told = notify.take();
     const { notes } = this;
-    // It will run again, with more rows.
-    if (this.given.missed !== undefined || this.wanted !== undefined) this.notes = NO_NOTES;
-    else if (told.length > 0) this.notes = notes.length === 0 ? told : [...notes, ...told];
+    // It will run again with more rows, or not at all.
+    if (this.given.missed !== undefined || this.wanted !== undefined || this.fault !== undefined) this.notes = NO_NOTES;
+    else if (notes.length > 0) pushAll(notes as Note[], told);
+    else if (told.length > 0) this.notes = told;
     return reply;
   }
 
@@ -179,10 +190,12 @@ export class RowHandler {
 
   private replyOf(command: AnyCommand, args: Args, context: ClientContext): Reply {
     this.threw = false;
+    heapGuard.isOn = true;
     try {
-      if (command.run !== undefined) return command.run(this.view, args, context) as Reply;
-      const slices = command.runSliced?.(this.view, args, context);
-      return slices === undefined ? new ErrorReply(notAtomic(command.name)) : inOneGo(slices);
+      checkArguments(args);
+      const reply = this.runHandler(command, args, context);
+      this.replyBytes = checkReply(reply, this.replyBytes);
+      return reply;
     } catch (thrown) {
       this.threw = true;
       if (thrown instanceof WholeDatabase) return new ErrorReply(NOT_WHOLE);
@@ -194,8 +207,24 @@ export class RowHandler {
       const error = errorOf(thrown);
       if (error !== undefined) return error;
       if (this.given.missed !== undefined) return new ErrorReply(OTHER_ROWS);
-      throw this.missIfDamaged(thrown);
+      return this.abandon(this.missIfDamaged(thrown), command.name);
+    } finally {
+      heapGuard.isOn = false;
     }
+  }
+
+  private runHandler(command: AnyCommand, args: Args, context: ClientContext): Reply {
+    if (command.run !== undefined) return command.run(this.view, args, context) as Reply;
+    const slices = command.runSliced?.(this.view, args, context);
+    return slices === undefined ? new ErrorReply(notAtomic(command.name)) : inOneGo(slices);
+  }
+
+  /** Makes the run void and returns its error, if the exception is unexpected. Throws it again otherwise. */
+  private abandon(thrown: unknown, command: string): ErrorReply {
+    const fault = asFault(thrown, command, this.server.env.log);
+    if (!(fault instanceof HandlerFault)) throw thrown;
+    this.notes = NO_NOTES;
+    return (this.fault = fault.reply);
   }
 
   private missIfDamaged(thrown: unknown): unknown {
@@ -274,7 +303,11 @@ export class RowHandler {
       const now = markOfState(state, view.nowMs);
       if (marks.some((then) => isRowChanged(then, now))) return NULL_ARRAY;
     }
-    const replies = calls.map((call) => this.observed(call, client));
+    const replies: Reply[] = [];
+    for (const call of calls) {
+      replies.push(this.observed(call, client));
+      if (this.fault !== undefined) return this.fault;
+    }
     if (this.wanted !== undefined || this.given.missed !== undefined) {
       this.notes = NO_NOTES;
       return new ErrorReply(OTHER_ROWS);
@@ -321,6 +354,8 @@ export class RowHandler {
       replies.push(this.observed(call, client));
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) return { missed: given.missed };
+      const { fault } = this;
+      if (fault !== undefined) return { replies: calls.map(() => fault), writes: new Map() };
     }
     const writes = new Map<RowName, Uint8Array | undefined>();
     if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes };

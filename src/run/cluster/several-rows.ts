@@ -49,6 +49,7 @@ import {
   readTransactionReply,
   type TransactionReply,
 } from './forward-several.ts';
+import { isFaultText } from '../handler-faults.ts';
 import { isStandIn, standInFor } from '../no-connection.ts';
 import { TOLD } from '../observe/observer.ts';
 import { NO_NOTES } from '../pubsub/notify-events.ts';
@@ -256,7 +257,8 @@ export class SeveralRows {
     const { reply, written } = await this.transactAnywhere(client, rows, calls, this.runs.deadlineMs());
     if (!Array.isArray(reply)) return reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
     const isRefused =
-      written.size === 0 && reply.some((each) => each instanceof ErrorReply && OF_ONE.has(each.message));
+      written.size === 0 &&
+      reply.some((each) => each instanceof ErrorReply && (OF_ONE.has(each.message) || isFaultText(each.message)));
     return isRefused ? null : reply;
   }
 

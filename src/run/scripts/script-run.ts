@@ -12,6 +12,7 @@
 
 import { copyOf, latin1 } from '../../bytes.ts';
 import type { Env } from '../../env.ts';
+import { heapGuard } from '../../repl/rows/heap-guard.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import { ScriptInTheWay } from '../../repl/rows/paused-view.ts';
 import type { View } from '../../repl/rows/view.ts';
@@ -19,6 +20,7 @@ import { type DenyingServer, denyScript } from '../acl/acl-deny.ts';
 import type { Args } from '../../commands/args.ts';
 import { type AnyCommand, Client, type DataServer } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
+import { checkReply } from '../handler-faults.ts';
 import { type LibraryFunction, type LuaHost, Resting, type Script } from './lua-host.ts';
 import { RetryableMiss, type ScriptWorld } from './lua-redis.ts';
 import { NO_CONNECTION } from '../no-connection.ts';
@@ -40,6 +42,9 @@ const UNKNOWN = new ErrorReply('ERR Unknown Redis command called from script');
 const WRONG_NUMBER = new ErrorReply('ERR Wrong number of args calling Redis command from script');
 const NOT_ALLOWED = new ErrorReply('ERR This Redis command is not allowed from script');
 const READ_ONLY = new ErrorReply('ERR Write commands are not allowed from read-only scripts.');
+
+/** The heap is measured before a longer array reply becomes Lua strings. */
+const LONG_REPLY_BYTES = 2 ** 24;
 
 /** Redis's log levels by number, as names of our own. */
 const LOG_LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
@@ -207,6 +212,8 @@ class CallingScript implements ScriptWorld {
     const { pace } = known;
     const startUs = pace.isNextTimed() ? env.clock.monotonicUs() : -1;
     const reply = this.answer(known, args);
+    const bytes = Array.isArray(reply) ? checkReply(reply) : 0;
+    if (bytes > LONG_REPLY_BYTES) heapGuard.check(bytes);
     if (startUs >= 0) pace.tookUs = env.clock.monotonicUs() - startUs;
     this.note(known, args, pace.tookUs, reply instanceof ErrorReply ? 'failed' : 'done');
     return reply;
