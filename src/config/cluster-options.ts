@@ -188,6 +188,12 @@ export const clusterOptions = {
     summary:
       'the journals that this node opens to speed up frequent transactions: none, those of one slot, or all kinds',
   }),
+  'cluster-pipeline-order': choice({
+    initial: 'all',
+    choices: ['all', 'slot'],
+    summary:
+      'which pipelined commands of a connection take effect in order: all, or those of one slot, which is faster',
+  }),
   replicas: integer({
     initial: 3,
     min: 1,

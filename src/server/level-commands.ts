@@ -1,5 +1,5 @@
 /**
- * Commands by which clients choose consistency: KV.LEVEL, KV.WITH, KV.TOKEN, KV.POLICY, KV.EXPLAIN, KV.LEDGER.
+ * Commands by which clients choose consistency: KV.LEVEL, KV.WITH, KV.ORDER, KV.TOKEN, KV.POLICY, KV.EXPLAIN, KV.LEDGER.
  *
  * A node without a cluster accepts them too: with one copy every level is the same. A cluster of one
  * node refuses levels that ask for more owners.
@@ -14,6 +14,7 @@ import { decodeRowState } from '../repl/owner/row-state.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { SessionToken } from '../repl/coordinator/session-token.ts';
 import type { View } from '../repl/rows/view.ts';
+import { orderOf } from '../run/cluster/pipeline-order.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, wrongArity } from '../commands/errors.ts';
@@ -41,6 +42,15 @@ function level(_view: View, args: Args, { client, server }: ServerContext): Repl
   const { level: wanted, next } = levelAt(args, 1);
   if (next !== args.count) throw syntaxError();
   client.cluster.choose(wanted);
+  return OK;
+}
+
+/** KV.ORDER [ALL | SLOT | DEFAULT] */
+function order(_view: View, args: Args, { client, server }: ServerContext): Reply {
+  if (args.count === 1) return orderOf(client, server.config.get('cluster-pipeline-order'));
+  const wanted = args.text(1).toLowerCase();
+  if (args.count > 2 || (wanted !== 'all' && wanted !== 'slot' && wanted !== 'default')) throw syntaxError();
+  client.cluster.order = wanted === 'default' ? undefined : wanted;
   return OK;
 }
 
@@ -176,6 +186,16 @@ const rows: readonly PlainRow[] = [
     since: '0.1.0',
     summary: 'Returns or sets the level of consistency of the connection.',
     run: level,
+  },
+  {
+    name: 'kv.order',
+    arity: -1,
+    syntax: '[ALL|SLOT|DEFAULT]',
+    flags: FAST,
+    since: '0.1.0',
+    summary:
+      'Returns or sets which pipelined commands of the connection take effect in order: all, or those of one slot.',
+    run: order,
   },
   {
     name: 'kv.token',

@@ -6,6 +6,7 @@
 import { allCommands } from '../../src/server/all-commands.ts';
 import { Args } from '../../src/commands/args.ts';
 import { Client } from '../../src/run/client.ts';
+import { HiddenRows } from '../../src/repl/owner/hidden-rows.ts';
 import { ClusterRun } from '../../src/run/cluster/cluster-run.ts';
 import { whenSettled } from '../../src/run/pending-reply.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
@@ -184,7 +185,7 @@ export class FakeNode {
       isDurable: () => true,
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,
-      proposals: { promise: () => undefined, conclude: () => undefined },
+      proposals: { promise: () => undefined, conclude: () => undefined, hidden: new HiddenRows() },
       refusesAll: () => false,
       ahead: { expect: () => undefined, touchExpected: () => undefined },
       whole: (_row: RowName, state: Uint8Array) => state,

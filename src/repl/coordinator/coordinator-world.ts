@@ -56,7 +56,7 @@ export interface CoordinatorOwner {
   held(row: RowName): Held<Uint8Array> | undefined;
   /** As `Owner.baseFor`. */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
-  readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
+  readonly proposals: Pick<OwnProposals, 'promise' | 'conclude' | 'hidden'>;
   /** Whether this owner has promised to refuse the ballot for all rows of the slot, and so probably the others too. */
   refusesAll(slot: number, ballot: Version): boolean;
   readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
@@ -96,6 +96,8 @@ export interface CoordinatorOptions {
   readonly copies?: Pick<RowCopies, 'counts' | 'lacking' | 'isCopied' | 'isBehind' | 'at' | 'missed' | 'want'>;
   /** Whether the member is known to take direct changes, in the life that it is in; default: none is. */
   readonly takesDirect?: (member: MemberId) => boolean;
+  /** Whether the member is known to keep the order of a series of requests; default: none is. */
+  readonly takesSeries?: (member: MemberId) => boolean;
   /** Keeps a write for an owner that missed it. */
   readonly keepHint?: KeepHint;
   /** The target may lack rows of the slot, and no hint will bring them. */

@@ -47,6 +47,7 @@ import {
   type ReadDone,
   type RowChange,
   type RowTask,
+  type SeriesRead,
 } from './row-tasks.ts';
 import { compareVersions, type Version } from '../register/version.ts';
 import type { RowLock } from '../transactions/row-lock.ts';
@@ -214,6 +215,7 @@ export class Coordinator {
       giveUp,
       counts: this.counts,
       takesDirect: options.takesDirect ?? (() => false),
+      takesSeries: options.takesSeries ?? (() => false),
       answerOf: (from, outcome) => this.asks.answerOf(from, outcome),
       ask: (asked, to) => this.askForChange(asked, to),
       answered: (from, asked, answer) => this.answeredChange(from, asked, answer),
@@ -401,9 +403,9 @@ export class Coordinator {
     this.reads.settle(row, { elements: 'none', done }, this.nowMs() + PHASE_TIMEOUT_MS);
   }
 
-  /** Reads the row's register at a quorum, with its lock if it has one. Commands read by row-reader.ts. */
-  read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
-    this.reads.start(row, elements, deadlineMs, done);
+  /** Reads the row's register at a quorum, with its lock if it has one. Commands read by row-reader.ts. See `RowReads.start`. */
+  read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
+    return this.reads.start(row, elements, deadlineMs, done, task);
   }
 
   /** Set by the layer that can forward. */

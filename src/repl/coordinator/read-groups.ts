@@ -8,8 +8,12 @@
  *
  * That is the rule of read-core.ts for its most frequent case, without its bookkeeping for each read; the messages are the same.
  *
+ * Reads that a client has pipelined form a *series* if they are neighbours in one group. The other owner answers one only if it has just
+ * answered the one before it. If this node's copy has that version both before and after, then a majority had it at that moment, and the
+ * read takes effect then. Any other read of a series, and all behind it, have `collided`; only the first one may leave for the core.
+ *
  * Invariants:
- * - A read ends here once: it is `done`, or it has `left` for the core.
+ * - A read ends here once: it is `done`, has `left` for the core, or has `collided`.
  * - A read joins only a group that has not been sent: both owners are looked at after it began.
  */
 
@@ -19,15 +23,22 @@ import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import { digestRequestLength, encodeRequest, isDigestOf, writeDigestRequest } from '../register/owner-codec.ts';
+import {
+  digestRequestLength,
+  encodeRequest,
+  isDigestOf,
+  markFollowing,
+  writeDigestRequest,
+} from '../register/owner-codec.ts';
 import { type RowName, slotOfRow } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { MAX_READS } from '../register/read-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Held } from '../register/register-world.ts';
+import { equalVersions } from '../register/version.ts';
 import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
 import type { OwnerPace } from './owner-pace.ts';
-import { type ElementsSent, type ReadDone, readOutcome } from './row-tasks.ts';
+import { type ElementsSent, type ReadDone, readOutcome, type SeriesRead } from './row-tasks.ts';
 
 /** A quorum read of a row. */
 export interface Read {
@@ -51,6 +62,7 @@ export interface ReadGroupsOptions {
   readonly bus: Pick<CoordinatorBus, 'sendTogether'>;
   readonly owner: Pick<CoordinatorOwner, 'answerNow' | 'isDurable'>;
   readonly pace: OwnerPace;
+  takesSeries(member: MemberId): boolean;
   nowMs(): number;
   /** `wakeAtMs` may have changed. */
   waits(): void;
@@ -70,6 +82,10 @@ class GroupedRead implements Read {
   sequence = 0;
   /** Takes the other owner's answer after the read has left. */
   ended: Ended | undefined = undefined;
+  task: SeriesRead | undefined = undefined;
+  /** Whether it follows another read in a series, and the read that follows it. */
+  isFollowing = false;
+  next: GroupedRead | undefined = undefined;
 
   constructor(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) {
     this.row = row;
@@ -90,6 +106,8 @@ class ReadGroup extends Bundle {
   readonly reads: (GroupedRead | undefined)[] = [];
   length = 0;
   isTimed = false;
+  /** Whether the other owner keeps the order of a series; undefined: nobody has asked yet. */
+  takesSeries: boolean | undefined = undefined;
   private readonly groups: ReadGroups;
 
   constructor(groups: ReadGroups, owner: MemberId, epoch: number, nowMs: number) {
@@ -122,9 +140,11 @@ class ReadGroup extends Bundle {
 
   writePayload(into: Uint8Array, start: number): void {
     let at = start;
-    for (const { row } of this.reads as readonly GroupedRead[]) {
+    for (const { row, isFollowing } of this.reads as readonly GroupedRead[]) {
       writeU32(into, at, digestRequestLength(row));
-      at = writeDigestRequest(into, at + REQUEST_HEADER, row);
+      const request = at + REQUEST_HEADER;
+      at = writeDigestRequest(into, request, row);
+      if (isFollowing) markFollowing(into, request);
     }
   }
 
@@ -157,20 +177,31 @@ export class ReadGroups {
     this.options = options;
   }
 
-  /** Begins the read; false: it is for the core, and nothing was sent. */
-  add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): boolean {
+  /** Begins the read; false: it is for the core, or cannot join the series that it wants to, and nothing was sent. */
+  add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const { view, owner } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
     const group = this.groupFor(view.owners(slotOfRow(row)), view.topology?.epoch ?? 0);
     if (group === undefined || deadlineMs <= group.openedMs) return false;
+    const before = task?.follows === undefined ? undefined : this.endOfSeries(task.follows, group);
+    if (before === undefined && task?.follows !== undefined) return false;
     const read = new GroupedRead(row, elements, deadlineMs, done);
     const request = { kind: 'read', row, digest: false, byReference: elements === 'none' } as const;
     const own = owner.answerNow(request, group.epoch, read);
     if (own?.kind !== 'held') return false;
     read.own = own;
+    read.task = task;
+    read.isFollowing = before !== undefined;
+    if (before !== undefined) before.next = read;
     group.include(read);
     this.pending++;
     return true;
+  }
+
+  /** The read of this task, if the group's next read can follow it in a series. */
+  private endOfSeries(task: object, group: ReadGroup): GroupedRead | undefined {
+    const last = group.reads.at(-1);
+    return last?.task === task && (group.takesSeries ??= this.options.takesSeries(group.owner)) ? last : undefined;
   }
 
   private groupFor(owners: Owners, epoch: number): ReadGroup | undefined {
@@ -220,14 +251,37 @@ export class ReadGroups {
       group.isTimed = true;
       pace.took(group.owner, this.options.nowMs() - group.sentMs);
     }
-    if (own === undefined) read.ended?.(outcome);
-    else if (isAnswer && isDigestOf(outcome.message, own.version) && owner.isDurable(read.sequence)) {
+    if (own === undefined) {
+      read.ended?.(outcome);
+      return;
+    }
+    const isAgreed = isAnswer && isDigestOf(outcome.message, own.version) && owner.isDurable(read.sequence);
+    if (isAgreed && (!read.isFollowing || this.isStillHeld(read, own, group.epoch))) {
       this.forget(read);
       read.done(readOutcome(own.version, own.value, read.elements));
+      if (read.next !== undefined && read.task?.isAnswered !== true) this.drop(read.next);
     } else this.leave(group, read, (ended) => ended(outcome));
   }
 
+  private isStillHeld(read: GroupedRead, { version }: Held<Uint8Array>, epoch: number): boolean {
+    const now = this.options.owner.answerNow({ kind: 'read', row: read.row, digest: true }, epoch, read);
+    return now?.kind === 'held' && equalVersions(now.version, version);
+  }
+
+  /** Ends this read of a series, and all behind it, without an outcome. */
+  private drop(first: GroupedRead | undefined): void {
+    for (let read = first; read?.own !== undefined; read = read.next) {
+      this.forget(read);
+      read.task?.collided();
+    }
+  }
+
   private leave({ owner, epoch, sentMs }: ReadGroup, read: GroupedRead, whenEnded: Asked['whenEnded']): void {
+    if (read.isFollowing) {
+      this.drop(read);
+      return;
+    }
+    this.drop(read.next);
     this.forget(read);
     this.options.left(read, { owner, epoch, sentMs, whenEnded });
   }
@@ -245,7 +299,8 @@ export class ReadGroups {
     this.wakeAtMs = this.sent.reduce((first, { dueMs }) => Math.min(first, dueMs), Number.POSITIVE_INFINITY);
     for (const group of sent) {
       if (group.dueMs > nowMs) continue;
-      for (const read of group.reads) if (read !== undefined) this.leave(group, read, (ended) => (read.ended = ended));
+      for (const read of group.reads)
+        if (read?.own !== undefined) this.leave(group, read, (ended) => (read.ended = ended));
     }
   }
 }

@@ -21,7 +21,7 @@ import type { CoordinatorView } from './coordinator-world.ts';
 import { modifiedOf } from './given-rows.ts';
 import { type Level, levelOfCounts, QUORUM } from './level.ts';
 import type { LevelRun } from './level-run.ts';
-import type { ElementsNeeded, ReadOutcome } from './row-tasks.ts';
+import type { ElementsNeeded, ReadOutcome, SeriesRead } from './row-tasks.ts';
 import type { Reach, SessionToken } from './session-token.ts';
 
 export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
@@ -54,8 +54,11 @@ export class RowReader {
     this.options = options;
   }
 
-  /** `done` is called once, perhaps at once. Elements that are `here` are so during that call; later `isHere` tells. */
-  read(row: RowName, options: ReadOptions, done: (read: RowRead) => void): void {
+  /**
+   * `done` is called once, perhaps at once. Elements that are `here` are so during that call; later `isHere` tells.
+   * Returns false, having done nothing, if `task` wants to join a series and cannot. Only reads at `quorum` may want to.
+   */
+  read(row: RowName, options: ReadOptions, done: (read: RowRead) => void, task?: SeriesRead): boolean {
     const { coordinator, levelRun, transactions } = this.options;
     const { level, elements, deadlineMs, session } = options;
     const sent = elements === 'whole' ? 'whole' : 'none';
@@ -71,8 +74,9 @@ export class RowReader {
         else this.read(row, { level: more, elements, deadlineMs, session }, done);
       } else done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
     };
-    if (level === QUORUM) coordinator.read(row, sent, deadlineMs, found);
-    else levelRun.read(row, level, sent, deadlineMs, found);
+    if (level === QUORUM) return coordinator.read(row, sent, deadlineMs, found, task);
+    levelRun.read(row, level, sent, deadlineMs, found);
+    return true;
   }
 
   /** As `read`, as a promise. */

@@ -13,7 +13,7 @@ import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { OwnerAsks } from './owner-asks.ts';
 import { OwnerPace } from './owner-pace.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
-import { type ElementsSent, type ReadDone, readOutcome, type RowTask, Settle } from './row-tasks.ts';
+import { type ElementsSent, type ReadDone, readOutcome, type RowTask, type SeriesRead, Settle } from './row-tasks.ts';
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 
@@ -21,6 +21,7 @@ type Reader = Pick<Read, 'elements' | 'done'>;
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
 export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'owner'> {
+  readonly takesSeries?: (member: MemberId) => boolean;
   readonly env: Pick<Env, 'clock' | 'random'>;
   readonly asks: Pick<OwnerAsks, 'ask' | 'answerOf'>;
   /** For INFO, since the start. */
@@ -54,6 +55,7 @@ export class RowReads {
       bus,
       owner,
       pace: this.pace,
+      takesSeries: options.takesSeries ?? (() => false),
       nowMs: () => options.nowMs(),
       waits: () => options.waits(),
       left: (read, asked) => this.startInCore(read, asked),
@@ -80,9 +82,13 @@ export class RowReads {
     if (this.core.wakeAtMs <= nowMs) this.carryOut(this.core.step({ kind: 'wake' }, nowMs), nowMs);
   }
 
-  start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
+  /** Returns false, having done nothing, if the task wants to join a series and cannot. */
+  start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
+    const isGrouped = this.groups.add(row, elements, deadlineMs, done, task);
+    if (!isGrouped && task?.follows !== undefined) return false;
     this.options.counts.reads++;
-    if (!this.groups.add(row, elements, deadlineMs, done)) this.startInCore({ row, elements, deadlineMs, done });
+    if (!isGrouped) this.startInCore({ row, elements, deadlineMs, done });
+    return true;
   }
 
   /** A read that has left its group goes on as if the core had begun it, so that it neither asks nor waits twice. */

@@ -55,11 +55,25 @@ export interface RowTask {
   done(outcome: ChangeOutcome<undefined>): void;
 }
 
+/** A read or a direct change that may be part of a series: requests in one message that take effect in their order. */
+export interface SeriesTask {
+  /** The task behind which it wants to join a series. While this is set, it begins in no other way. */
+  readonly follows?: object | undefined;
+}
+
+/** A read that may be part of a series (read-groups.ts). */
+export interface SeriesRead extends SeriesTask {
+  /** Whether it has used the outcome that it was given, and will not read again. */
+  readonly isAnswered: boolean;
+  /** In place of an outcome: the read has joined a series, but its order is not certain. */
+  collided(): void;
+}
+
 /** A change that any owner may make (turns.ts). */
-export interface DirectTask extends RowTask {
+export interface DirectTask extends RowTask, SeriesTask {
   /** `nextState` makes the same of any state that has no lock, and need not be given one. */
   readonly isBlind?: boolean;
-  /** In place of `done`: it has collided with another change, and nothing has happened. It is for the row's coordinator now. */
+  /** In place of `done`: it, or an earlier change of its series, has collided with another change, and nothing has happened. */
   collided(): void;
 }
 
@@ -146,6 +160,41 @@ export class Settle implements RowTask {
     if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
     else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())
       this.reader({ kind: outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum' });
+  }
+}
+
+/**
+ * A change of a series that the register core has taken over. The core runs a change again if its proposal was not chosen,
+ * which could be out of order. So the second run changes nothing, and the task is told that it has collided.
+ */
+export class RunOnce implements RowTask {
+  readonly elements = 'none';
+  private readonly change: RowTask;
+  private readonly task: DirectTask;
+  private readonly ended: () => void;
+  private isVoid = false;
+
+  /** `change`: the task, or what wraps it; it has run already. `ended` is called before either hears of the outcome. */
+  constructor(change: RowTask, task: DirectTask, ended: () => void) {
+    this.change = change;
+    this.task = task;
+    this.ended = ended;
+  }
+
+  nextState(state: Uint8Array | undefined): Uint8Array | undefined {
+    this.isVoid = true;
+    return state;
+  }
+
+  passOn(): void {
+    this.ended();
+    this.task.collided();
+  }
+
+  done(outcome: ChangeOutcome<undefined>): void {
+    this.ended();
+    if (this.isVoid && outcome.kind === 'done') this.task.collided();
+    else this.change.done(outcome);
   }
 }
 

@@ -8,6 +8,7 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
+import type { HiddenRow } from '../owner/hidden-rows.ts';
 import { isDelta } from '../owner/row-state.ts';
 import { acceptLength, writeAccept } from '../register/owner-codec.ts';
 import type { AcceptRequest, RowName } from '../register/owner-message.ts';
@@ -34,7 +35,7 @@ export class Sent
   readonly kind = 'accept';
   readonly row: RowName;
   readonly ballot: Version;
-  readonly change: RowTask;
+  change: RowTask;
   readonly deadlineMs: number;
   readonly route: Route;
   value: Uint8Array | undefined = undefined;
@@ -43,6 +44,9 @@ export class Sent
   direct: DirectTask | undefined = undefined;
   /** Set while it is direct, and no owner has taken it. */
   builtOn: Version | undefined = undefined;
+  /** Whether it is one of several changes in a series; its row is hidden unless it is the last. */
+  isInSeries = false;
+  hidden: HiddenRow | undefined = undefined;
   /** Where its request is among the turn's bytes. */
   start = 0;
   end = 0;
@@ -102,12 +106,21 @@ export class Route {
   readonly bundles: readonly TurnBundle[];
   /** Whether all of them take direct changes, and each is a majority with this node; undefined: nobody has asked yet. */
   isDirect: boolean | undefined = undefined;
+  /** Whether all of them keep the order of a series; undefined: nobody has asked yet. */
+  takesSeries: boolean | undefined = undefined;
 
   constructor(turn: Turn, owners: Owners, bundles: readonly TurnBundle[]) {
     this.turn = turn;
     this.owners = owners;
     this.tally = tallyOf(owners);
     this.bundles = bundles;
+  }
+
+  /** Whether both reach the same other owners in the same turn. */
+  isSameAs({ bundles }: Route): boolean {
+    if (bundles.length !== this.bundles.length) return false;
+    for (let i = 0; i < bundles.length; i++) if (!this.bundles.includes(bundles[i] as TurnBundle)) return false;
+    return true;
   }
 }
 
@@ -119,6 +132,8 @@ export class Turn implements DurableGroup {
   bytes: Uint8Array;
   private end = 0;
   private count = 0;
+  /** The change that was enlisted last. */
+  last: Sent | undefined = undefined;
   /** Those that this node's own owner has taken before the others were asked. */
   readonly taken: Sent[] = [];
   /** One for each other owner. */
@@ -154,12 +169,14 @@ export class Turn implements DurableGroup {
     for (let i = 0; i < bundles.length; i++) (bundles[i] as TurnBundle).include(sent, this.end, sent.end);
     this.end = sent.end;
     this.count++;
+    this.last = sent;
   }
 
   /** Nothing is added any more. */
   close(): void {
     if (this.isOpen) this.bytes = this.end === 0 ? EMPTY : pooledCopy(this.bytes, 0, this.end);
     this.isOpen = false;
+    this.last = undefined;
   }
 }
 

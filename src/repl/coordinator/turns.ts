@@ -13,6 +13,13 @@
  * It is not made of a row that is *reserved*: one for which the owners have promised its coordinator a ballot. A row becomes so when
  * changes collide, and stays so until its coordinator makes a direct change of it.
  *
+ * Direct changes that a client has pipelined form a *series* if they are neighbours in the messages to the same owners. They take
+ * effect in their order, at the moment when the first other owner accepts them:
+ * 1. An owner accepts a change of a series only if it has just accepted the one before it.
+ * 2. Until a change has ended, this node hides its row (owner/hidden-rows.ts). So a reader that has seen a later change cannot find a
+ *    majority that shows the row as it was before.
+ * 3. The core never runs such a change again (`RunOnce`). The connection begins it anew, in order (run/cluster/pipeline-order.ts).
+ *
  * Invariants:
  * - A row is under way here or in the core, never in both.
  * - This node takes its direct change only after another owner has: alone it is no majority that could have promised.
@@ -30,7 +37,7 @@ import { isDelta } from '../owner/row-state.ts';
 import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
 import { RowTable } from '../register/row-table.ts';
-import { ACCEPTED_BYTES, nameStartOf } from '../register/owner-codec.ts';
+import { ACCEPTED_BYTES, markFollowing, nameStartOf } from '../register/owner-codec.ts';
 import { isInSystem, type OwnerAnswer, type RowName, slotOfRow } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import type { RegisterCore } from '../register/register-core.ts';
@@ -39,7 +46,7 @@ import { equalVersions } from '../register/version.ts';
 import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';
-import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
+import { type DirectTask, learnersOf, type RowTask, RunOnce, type Whole } from './row-tasks.ts';
 import { NO_ATTEMPT, Route, Sent, Turn, TurnBundle, type TurnListener } from './turn-group.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
@@ -59,6 +66,7 @@ export interface TurnsOptions {
   /** For INFO. */
   readonly counts: { collisions: number };
   takesDirect(member: MemberId): boolean;
+  takesSeries(member: MemberId): boolean;
   /** As `OwnerAsks.answerOf`. */
   answerOf(from: MemberId, outcome: BusOutcome): Answer;
   /** Asks the owners of a change that is in the core. */
@@ -98,8 +106,11 @@ export class Turns implements TurnListener {
   /** Begins a direct change; false: it is none, and nothing has happened. `change`: the task, or what wraps it. */
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, owner } = this.options;
+    if (task.follows !== undefined && this.turn?.last?.direct !== task.follows) return false;
     const route = this.routeFor(row, deadlineMs, nowMs);
     if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.isAtWork(row)) return false;
+    const before = task.follows === undefined ? undefined : this.endOfSeries(task.follows, route);
+    if (before === undefined && task.follows !== undefined) return false;
     const ballot = register.newBallot();
     // An owner that forwards a change could not make it itself: unless that is because of a reservation, the row needs one.
     const isReserved = learnersOf(task).length > 0;
@@ -112,8 +123,27 @@ export class Turns implements TurnListener {
     sent.builtOn = held.version;
     owner.proposals.promise(row, ballot);
     route.turn.writeRequest(sent);
+    if (before !== undefined) this.joinSeries(before, sent);
     this.addToGroup(sent);
     return true;
+  }
+
+  /** The direct change of this task, if a change on this route can follow it in a series. */
+  private endOfSeries(task: object, route: Route): Sent | undefined {
+    const { last } = route.turn;
+    if (last?.direct !== task || last.attempt !== NO_ATTEMPT || !route.isSameAs(last.route)) return undefined;
+    route.takesSeries ??= route.bundles.filter(({ owner }) => !this.options.takesSeries(owner)).length === 0;
+    return route.takesSeries ? last : undefined;
+  }
+
+  private joinSeries(before: Sent, sent: Sent): void {
+    before.isInSeries = sent.isInSeries = true;
+    before.hidden = this.options.owner.proposals.hidden.hide(before.row);
+    markFollowing(sent.route.turn.bytes, sent.start);
+  }
+
+  private showRow({ hidden }: Sent): void {
+    if (hidden !== undefined) this.options.owner.proposals.hidden.show(hidden);
   }
 
   /**
@@ -364,6 +394,7 @@ export class Turns implements TurnListener {
   private forget(sent: Sent): void {
     this.underWay.delete(sent);
     this.options.register.release();
+    this.showRow(sent);
   }
 
   /** As the core does: the node that asked for the change may be the one that is missing from a majority. */
@@ -387,6 +418,7 @@ export class Turns implements TurnListener {
   private leave(sent: Sent, nowMs: number): void {
     if (sent.attempt !== NO_ATTEMPT) return;
     this.underWay.delete(sent);
+    if (sent.isInSeries) sent.change = new RunOnce(sent.change, sent.direct as DirectTask, () => this.showRow(sent));
     sent.attempt = this.options.register.adopt(sent, nowMs);
     // Whoever wants the row in the core is not done with it yet.
     if (sent.follower !== undefined) this.options.timers.atTurnEnd(sent.follower);

@@ -7,7 +7,7 @@
  * the topology document of its epoch  by which this node may own the slot
  * the slot's flush mark               its ballot must be above every promise of the slot (mark-queue.ts)
  * the slot's journal                  to be read, to move on, or to be closed
- * this node's own direct change       which it would outbid (own-proposals.ts)
+ * this node's own direct change       which it would outbid, or which hides its row (own-proposals.ts)
  * ```
  *
  * Invariants: their number and bytes are bounded (waiting-room.ts); those that find no room are refused for now.
@@ -107,11 +107,12 @@ export class DeferredRequests {
     return true;
   }
 
-  /** The open proposals of the row's slot. */
+  /** The open proposals of the row's slot, or that which hides the row from a read. */
   forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
-    if (kept === undefined) return false;
-    this.options.proposals.wait(slotOfRow(request.row), () => this.takeUp(kept, epoch, answer));
+    if (kept !== undefined) this.options.proposals.wait(kept, () => this.takeUp(kept, epoch, answer));
+    else if (request.kind === 'read') answer(REFUSED);
+    else return false;
     return true;
   }
 

@@ -3,7 +3,7 @@
  * only once another owner has. Until then the proposal is *open*, and requests that would outbid it wait: else it could be left with one
  * vote, and nobody could tell what became of it.
  *
- * Nothing here but the promise is needed for safety.
+ * Only the promise is needed for the safety of a register, and the hidden rows for the order of a series.
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -13,6 +13,7 @@ import { isDirect, type OwnerRequest, type RowName, slotOfRow, speaksForSlot } f
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-world.ts';
 import { compareVersions, type Version } from '../register/version.ts';
+import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';
 
 /**
@@ -29,6 +30,7 @@ export interface Wanted {
 }
 
 export class OwnProposals {
+  readonly hidden = new HiddenRows();
   private readonly rows: OwnerRows;
   private readonly promises: PromiseTable;
   /** For each slot. */
@@ -85,15 +87,23 @@ export class OwnProposals {
   holdsBack(request: OwnerRequest<Uint8Array>): boolean {
     const { row } = request;
     const slot = slotOfRow(row);
-    if (request.kind === 'read' || this.open[slot] === 0) return false;
-    if (isDirect(request)) return false;
+    if (request.kind === 'read') return request.isAlone !== true && this.hidden.has(row);
+    if (this.open[slot] === 0 || isDirect(request)) return false;
     if (this.promises.isAbove(row, request.ballot)) return false;
     if (speaksForSlot(row)) return true;
     return this.mayHoldBack(slot, request.ballot) && this.promises.reserved(row, this.rows.held) === this.actor;
   }
 
-  /** Calls `run` once the slot has no open proposal; none begins before. Requires: it has one. */
-  wait(slot: number, run: () => void): void {
+  /**
+   * Calls `run` once a read's row is shown, or the slot of another request has no open proposal; no proposal begins there
+   * before. Requires: `holdsBack` the request.
+   */
+  wait({ kind, row }: OwnerRequest<Uint8Array>, run: () => void): void {
+    if (kind === 'read') {
+      this.hidden.whenShown(row, run);
+      return;
+    }
+    const slot = slotOfRow(row);
     const waiting = this.waiting.get(slot);
     if (waiting === undefined) this.waiting.set(slot, [run]);
     else waiting.push(run);

@@ -23,6 +23,7 @@ import {
   isDigestRequest,
   nameEndOf,
   nameStartOf,
+  slotOfRequest,
 } from '../register/owner-codec.ts';
 import type { OwnProposals } from './own-proposals.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -81,6 +82,7 @@ export class PlainRequests {
   /** The encoded answer to the request in bytes[start, end), if it is a plain digest; else undefined. */
   digest(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     if (!isDigestRequest(bytes, start, end)) return undefined;
+    if (this.proposals.hidden.hasAnyIn(slotOfRequest(bytes, start))) return undefined;
     const nameStart = nameStartOf(start);
     const { remembered } = this;
     const at = remembered.records.findBytes(bytes, nameStart, nameEndOf(bytes, start, end));

@@ -8,6 +8,8 @@
  *   3 read      u8: 0 whole, 1 digest, 2 by reference
  *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method TAKES_DIRECT)
  *   An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind, for nodes that know that (method TAKES_EVENTUAL).
+ *   A direct change or a read in a batch may add 0x20, for nodes that know that (method TAKES_SERIES): it is refused unless the request
+ *   before it was accepted, or answered with a version, at once.
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted
  *   3 held      version | u8 has a state | state          4 conflict  version max | version held
@@ -30,8 +32,8 @@ import { writeStamp } from '../rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from './version.ts';
 
 const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3, DIRECT: 4 } as const;
-const kindFlag = { EVENTUAL: 0x40, ALONE: 0x80 } as const;
-const KIND_MASK = 0x3f;
+const kindFlag = { FOLLOWING: 0x20, EVENTUAL: 0x40, ALONE: 0x80 } as const;
+const KIND_MASK = 0x1f;
 const answerKind = { PROMISED: 1, ACCEPTED: 2, HELD: 3, CONFLICT: 4, STALE: 5, UNABLE: 6, NEED: 7 } as const;
 
 /** Append-only: a reason is encoded as its index. */
@@ -117,7 +119,7 @@ export function writeAccept(bytes: Uint8Array, start: number, request: AcceptReq
 /** The request in payload[start, end); its state is a view into `payload`. Throws `DamagedError`. */
 export function decodeRequest(payload: Uint8Array, start = 0, end = payload.length): OwnerRequest<Uint8Array> {
   const request = decodeFields(payload, start, end);
-  const flags = (payload[start] as number) & ~KIND_MASK;
+  const flags = (payload[start] as number) & ~KIND_MASK & ~kindFlag.FOLLOWING;
   if (flags === 0) return request;
   const kind = (payload[start] as number) & KIND_MASK;
   expect((flags & kindFlag.EVENTUAL) !== 0 && (kind === requestKind.ACCEPT || kind === requestKind.READ));
@@ -155,6 +157,20 @@ function decodeFields(payload: Uint8Array, start: number, end: number): OwnerReq
   }
 }
 
+/** Makes the request at bytes[start…] follow the one before it in a series. */
+export function markFollowing(bytes: Uint8Array, start: number): void {
+  bytes[start] = (bytes[start] as number) | kindFlag.FOLLOWING;
+}
+
+export function isFollowing(payload: Uint8Array, start: number): boolean {
+  return ((payload[start] as number) & kindFlag.FOLLOWING) !== 0;
+}
+
+/** Whether the request has this kind, and no flag except that of a series. */
+function isOfKind(payload: Uint8Array, start: number, kind: number): boolean {
+  return ((payload[start] as number) & ~kindFlag.FOLLOWING) === kind;
+}
+
 /** The slot of the row that a request begins with; any number if the request is damaged. */
 export function slotOfRequest(payload: Uint8Array, start: number): number {
   return ((payload[start + NAME_AT] as number) << 8) | (payload[start + NAME_AT + 1] as number);
@@ -173,7 +189,7 @@ export function nameEndOf(payload: Uint8Array, start: number, end: number): numb
 
 /** Whether payload[start, end) is a READ of a digest. */
 export function isDigestRequest(payload: Uint8Array, start: number, end: number): boolean {
-  if (end - start <= NAME_AT + MIN_NAME_BYTES || payload[start] !== requestKind.READ) return false;
+  if (end - start <= NAME_AT + MIN_NAME_BYTES || !isOfKind(payload, start, requestKind.READ)) return false;
   return nameEndOf(payload, start, end) === end - 1 && payload[end - 1] === 1;
 }
 
@@ -191,7 +207,7 @@ export class AcceptPlaces {
 
 /** Sets `places` if payload[start, end) is an ACCEPT with a state; false: it is something else, or damaged. */
 export function findAccept(payload: Uint8Array, start: number, end: number, places: AcceptPlaces): boolean {
-  const isDirect = payload[start] === requestKind.DIRECT;
+  const isDirect = isOfKind(payload, start, requestKind.DIRECT);
   const isAccept = ((payload[start] as number) & KIND_MASK) === requestKind.ACCEPT;
   if (end - start < NAME_AT + MIN_NAME_BYTES || (!isDirect && !isAccept)) return false;
   const nameStart = start + NAME_AT;

@@ -1,17 +1,15 @@
 /**
  * Per-connection state in a cluster.
  *
- * Invariants:
- * - `underWay` has the rows of the connection's commands that are not answered yet, so that no two of them are under
- *   way on the same row: their order would be undefined.
- * - What the session has seen is in its token. Before there is one it is at most `highest`; the part that fewer
- *   owners than a majority may have is at most `highestWeak`.
+ * Invariant: what the session has seen is in its token. Before there is one it is at most `highest`; the part that fewer
+ * owners than a majority may have is at most `highestWeak`.
  */
 
 import type { Level } from '../../repl/coordinator/level.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
 import { SessionToken } from '../../repl/coordinator/session-token.ts';
 import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import { type Order, PipelineOrder } from './pipeline-order.ts';
 
 /** Recent writes that WAIT asks for. */
 const WRITES_KEPT = 16;
@@ -27,7 +25,10 @@ export class ClientCluster {
   infoAt = 0;
   /** Number of scripts that are not answered yet, and that others may follow (pipelined-scripts.ts). */
   scripts = 0;
-  private readonly underWay: RowName[] = [];
+  /** Set by KV.ORDER; undefined: the port and the server decide. */
+  order: Order | undefined = undefined;
+  /** Its commands on single rows that are not answered yet. */
+  readonly pipeline = new PipelineOrder();
   private token: SessionToken | undefined = undefined;
   /** The highest version read or written, while there is no token. */
   private highest: Version = ZERO_VERSION;
@@ -42,27 +43,13 @@ export class ClientCluster {
 
   /** Number of commands on single rows that are under way. */
   get count(): number {
-    return this.underWay.length;
-  }
-
-  has(row: RowName): boolean {
-    return this.underWay.includes(row);
-  }
-
-  noteBegun(row: RowName): void {
-    this.underWay.push(row);
-  }
-
-  noteEnded(row: RowName): void {
-    const { underWay } = this;
-    const at = underWay.indexOf(row);
-    const last = underWay.pop();
-    if (at < underWay.length && at >= 0) underWay[at] = last as RowName;
+    return this.pipeline.count;
   }
 
   /** Resets the connection's state; what is under way stays. */
   reset(): void {
     this.level = undefined;
+    this.order = undefined;
     this.token = undefined;
     this.highest = ZERO_VERSION;
     this.highestWeak = ZERO_VERSION;

@@ -7,7 +7,8 @@
  * overwrite  below quorum: handler → to the owners at once → reply
  * ```
  *
- * A change at a level above `quorum` is confirmed afterwards (level-run.ts).
+ * A whole command of a client begins when its connection's order allows it (pipeline-order.ts). A change at a level above `quorum`
+ * is confirmed afterwards (level-run.ts).
  *
  * Invariant: it ends once, by `finish`, and is then its own reply.
  */
@@ -16,7 +17,7 @@ import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowRead, RowReader } from '../../repl/coordinator/row-reader.ts';
-import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
+import type { DirectTask, SeriesRead } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
@@ -40,6 +41,7 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { readInSlices } from './long-read.ts';
+import type { Order, OrderedCommand } from './pipeline-order.ts';
 import { DamagedCopy, errorOf, plainState, type RowHandler } from './row-handler.ts';
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
@@ -58,6 +60,10 @@ export interface RunHost {
   /** Writes of this node's clients, until they are answered. */
   readonly writes: { underWay: number };
   readonly self: number;
+  /** The deadline of a command that begins now, in ms of the coordinator's clock. */
+  deadlineMs(): number;
+  /** Whether a majority of the row's owners is healthy. */
+  hasMajority(row: RowName): boolean;
   /** Counts the rows that the handler, or a long read, has looked up as hits or misses. */
   countHits(view?: View): void;
   /** A change of the client was acknowledged with this version. `isWeak`: perhaps by fewer owners than a majority. */
@@ -66,7 +72,10 @@ export interface RunHost {
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
 }
 
-export class ClientCommand extends PendingReply implements DirectTask, ForwardTask, WriteTask {
+export class ClientCommand
+  extends PendingReply
+  implements DirectTask, ForwardTask, OrderedCommand, SeriesRead, WriteTask
+{
   readonly elements = 'here';
   readonly client: Client;
   readonly command: AnyCommand;
@@ -74,8 +83,16 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
   readonly args: Args;
   readonly database: number;
   readonly row: RowName;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   level: Level = QUORUM;
+  before: OrderedCommand | undefined = undefined;
+  after: OrderedCommand | undefined = undefined;
+  place = 0;
+  isRunning = false;
+  isOvertaken = false;
+  follows: OrderedCommand | undefined = undefined;
+  /** Whether its direct change has collided with another change, so that it goes to the row's coordinator. */
+  private hasCollided = false;
   /** When it began; undefined: it is part of another command, which is counted as a whole. */
   private startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
@@ -106,32 +123,85 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
     this.deadlineMs = deadlineMs;
   }
 
-  /** Begins at the level that its client, or a policy, asks for. `startUs`: it is all of a client's command, which began then. */
-  start(startUs?: number): void {
-    const { host, client, command, row } = this;
+  /** Begins a part of another command, at the level that its client, or a policy, asks for. */
+  start(): void {
+    this.level = this.host.levels.levelOf(this.client, this.row, this.isRead);
+    this.run();
+  }
+
+  /** Begins a whole command of a client, which arrived at `startUs`, as soon as the order allows it. */
+  startInOrder(startUs: number, order: Order): void {
+    const { host, client, isRead } = this;
+    this.startUs = startUs;
+    this.mayBeLong = true;
+    if (!isRead) host.writes.underWay++;
+    this.level = host.levels.levelOf(client, this.row, isRead);
+    client.cluster.pipeline.add(this, order);
+  }
+
+  /** `nowMs`: the coordinator's clock, if it was just read. */
+  private run(nowMs?: number): void {
+    const { host, row, level } = this;
     const { levels } = host;
-    const isRead = command.access === 'read';
-    if (startUs !== undefined) {
-      this.startUs = startUs;
-      this.mayBeLong = true;
-      client.cluster.noteBegun(row);
-      if (!isRead) host.writes.underWay++;
-    }
-    const level = (this.level = levels.levelOf(client, row, isRead));
     levels.tellPolicies(host.handler);
     const mistake = levels.mistakeIn(level, row);
     if (mistake !== undefined) this.finish(new ErrorReply(mistake));
-    else if (isRead) this.read();
-    else if (level !== QUORUM && levels.mayOverwrite(level, row, command, this.args)) this.overwrite();
-    else this.change(startUs === undefined ? undefined : startUs / 1_000);
+    else if (this.hasCollided) this.changeAtCoordinator();
+    else if (this.isRead) this.read();
+    else if (level !== QUORUM && levels.mayOverwrite(level, row, this.command, this.args)) this.overwrite();
+    else this.change(nowMs);
   }
+
+  private get isRead(): boolean {
+    return this.command.access === 'read';
+  }
+
+  // --- OrderedCommand ----------------------------------------------------------------------------------------------
+
+  begin(hasWaited: boolean): void {
+    if (!hasWaited) {
+      this.run((this.startUs as number) / 1_000);
+      return;
+    }
+    const { host } = this;
+    // Waiting for earlier commands does not count against its timeout. But without a majority each command of a
+    // pipeline would then take a timeout of its own.
+    if (this.level !== QUORUM || host.hasMajority(this.row)) this.deadlineMs = host.deadlineMs();
+    if (this.deadlineMs <= host.coordinator.nowMs()) this.failed('no-quorum');
+    else this.run();
+  }
+
+  join(hasWaited: boolean): boolean {
+    if (this.level !== QUORUM || this.hasCollided) return false;
+    const { host, row } = this;
+    if (hasWaited) this.deadlineMs = Math.max(this.deadlineMs, (this.before as ClientCommand).deadlineMs);
+    const nowMs = hasWaited ? host.coordinator.nowMs() : (this.startUs as number) / 1_000;
+    host.levels.tellPolicies(host.handler);
+    this.follows = this.before;
+    const hasJoined = this.isRead
+      ? host.reader.read(row, this, (read) => this.found(read), this)
+      : host.handler.mayBeDirect(this.args) &&
+        host.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
+    this.follows = undefined;
+    return hasJoined;
+  }
+
+  giveUp(): void {
+    this.failed('no-quorum');
+  }
+
+  get isAnswered(): boolean {
+    return this.reply !== undefined;
+  }
+
+  // --- ways to run -------------------------------------------------------------------------------------------------
 
   get session(): SessionToken | undefined {
     return this.client.cluster.sessionAt(this.level);
   }
 
   read(): void {
-    this.host.reader.read(this.row, this, (read) => this.found(read));
+    this.host.reader.read(this.row, this, (read) => this.found(read), this);
   }
 
   /** Runs a command that ignores the old value, at a level below quorum. */
@@ -299,7 +369,13 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
   }
 
   collided(): void {
-    this.changeAtCoordinator();
+    if (this.before === undefined && this.after === undefined && this.place === 0) {
+      this.changeAtCoordinator();
+      return;
+    }
+    // A later change of a series may have been refused only because an earlier one was.
+    this.hasCollided = this.place === 0;
+    this.client.cluster.pipeline.dropped(this);
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
@@ -377,12 +453,16 @@ export class ClientCommand extends PendingReply implements DirectTask, ForwardTa
 
   private finish(reply: Reply): void {
     const { host, client, command, startUs } = this;
-    if (startUs !== undefined) {
-      client.cluster.noteEnded(this.row);
-      if (command.access !== 'read') host.writes.underWay--;
-      host.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
+    if (startUs === undefined) {
+      this.settle(reply);
+      return;
     }
+    const { pipeline } = client.cluster;
+    const next = pipeline.remove(this);
+    if (command.access !== 'read') host.writes.underWay--;
+    host.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
     this.settle(reply);
+    if (next !== undefined) pipeline.resume(next);
   }
 
   /** The parts of a reply may be views of memory that is used again; its words and states are not. */

@@ -12,8 +12,8 @@
  * no row                   at this node, as ever
  * ```
  *
- * Invariants: no two commands of one connection are under way on the same row, and a command that is not on a single
- * row starts when all before it are answered (`mustWait`); the client's node counts commands, hits and misses.
+ * Invariants: a connection's commands on single rows keep their order (pipeline-order.ts), and any other command starts when all
+ * before it are answered (`mustWait`); the client's node counts commands, hits and misses.
  */
 
 import { sleep } from '../../env.ts';
@@ -29,6 +29,7 @@ import { levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun } from '../../repl/coordinator/level-run.ts';
 import { RowReader } from '../../repl/coordinator/row-reader.ts';
 import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import { tallyOf } from '../../repl/register/quorum.ts';
 import type { RowLists } from '../../repl/coordinator/row-lists.ts';
 import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
 import { loneRowNameOf, rowNameOf } from '../../repl/coordinator/row-namer.ts';
@@ -51,6 +52,7 @@ import { type PendingReply, whenSettled } from '../pending-reply.ts';
 import { unknownCommand } from '../refusals.ts';
 import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
+import { type Order, orderOf } from './pipeline-order.ts';
 import { isPipelined, PipelinedScripts } from './pipelined-scripts.ts';
 import { RowHandler } from './row-handler.ts';
 import { ClientCommand } from './client-command.ts';
@@ -90,6 +92,8 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
   private readonly planned = new Planned();
+  /** `cluster-pipeline-order`. */
+  private order: Order = 'all';
   /** The row that `mustWait` has named last, and for which words: usually they run next. */
   private named: RowName = '';
   private namedFor: Args | undefined = undefined;
@@ -132,6 +136,9 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
       known: () => this.systemRows.known,
     });
     this.levels = new ClusterLevels({ view, runs, config: server.config, changePolicies });
+    server.config.follow('cluster-pipeline-order', (order) => {
+      this.order = order;
+    });
     server.rows = this;
     if (server.cluster !== undefined) followLayouts(server.cluster);
     this.handler = new RowHandler(server);
@@ -186,7 +193,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     if (planned.kind !== plan.ROW) return true;
     this.named = this.loneRowOf(client, args);
     this.namedFor = args;
-    return client.cluster.has(this.named);
+    return client.cluster.pipeline.has(this.named);
   }
 
   /** Runs the command. Requires: `takes` it, and it need not wait. `undefined`: the node must run it on its own. */
@@ -208,7 +215,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
       case plan.ROW: {
         const row = this.namedFor === args ? this.named : this.loneRowOf(client, args);
         const run = new ClientCommand(this, client, command, args, row, startUs / 1_000 + this.requestTimeoutMs());
-        run.start(startUs);
+        run.startInOrder(startUs, orderOf(client, this.order));
         return run;
       }
       case plan.READ:
@@ -246,6 +253,15 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void {
     this.server.keyspace.changes++;
     client.cluster.noteWrite(row, version, isWeak);
+  }
+
+  hasMajority(row: RowName): boolean {
+    const { view } = this;
+    const tally = tallyOf(view.owners(slotOfRow(row)));
+    let healthy = 0;
+    for (const member of tally.members)
+      if (member === view.self || view.isHealthy(member)) healthy |= tally.bitOf(member);
+    return tally.isQuorum(healthy);
   }
 
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined> {

@@ -1,0 +1,70 @@
+/**
+ * Rows that this node does not show while its own direct change of them is undecided and a later change of the same series
+ * may already be visible (coordinator/turns.ts). A replica that has the later change has this one too, so a majority that
+ * does not know of this change includes this node. Quorum reads, lists and counts therefore wait here.
+ */
+
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { type RowName, slotOfRow } from '../register/owner-message.ts';
+import { type Chained, RowTable } from '../register/row-table.ts';
+
+export class HiddenRow implements Chained<HiddenRow> {
+  readonly row: RowName;
+  chain = 0;
+  behind: HiddenRow | undefined = undefined;
+  waiting: (() => void)[] | undefined = undefined;
+
+  constructor(row: RowName) {
+    this.row = row;
+  }
+}
+
+export class HiddenRows {
+  private readonly rows = new RowTable<HiddenRow>();
+  private readonly bySlot = new Uint32Array(SLOT_COUNT);
+  private count = 0;
+
+  hide(row: RowName): HiddenRow {
+    const hidden = new HiddenRow(row);
+    this.rows.insert(hidden);
+    this.countIn(slotOfRow(row), 1);
+    return hidden;
+  }
+
+  /** To be called once for each result of `hide`. */
+  show(hidden: HiddenRow): void {
+    this.rows.delete(hidden);
+    this.countIn(slotOfRow(hidden.row), -1);
+    if (hidden.waiting !== undefined) for (const run of hidden.waiting) run();
+  }
+
+  hasAnyIn(slot: number): boolean {
+    return this.count > 0 && this.bySlot[slot] !== 0;
+  }
+
+  has(row: RowName): boolean {
+    return this.hasAnyIn(slotOfRow(row)) && this.rows.get(row) !== undefined;
+  }
+
+  /** Calls `run` when the row is shown again. Requires: it is hidden. */
+  whenShown(row: RowName, run: () => void): void {
+    ((this.rows.get(row) as HiddenRow).waiting ??= []).push(run);
+  }
+
+  /** Settles when the rows that are hidden now are shown again. Returns undefined if there are none. */
+  whenAllShown(): Promise<void> | undefined {
+    let left = this.count;
+    if (left === 0) return undefined;
+    return new Promise((resolve) => {
+      const shown = (): void => {
+        if (--left === 0) resolve();
+      };
+      for (const hidden of this.rows.values()) (hidden.waiting ??= []).push(shown);
+    });
+  }
+
+  private countIn(slot: number, change: number): void {
+    this.bySlot[slot] = (this.bySlot[slot] as number) + change;
+    this.count += change;
+  }
+}
