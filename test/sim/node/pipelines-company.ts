@@ -1,0 +1,101 @@
+/**
+ * Clients that pipeline writes and reads of different keys, with values of mixed sizes. Each client writes keys of its own and reads
+ * those of all. The commands of a pipeline must take effect in the order sent (pipeline-history.ts).
+ */
+
+import { CERTAIN_REFUSALS, UNKNOWN } from './client.ts';
+import { Company } from './company.ts';
+import { padded, replyText, unpadded } from './operation.ts';
+import { orderViolations, type Pipeline, type PipelinedCommand } from './pipeline-history.ts';
+import type { RawReply, Talker } from './talker.ts';
+
+const KEYS_PER_CLIENT = 6;
+
+/** Too long for a direct change; and longer than the input that a waiting connection keeps. */
+const LONG_BYTES = 1_500;
+const HUGE_BYTES = 70_000;
+
+export class PipelinesCompany extends Company {
+  private readonly keysOf = new Map(this.talkers.map((talker, i) => [talker, this.keysOfClient(i)]));
+  readonly keys = [...this.keysOf.values()].flat();
+  private readonly pipelines: Pipeline[] = [];
+  private lastValue = 0;
+
+  async finish(checker: Talker): Promise<void> {
+    for (const key of this.keys) {
+      const command = reading(key);
+      const pipeline = this.begin(checker, [command]);
+      this.note(command, await checker.askSurely([this.wordsOf(command)]));
+      pipeline.answeredUs = this.world.loop.nowUs;
+    }
+    for (const wrong of orderViolations(this.pipelines)) this.world.violation(`pipelines: ${wrong}`);
+  }
+
+  protected async turn(talker: Talker): Promise<void> {
+    const { random } = this;
+    const own = this.keysOf.get(talker) as readonly string[];
+    const theirs = this.keysOf.get(random.pick(this.talkers)) as readonly string[];
+    const some = (keys: readonly string[]): string[] => keys.filter(() => random.chance(0.8));
+    const writing = (key: string): PipelinedCommand => ({ ...reading(key), isWrite: true, value: ++this.lastValue });
+    const mixed = (): PipelinedCommand =>
+      random.chance(0.5) ? writing(random.pick(own)) : reading(random.pick(this.keys));
+    // Keys are written first to last and read last to first, so that a reader would notice a write that comes too early.
+    const dice = random.next();
+    if (dice < 0.35) await this.send(talker, some(own).map(writing));
+    else if (dice < 0.55) await this.send(talker, some(theirs).toReversed().map(reading));
+    else if (dice < 0.7) for (const key of some(theirs).toReversed()) await this.send(talker, [reading(key)]);
+    else if (dice < 0.85) await this.send(talker, Array.from({ length: random.between(2, 10) }, mixed));
+    // A change that leaves the value alone, and collides with the writer's.
+    else await talker.ask([['PERSIST', random.pick(theirs)]]);
+  }
+
+  private keysOfClient(client: number): string[] {
+    const { tag } = this.world.swarm;
+    return Array.from(
+      { length: KEYS_PER_CLIENT },
+      (_, i) => `${i % 3 === 1 ? 'hash' : 'string'}:pipe${client}.${i}${tag}`,
+    );
+  }
+
+  private async send(talker: Talker, commands: readonly PipelinedCommand[]): Promise<void> {
+    // With a tag all keys are in one slot, so that order is enough.
+    const order = this.world.swarm.tag !== '' && this.random.chance(0.5) ? 'SLOT' : 'DEFAULT';
+    const pipeline = this.begin(talker, commands);
+    // The talker judges a pipeline by its last reply; with PING there, it passes on all the others.
+    const told = await talker.ask([['KV.ORDER', order], ...commands.map((each) => this.wordsOf(each)), ['PING']]);
+    if (told.kind === 'nothing' && told.why === 'not connected') for (const each of commands) each.outcome = 'nothing';
+    if (told.kind !== 'done') return;
+    pipeline.answeredUs = this.world.loop.nowUs;
+    for (const [i, command] of commands.entries()) this.note(command, told.replies[1 + i] ?? null);
+    this.world.note(`${talker.name} was answered ${unpadded(replyText(told.replies.slice(1, -1)))}`);
+  }
+
+  private begin({ name }: Talker, commands: readonly PipelinedCommand[]): Pipeline {
+    const pipeline = { client: name, commands, sentUs: this.world.loop.nowUs, answeredUs: Number.POSITIVE_INFINITY };
+    this.pipelines.push(pipeline);
+    return pipeline;
+  }
+
+  private wordsOf({ key, isWrite, value }: PipelinedCommand): string[] {
+    const isHash = key.startsWith('hash:');
+    if (!isWrite) return isHash ? ['HGET', key, 'field'] : ['GET', key];
+    const dice = this.random.next();
+    const text = padded(String(value), dice < 0.01 ? HUGE_BYTES : dice < 0.08 ? LONG_BYTES : 0);
+    return isHash ? ['HSET', key, 'field', text] : ['SET', key, text];
+  }
+
+  private note(command: PipelinedCommand, reply: RawReply): void {
+    if (!(reply instanceof Error)) {
+      command.outcome = 'done';
+      if (!command.isWrite) command.value = Number(unpadded(String(reply ?? 0)));
+      return;
+    }
+    const text = replyText(reply);
+    if (CERTAIN_REFUSALS.test(text)) command.outcome = 'nothing';
+    else if (!UNKNOWN.test(text)) this.world.violation(`a pipelined command on ${command.key} was answered ${text}`);
+  }
+}
+
+function reading(key: string): PipelinedCommand {
+  return { key, isWrite: false, value: 0, outcome: 'unknown' };
+}
