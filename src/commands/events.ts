@@ -3,7 +3,7 @@
  * what it did to its rows. Handlers know nothing of events.
  *
  * Names and classes are Redis's. Further events follow from the rows themselves: `new` for a row that did not exist,
- * `expired` for one that was past its deadline.
+ * `expired` for one that was past its deadline, `hexpired` for a hash with such fields.
  */
 
 import type { StagedElement } from '../repl/cells/elements.ts';
@@ -21,6 +21,8 @@ export interface TouchedRow {
   readonly wasLive: boolean;
   /** It existed, but was past its deadline. */
   readonly wasExpired: boolean;
+  /** The command has first removed fields that were past their deadline. */
+  readonly hasLostFields: boolean;
   /** The elements of a collection that the command has changed; not those that it deleted as a range. */
   readonly changes: readonly StagedElement[];
   /** It deleted a range of elements. */

@@ -42,11 +42,12 @@ export class HashFields implements Walkable {
     return this.elements.count;
   }
 
-  /** Removes expired fields. Throws `Miss`. */
-  sweep(): void {
-    if (!this.someDue) return;
-    removeDueFields(this.elements, this.nowMs, REMOVED_FIRST);
+  /** Removes expired fields. Returns false if there were none. Throws `Miss`. */
+  sweep(): boolean {
+    if (!this.someDue) return false;
+    const removed = removeDueFields(this.elements, this.nowMs, REMOVED_FIRST);
     this.someDue = isPast(earliestDeadline(this.elements.meta), this.nowMs);
+    return removed > 0;
   }
 
   /** The value; valid until the turn ends. Throws `Miss`. */
@@ -178,7 +179,7 @@ export function lastingFieldsAt(view: View, args: Args): HashFields | undefined 
 /** The fields of an existing hash, for changes. Throws `Miss`. */
 export function fieldsOf(view: View, row: Row): HashFields {
   const fields = new HashFields(view.elements(row), view.expiryMs);
-  fields.sweep();
+  if (fields.sweep()) row.hasLostFields = true;
   return fields;
 }
 

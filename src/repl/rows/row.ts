@@ -32,6 +32,10 @@ export class Row {
   live = false;
   /** It was live, but its deadline has passed. */
   expired = false;
+  /** Whether a keyspace event says so already; several commands may share a view. */
+  isExpiryNoted = false;
+  /** Whether the view has removed expired fields of this hash, and no keyspace event says so yet. */
+  hasLostFields = false;
   /** The store's record is under a flush mark: readers never see it. */
   flushed = false;
   type: RowType = rowType.DELETED;
@@ -63,6 +67,8 @@ export class Row {
     this.counted = false;
     this.live = false;
     this.expired = false;
+    this.isExpiryNoted = false;
+    this.hasLostFields = false;
     this.flushed = false;
     this.type = rowType.DELETED;
     this.expiresAtMs = 0;

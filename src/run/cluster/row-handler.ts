@@ -35,7 +35,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { DAMAGED_ROW, NO_QUORUM, NOT_WHOLE, notAtomic, OTHER_ROWS, TOO_LARGE } from '../../commands/errors-cluster.ts';
 import { ErrorReply, NULL_ARRAY, OK, ownBytes, type Reply } from '../../commands/reply.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
-import type { NotifyFeed } from '../pubsub/notify-feed.ts';
+import { expiredNote, type NotifyFeed } from '../pubsub/notify-feed.ts';
 import { WholeWanted } from '../scripts/script-wholes.ts';
 import { inOneGo } from '../../commands/sliced.ts';
 
@@ -278,7 +278,10 @@ export class RowHandler {
       if (isWithoutStamps(thrown)) return new ErrorReply(NO_QUORUM);
       throw thrown;
     }
-    if (after !== state && !isSendable(after)) return new ErrorReply(TOO_LARGE);
+    if (after !== state && !isSendable(after)) {
+      this.notes = NO_NOTES;
+      return new ErrorReply(TOO_LARGE);
+    }
     this.state = after;
     return reply;
   }
@@ -370,7 +373,10 @@ export class RowHandler {
       writes.set(name, after);
       bytes += after?.length ?? 0;
     }
-    if (bytes > MAX_STATE_BYTES) return { replies: calls.map(() => new ErrorReply(TOO_LARGE)), writes: new Map() };
+    if (bytes > MAX_STATE_BYTES) {
+      this.notes = NO_NOTES;
+      return { replies: calls.map(() => new ErrorReply(TOO_LARGE)), writes: new Map() };
+    }
     return { replies: replies.map(ownBytes), writes };
   }
 
@@ -394,11 +400,15 @@ export class RowHandler {
     return state;
   }
 
-  /** The new state of a row. A row past its deadline is ended by whoever meets it. */
+  /** The new state of a row. Any command that meets a row past its deadline deletes it, and reports that. */
   private afterRow(row: Row, name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { view, ttlMsOf } = this;
-    if (!row.dirty)
-      return row.expired && state !== undefined && !this.server.following.isOn ? tombstoneOf(state) : state;
+    if (!row.dirty) {
+      const { following, notify } = this.server;
+      if (!row.expired || state === undefined || following.isOn) return state;
+      if (notify.isActive) this.notes = [expiredNote(view, row), ...this.notes];
+      return tombstoneOf(state);
+    }
     if (ttlMsOf !== undefined && row.live && row.replaced && row.expiresAtMs === 0) {
       const ttlMs = ttlMsOf(name);
       if (ttlMs > 0) row.expiresAtMs = view.nowMs + ttlMs;

@@ -72,6 +72,7 @@ export function addNotes(
   };
   for (const one of touched) {
     if (one.wasExpired) put('x', 'expired', one);
+    if (one.hasLostFields) put('h', 'hexpired', one);
     if (one.row.live && !one.wasLive) put('n', 'new', one);
   }
   command.events?.(touched, args, put, nowMs);

@@ -99,16 +99,19 @@ export class NotifyFeed {
       const isPast = isPastBefore(row, view.expiryMs);
       const wasLive = known?.isLive ?? (row.counted && !isPast);
       if (row.dirty && !isComposed) {
-        const wasExpired = known === undefined && row.counted && isPast;
+        const wasExpired = row.counted && isPast && !row.isExpiryNoted;
         const { staged = NONE, dropped = NONE } = row.elements ?? {};
         touched.push({
           row,
           database: logicalOf(view, row),
           wasLive,
           wasExpired,
+          hasLostFields: row.hasLostFields,
           changes: known === undefined ? staged : staged.slice(known.staged),
           hasDropped: dropped.length > (known?.dropped ?? 0),
         });
+        row.isExpiryNoted = true;
+        row.hasLostFields = false;
       }
       if (known?.isDirty === true) row.dirty = true;
       if (!wasLive && !isComposed) this.collectMiss(view, command, row);
@@ -174,6 +177,12 @@ export class NotifyFeed {
       pubsub.deliver(topicKind.CHANNEL, Buffer.from(`__keyevent@${database}__:${event}`), key);
     }
   }
+}
+
+/** The event of a row that a command has found past its deadline, and that is deleted although the command did not change it. */
+export function expiredNote(view: View, row: Row): KeyNote {
+  const key = keyOfHead(row.head.subarray(0, row.headLength));
+  return { letter: 'x', event: 'expired', key, database: logicalOf(view, row) };
 }
 
 /** Whether the row was past its deadline before this view. */
