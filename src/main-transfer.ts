@@ -164,6 +164,7 @@ async function runImport(args: readonly string[], env: Env): Promise<number> {
   if (values.to !== undefined) {
     const address = serverAt(values.to, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] });
     const server = await RemoteServer.connect(env.network, address);
+    await server.allowReordering();
     try {
       return report(await importIntoServer(parts, server, request), `written to ${formatHostPort(address)}`);
     } finally {
@@ -243,6 +244,7 @@ async function exportLocked(
 
 async function exportServer(env: Env, address: ServerAddress, options: Omit<ExportOptions, 'disk'>): Promise<Exported> {
   const server = await RemoteServer.connect(env.network, address);
+  await server.allowReordering();
   const half = `${options.path}.half`;
   if (env.disk.exists(half)) env.disk.unlink(half);
   try {
@@ -278,6 +280,7 @@ async function runCompare(args: readonly string[], env: Env): Promise<number> {
   const ofSource = { ...values, ...(user === undefined ? {} : { user }), ...(pass === undefined ? {} : { pass }) };
   const source = await RemoteServer.connect(env.network, serverAt(from, ofSource, context));
   const target = await RemoteServer.connect(env.network, serverAt(to, values, context));
+  await target.allowReordering();
   try {
     const tell = (what: string): void => console.log(what);
     const filter = filterOf(values) ?? EVERYTHING;

@@ -106,6 +106,15 @@ export class RemoteServer implements CommandStream {
     return server;
   }
 
+  /** Lets a cluster of Kvorum run this connection's commands on different slots concurrently. Other servers refuse, which is fine. */
+  async allowReordering(): Promise<void> {
+    try {
+      await this.call('KV.ORDER', 'SLOT');
+    } catch (error) {
+      if (!(error instanceof RemoteError)) throw error;
+    }
+  }
+
   /** The reply to a command; rejects with a `RemoteError` if it is an error. */
   call(...words: readonly (string | Uint8Array)[]): Promise<RemoteReply> {
     return new Promise((resolve, reject) => {
