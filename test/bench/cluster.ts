@@ -155,7 +155,10 @@ export async function run(words: readonly string[]): Promise<void> {
 }
 
 /** The parts of a load run side by side: rates add up, the slowest part's percentiles are shown. */
-async function measureAll({ asked, servers }: Contender, load: Load): Promise<Measured> {
+export async function measureAll(
+  { asked, servers }: Pick<Contender, 'asked' | 'servers'>,
+  load: Load,
+): Promise<Measured> {
   const cpu = (): number => servers.reduce((sum, server) => sum + cpuUs(server.pid), 0);
   const clients = Math.ceil(load.clients / asked.length);
   const requests = Math.ceil(load.requests / asked.length);

@@ -12,6 +12,7 @@
  *     transactions       three nodes: transactions on rows that are shared, and on others
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
+ *     order              what the order of pipelined commands costs at three and five nodes
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
  *     trees              what keeping the hash trees costs a SET
@@ -30,6 +31,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   transactions: () => import('./transactions.ts'),
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
+  order: () => import('./order.ts'),
   load: () => import('./load.ts'),
   engine: () => import('./engine.ts'),
   stalls: () => import('./stalls.ts'),
@@ -48,6 +50,7 @@ const HELP = `npm run bench -- [MODE] [options]
   transactions       transactions at three nodes, on shared rows and on others
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
+  order              what the order of pipelined commands costs at three and five nodes
   load               many keys on one node, read and checked meanwhile
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb
   stalls             how long the engine holds the event loop
