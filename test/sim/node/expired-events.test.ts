@@ -103,7 +103,7 @@ for (const [nodes, hasJournal] of [
     const keyOf = (name: string): string => (hasJournal ? `{one}${name}` : `{${name}}`);
     const expire = async (create: Commands, meeting: Commands): Promise<void> => {
       const opening = together(['INCR', '{one}a'], ['INCR', '{one}b']);
-      for (let i = 0; hasJournal && i < 5; i++) await stage.askAll(0, opening);
+      for (let i = 0; i < (hasJournal ? 5 : 0); i++) await stage.askAll(0, opening);
       await stage.askAll(0, create);
       await stage.loop.advance(TTL_MS + 1);
       await sendEverywhere(stage, meeting);

@@ -27,6 +27,7 @@ import type { Operation, ReplyText } from './operation.ts';
 import { AccountsCompany } from './accounts-company.ts';
 import type { Company } from './company.ts';
 import { MarksCompany } from './marks-company.ts';
+import { PipelinesCompany } from './pipelines-company.ts';
 import { QueuesCompany } from './queues-company.ts';
 import { ScriptsCompany } from './scripts-company.ts';
 import { SessionClient } from './session-client.ts';
@@ -82,6 +83,7 @@ const companyOf = {
   queues: QueuesCompany,
   streams: StreamsCompany,
   scripts: ScriptsCompany,
+  pipelines: PipelinesCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */

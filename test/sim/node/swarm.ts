@@ -17,7 +17,7 @@ export type Workload = (typeof workloads)[number] | (typeof collections)[number]
 export const companies = ['marks', 'accounts', 'tokens', 'queues'] as const;
 /** Drawn by themselves, so that seeds from before they came draw what they drew. */
 const laterCompanies = ['streams', 'scripts'] as const;
-export type CompanyName = (typeof companies)[number] | (typeof laterCompanies)[number];
+export type CompanyName = (typeof companies)[number] | (typeof laterCompanies)[number] | 'pipelines';
 
 /** Of the seeds so many have each of the later companies. */
 const LATER_COMPANY_CHANCE = 0.2;
