@@ -13,6 +13,7 @@ const HELP = `npm run sim -- [options]
   --nodes N        whole nodes of the product; without it the engine alone
   --slots N        a power of two: so many slots instead of 16384, which saves most of a seed's time
   --purges         whole nodes, long absences, late hints and deleted rows that are removed
+  --combined       whole nodes; each seed combines workloads with power loss, clean stops and snapshots, on 3 or 5 nodes
   --transactions   transactions over simulated rows
   --seed S         the first seed (default 1)
   --seeds N        how many (default 1000 of the engine, else 100)
@@ -29,6 +30,7 @@ const { values } = commandLine(
       nodes: { type: 'string' },
       slots: { type: 'string' },
       purges: { type: 'boolean', default: false },
+      combined: { type: 'boolean', default: false },
       engine: { type: 'boolean', default: false },
       transactions: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
@@ -45,7 +47,7 @@ const { values } = commandLine(
 const common = { seed: Number(values.seed), seconds: Number(values.seconds), keep: values.keep };
 
 async function run(): Promise<boolean> {
-  const { mutant, trace } = values;
+  const { mutant, trace, combined } = values;
   if (values.slots !== undefined) useSlots(Number(values.slots));
   const seeds = Number(values.seeds ?? 100);
   if (values.transactions) {
@@ -57,11 +59,12 @@ async function run(): Promise<boolean> {
   if (mutant !== undefined) {
     breakProduct(mutant, mutants);
     const { huntSeeds } = await import('./node/main.ts');
-    return huntSeeds({ ...common, seeds, mutant: mutantOf(mutant), trace });
+    return huntSeeds({ ...common, seeds, mutant: mutantOf(mutant), trace, combined });
   }
-  if (values.nodes !== undefined && !values.engine) {
+  if ((values.nodes !== undefined || combined) && !values.engine) {
     const { runNodeSeeds } = await import('./node/main.ts');
-    return runNodeSeeds({ ...common, seeds, nodes: Number(values.nodes), trace, purges: values.purges });
+    const nodes = values.nodes === undefined ? undefined : Number(values.nodes);
+    return runNodeSeeds({ ...common, seeds, nodes, trace, purges: values.purges, combined });
   }
   const { runEngineSeeds } = await import('./engine-main.ts');
   return runEngineSeeds({ ...common, seeds: Number(values.seeds ?? 1000) });

@@ -3,7 +3,7 @@
 import { must } from '../../../src/assert.ts';
 import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
-import type { OwnerAnswer, RowName } from '../../../src/repl/register/owner-message.ts';
+import { type OwnerAnswer, type RowName, slotOfRow } from '../../../src/repl/register/owner-message.ts';
 import { headKey, slotOfHead } from '../../../src/repl/rows/row-key.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import { versionText } from '../../../src/repl/register/version.ts';
@@ -68,6 +68,20 @@ export function heldBy(node: Node, key: string): Promise<string> {
 /** Slots that this node does not vote on, since it may have forgotten something. */
 export function suspectSlotsOf(node: Node): number {
   return clusterOf(node)?.owner.recall.suspectSlots ?? 0;
+}
+
+/** Whether this node votes on every slot that it owns. */
+export function votesOnAll(node: Node): boolean {
+  const { keeper, owner } = must(clusterOf(node), 'a node of a cluster');
+  return (
+    keeper.topology?.slots.every(({ owners }, slot) => !owners.current.includes(keeper.self) || owner.owns(slot)) ===
+    true
+  );
+}
+
+/** Whether this node, as an owner, has an open journal for the key's slot. */
+export function hasJournalFor(node: Node, key: string): boolean {
+  return clusterOf(node)?.owner.journals.writerOf(slotOfRow(rowOf(key))) !== undefined;
 }
 
 /** The version that this node has of a key of database 0, as text, whether it votes or not. */

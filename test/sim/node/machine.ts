@@ -6,7 +6,7 @@
 import { Config } from '../../../src/config/config.ts';
 import { NO_MACHINE } from '../../../src/run/machine.ts';
 import type { Env, Log, LogFields } from '../../../src/env.ts';
-import { assert } from '../../../src/assert.ts';
+import { assert, must } from '../../../src/assert.ts';
 import { FileManifest } from '../../../src/engine/manifest/file.ts';
 import { Node } from '../../../src/node/node.ts';
 import { noProgress } from '../../../src/tools/progress.ts';
@@ -28,7 +28,8 @@ export interface MachineWorld {
   violation(what: string): void;
 }
 
-export type Ending = 'killed' | 'power cut';
+/** After `power cut after a flush` the product must assume that writes are lost, but none is. */
+export type Ending = 'killed' | 'power cut' | 'power cut after a flush';
 
 export interface MachineOptions {
   readonly name: string;
@@ -42,6 +43,9 @@ export interface MachineOptions {
 
 /** How long the process takes to be there again after the disk has failed it, as under a supervisor. */
 const RESTART_AFTER_FATAL_MS = 50;
+
+/** A node does so when it finds that its directory is an older copy. */
+const ENDED_BY_ITSELF = 'has ended by itself';
 
 export class Machine {
   readonly name: string;
@@ -61,6 +65,8 @@ export class Machine {
   private isOn = false;
   /** Bits of its tables have rotted. */
   private hasRotted = false;
+  /** Its disk was put back to a snapshot. */
+  private isRestored = false;
   /** Power cuts so far. */
   private boots = 0;
   private readonly listeners: (() => void)[] = [];
@@ -109,7 +115,7 @@ export class Machine {
       machine: { ...NO_MACHINE, bootId: `${this.name} ${this.boots}` },
       version: '0.0.0',
       onFatal: (error) => this.failed(life, `fatal: ${error.message}`),
-      onShutdown: () => this.failed(life, 'has ended by itself'),
+      onShutdown: () => this.failed(life, ENDED_BY_ITSELF),
     }).then(
       (node) => {
         if (!life.alive) return;
@@ -137,9 +143,31 @@ export class Machine {
       this.world.network.processDied(this.host);
     } else {
       this.boots++;
-      this.disk.powerCut();
+      if (ending === 'power cut') this.disk.powerCut();
+      else this.disk.kill();
       this.world.network.powerOff(this.host);
     }
+  }
+
+  /** SIGTERM: the process ends once the node has closed. Requires: it serves. */
+  stop(): void {
+    const { life } = this;
+    const node = must(this.node, 'it serves');
+    this.node = undefined;
+    this.world.note(`${this.name} is stopped`);
+    node.close().then(
+      () => {
+        if (life.alive) this.end('killed');
+      },
+      (error: unknown) => this.failed(life, `cannot stop: ${String(error)}`),
+    );
+  }
+
+  /** Puts the disk back to a snapshot. Requires: the process is down. */
+  restore(image: DiskImage): void {
+    this.world.note(`${this.name} is put back to a snapshot`);
+    this.isRestored = true;
+    this.disk = new SimDisk({ loop: this.world.loop, random: this.random.split(`disk of life ${this.lives}`), image });
   }
 
   pause(): void {
@@ -207,7 +235,8 @@ export class Machine {
     if (!life.alive) return;
     this.fatals++;
     this.world.note(`${this.name} ${why}`);
-    if (!this.hasRotted && Object.values(this.disk.injected).every((count) => count === 0)) {
+    const isExpected = this.hasRotted || (this.isRestored && why === ENDED_BY_ITSELF);
+    if (!isExpected && Object.values(this.disk.injected).every((count) => count === 0)) {
       this.world.violation(`${this.name} failed without a reason: ${why}`);
     }
     this.world.loop.post(0, () => {

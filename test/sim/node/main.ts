@@ -5,13 +5,15 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { drawCombination, nodesOfCombination } from './combination.ts';
 import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
-import { runScene, type SceneResult } from './scene.ts';
+import { runScene, type SceneOptions, type SceneResult } from './scene.ts';
 import { schedules } from './schedules.ts';
 
 export interface NodeRunOptions {
-  readonly nodes: number;
+  /** If left out, each seed draws three or five. */
+  readonly nodes: number | undefined;
   readonly seed: number;
   readonly seeds: number;
   readonly seconds: number;
@@ -21,26 +23,29 @@ export interface NodeRunOptions {
   readonly trace: boolean;
   /** Runs about deleted rows: purge-swarm.ts. */
   readonly purges: boolean;
+  /** Runs in which features meet: combination.ts. */
+  readonly combined: boolean;
 }
 
 const PROGRESS_MS = 10_000;
 
 /** True: no violation. */
 export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
-  const { nodes, seed: first, seeds, seconds, keep, trace, purges } = options;
+  const { seed: first, seeds, seconds, keep, trace, purges, combined } = options;
   const startMs = performance.now();
   let shownMs = startMs;
   let failures = 0;
   const results: SceneResult[] = [];
   for (let seed = first; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
     const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
-    const result = await runScene({ seed, nodes, ...(purges ? { swarm: drawPurges(seed, nodes) } : {}), ...onNote });
+    const result = await runScene({ ...sceneOf(seed, options), ...onNote });
     results.push({ ...result, notes: [] });
     // What a WeakRef has seen is kept until the real event loop turns, which it never does within a run.
     await setImmediate();
     if (result.violations.length > 0) {
       failures++;
-      printFailure(result, `--nodes ${nodes} --slots ${SLOT_COUNT}${purges ? ' --purges' : ''}`);
+      const mode = combined ? ' --combined' : purges ? ' --purges' : '';
+      printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${mode}`);
       if (!keep) break;
     } else if (seeds === 1) console.log({ ...result, notes: result.notes.length });
     if (performance.now() - shownMs > PROGRESS_MS) {
@@ -48,8 +53,14 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
       console.log(`… ${results.length} seeds, ${failures} failed`);
     }
   }
-  printSummary(results, { nodes, first, failures, seconds: (performance.now() - startMs) / 1000 });
+  printSummary(results, { first, failures, seconds: (performance.now() - startMs) / 1000 });
   return failures === 0;
+}
+
+function sceneOf(seed: number, options: Pick<NodeRunOptions, 'nodes' | 'purges' | 'combined'>): SceneOptions {
+  const { nodes = nodesOfCombination(seed) } = options;
+  if (options.combined) return { seed, nodes, swarm: drawCombination(seed) };
+  return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
 }
 
 /** Runs seeds against a broken product until one notices. True: one did. */
@@ -59,20 +70,25 @@ export async function huntSeeds(options: {
   readonly seconds: number;
   readonly mutant: Mutant | undefined;
   readonly trace: boolean;
+  /** Looks with the runs of combination.ts instead of the mutant's own schedule or swarm. */
+  readonly combined: boolean;
 }): Promise<boolean> {
-  const { seed: first, seeds, seconds, mutant, trace } = options;
+  const { seed: first, seeds, seconds, mutant, trace, combined } = options;
   if (mutant === undefined) return false;
   const startMs = performance.now();
   let seed = first;
   for (; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
-    const wrong = await runSchedule(mutant, seed);
+    const wrong = combined ? undefined : await runSchedule(mutant, seed);
     if (wrong === 'none') continue;
     if (wrong !== undefined) {
       console.log(`caught by seed ${seed}: ${wrong}`);
       return true;
     }
     const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
-    const { violations } = await runScene({ seed, nodes: mutant.nodes, swarm: mutant.swarm, ...onNote });
+    const own = { seed, nodes: mutant.nodes, swarm: mutant.swarm };
+    const scene = combined ? sceneOf(seed, { nodes: undefined, purges: false, combined }) : own;
+    const { violations } = await runScene({ ...scene, ...onNote });
+    await setImmediate();
     if (violations.length === 0) continue;
     console.log(`caught by seed ${seed}: ${violations[0]?.split('\n')[0]}`);
     return true;
@@ -96,17 +112,19 @@ function printFailure(result: SceneResult, words: string): void {
 
 function printSummary(
   results: readonly SceneResult[],
-  run: { nodes: number; first: number; failures: number; seconds: number },
+  run: { first: number; failures: number; seconds: number },
 ): void {
   const total = (pick: (result: SceneResult) => number): number =>
     results.reduce((sum, result) => sum + pick(result), 0);
-  const { nodes, first, failures, seconds } = run;
+  const { first, failures, seconds } = run;
+  const nodes = [...new Set(results.map(({ swarm }) => swarm.nodes))].sort((a, b) => a - b).join(' or ');
   console.log(
     `${results.length} seeds of ${nodes} nodes from ${first}: ${failures} failed; ` +
       `${total((r) => r.operations)} operations and ${total((r) => r.sessionOperations)} of sessions, ${total((r) => r.answered)} answered, ${total((r) => r.unknown)} unknown, ` +
       `${total((r) => r.togetherOperations)} on several keys, ${total((r) => r.togetherAnswered)} answered, ` +
       `${total((r) => r.undecided)} keys undecided, ${total((r) => r.repaired)} repaired; ${total((r) => r.crashes)} crashes, ${total((r) => r.pauses)} pauses, ` +
       `${total((r) => r.cuts)} cuts, ${total((r) => r.fatals)} failed disks, ${total((r) => r.injected)} faults; ` +
+      `${total((r) => r.episodes)} episodes, ${total((r) => r.episodesWithJournal)} with a journal open; ` +
       `${total((r) => r.virtualMs)} ms virtual, ${total((r) => r.events)} events in ${seconds.toFixed(1)} s, ` +
       `${cpuSeconds().toFixed(1)} s of CPU`,
   );

@@ -3,16 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/assert.ts';
-import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
-import { clusterOf, rowOf } from './inside.ts';
+import { hasJournalFor } from './inside.ts';
 import { Stage } from './stage.ts';
 
 const KEY = '{a}key';
 const LEVELS = ['one', 'available', 'session'] as const;
 
 function hasJournal(stage: Stage, index: number): boolean {
-  const { journals } = must(clusterOf(must(stage.machines[index]?.node, 'it serves')), 'a cluster').owner;
-  return journals.writerOf(slotOfRow(rowOf(KEY))) !== undefined;
+  return hasJournalFor(must(stage.machines[index]?.node, 'it serves'), KEY);
 }
 
 /** Runs transactions on KEY and `other` until all owners have a journal. Returns whether that happened. */

@@ -37,6 +37,9 @@ import { drawSwarm, type CompanyName, type Swarm } from './swarm.ts';
 import { Talker } from './talker.ts';
 import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
+import { Episodes } from './episodes.ts';
+import { ListingsCompany } from './listings-company.ts';
+import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
 
 export interface SceneOptions {
@@ -65,6 +68,9 @@ export interface SceneResult {
   readonly togetherAnswered: number;
   readonly answered: number;
   readonly unknown: number;
+  /** Episodes that ran, and those that met an open journal. */
+  readonly episodes: number;
+  readonly episodesWithJournal: number;
   readonly crashes: number;
   readonly pauses: number;
   readonly cuts: number;
@@ -84,6 +90,8 @@ const companyOf = {
   streams: StreamsCompany,
   scripts: ScriptsCompany,
   pipelines: PipelinesCompany,
+  tallies: TalliesCompany,
+  listings: ListingsCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */
@@ -142,6 +150,7 @@ class Scene {
   private readonly operator: { network: SimNetwork; host: Host; life: Life };
   private readonly history = new History();
   private readonly trouble: Trouble;
+  private readonly episodes: Episodes;
   private readonly purging: Purging;
   private readonly violations = new Set<string>();
   private readonly notes: string[] = [];
@@ -177,9 +186,10 @@ class Scene {
       const name = `s${index + 1}`;
       this.sessions.push(new SessionClient(world, { name, random: root.split(`session ${index}`) }));
     }
+    const judged = swarm.losesWrites ? { ...world, violation: world.note } : world;
     for (const name of swarm.companies) {
       const random = root.split(`company ${name}`);
-      this.companies.push(new companyOf[name](world, { name, random, clients: random.between(2, 5) }));
+      this.companies.push(new companyOf[name](judged, { name, random, clients: random.between(2, 5) }));
     }
     for (let index = 0; index < swarm.hintWriters; index++) {
       const name = `h${index + 1}`;
@@ -191,6 +201,7 @@ class Scene {
     this.operator = { network: this.network, host: this.network.addHost('operator', false), life: this.loop.life() };
     this.checker = new SimClient(world, { name: 'c99', random: root.split('checker') });
     this.trouble = new Trouble(world, root.split('trouble'));
+    this.episodes = new Episodes(world, this.trouble, root.split('episodes'));
     this.purging = new Purging(world, root.split('purging'));
   }
 
@@ -202,12 +213,14 @@ class Scene {
         await this.live();
         await this.heal();
         await this.readFinally();
-        for (const company of this.companies) await this.loop.settle(company.finish(this.auditor));
+        const judged = this.swarm.losesWrites ? [] : this.companies;
+        for (const company of judged) await this.loop.settle(company.finish(this.auditor));
         await this.converge();
         // What was deleted must not be back.
         if (this.swarm.purges) await this.readFinally();
         for (const writer of this.hintWriters) await this.loop.settle(writer.finish());
-        this.judge();
+        if (!this.swarm.losesWrites) this.judge();
+        await this.loop.settle(this.writeFinally());
       }
     } catch (error) {
       this.threw(error);
@@ -272,7 +285,8 @@ class Scene {
     if (swarm.joins) this.loop.post(this.random.next() * swarm.runMs * 500, () => this.machines.at(-1)?.start());
     this.trouble.start();
     if (swarm.purges) this.purging.start();
-    await this.loop.advance(swarm.runMs);
+    if (swarm.episodes.length > 0) await this.loop.settle(this.episodes.run());
+    else await this.loop.advance(swarm.runMs);
   }
 
   private async heal(): Promise<void> {
@@ -335,6 +349,24 @@ class Scene {
     }
   }
 
+  /** Every key can be written again: no lock or journal is left that would block it. */
+  private async writeFinally(): Promise<void> {
+    const { auditor } = this;
+    for (const key of this.usedKeys) {
+      auditor.move();
+      await auditor.askSurely([['SET', key, 'final']]);
+      auditor.move();
+      if ((await auditor.askSurely([['GET', key]])) !== 'final') this.violation(`${key} does not keep its last write`);
+    }
+  }
+
+  private get usedKeys(): readonly string[] {
+    return [
+      ...this.swarm.keys.map((workload, index) => keyName(workload, index)),
+      ...this.companies.flatMap((company) => company.keys.map((key) => taggedWord(key, this.swarm.tag))),
+    ];
+  }
+
   private async readOnce(target: string, key: string, reading: Operation): Promise<void> {
     for (let tries = 0; tries < FINAL_TRIES; tries++) {
       const asked: { outcome?: Outcome } = {};
@@ -374,11 +406,7 @@ class Scene {
       for (const row of await loop.settle(differingRows(nodes))) this.violation(`after a purge owners differ: ${row}`);
     }
     const byMember = new Map(nodes.map((node) => [memberOf(node), node]));
-    const keys = this.swarm.keys.map((workload, index) => keyName(workload, index));
-    for (const key of [
-      ...keys,
-      ...this.companies.flatMap((company) => company.keys.map((key) => taggedWord(key, this.swarm.tag))),
-    ]) {
+    for (const key of this.usedKeys) {
       const owners = ownersOf(must(nodes[0], 'a node'), key).map((id) => must(byMember.get(id), 'owners are members'));
       const held = await loop.settle(Promise.all(owners.map((owner) => heldBy(owner, key))));
       if (new Set(held).size > 1) this.violation(`the owners of ${key} differ: ${held.join(' | ')}`);
@@ -447,6 +475,8 @@ class Scene {
       togetherAnswered: this.companies.reduce((total, { answered }) => total + answered, 0),
       answered: this.history.count('done'),
       unknown: this.history.count('unknown'),
+      episodes: this.episodes.counts.episodes,
+      episodesWithJournal: this.episodes.counts.withJournal,
       crashes: this.trouble.crashes,
       pauses: this.trouble.pauses,
       cuts: this.trouble.cuts,

@@ -17,7 +17,16 @@ export type Workload = (typeof workloads)[number] | (typeof collections)[number]
 export const companies = ['marks', 'accounts', 'tokens', 'queues'] as const;
 /** Drawn by themselves, so that seeds from before they came draw what they drew. */
 const laterCompanies = ['streams', 'scripts'] as const;
-export type CompanyName = (typeof companies)[number] | (typeof laterCompanies)[number] | 'pipelines';
+/** The last ones are drawn by combination.ts only. */
+export type CompanyName =
+  | (typeof companies)[number]
+  | (typeof laterCompanies)[number]
+  | 'pipelines'
+  | 'tallies'
+  | 'listings';
+
+/** Faults that take several steps: see episodes.ts. */
+export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority';
 
 /** Of the seeds so many have each of the later companies. */
 const LATER_COMPANY_CHANCE = 0.2;
@@ -42,7 +51,11 @@ export interface Swarm {
   readonly copyThreshold: number;
   /** Owners make short changes themselves; else coordinators make all, as beside an earlier release. */
   readonly isDirect: boolean;
+  /** How long clients work, unless there are episodes: then they work until the last one has ended. */
   readonly runMs: number;
+  readonly episodes: readonly EpisodeName[];
+  /** A majority loses power under `everysec`. Replies are not judged then, but the cluster must recover. */
+  readonly losesWrites: boolean;
   readonly thinkMs: number;
   readonly clientTimeoutMs: number;
   /** `request-timeout` of the nodes, in ms. */
@@ -185,6 +198,8 @@ function drawFaults(random: Prng, nodes: number): Omit<Swarm, 'rots'> {
     purges: nodes > 1 && random.split('purges').chance(0.6),
     purgeMarginsMs: PURGE_MARGINS_MS,
     hintWriters: 0,
+    episodes: [],
+    losesWrites: false,
     downMs: DOWN_MS,
     skewMs: maybe(random, 0.6, random.next() * 100),
     drift: maybe(random, 0.4, random.next() * 0.01),
@@ -233,6 +248,8 @@ export function calmSwarm(nodes: number): Swarm {
     purges: nodes > 1,
     purgeMarginsMs: PURGE_MARGINS_MS,
     hintWriters: 0,
+    episodes: [],
+    losesWrites: false,
     downMs: DOWN_MS,
     skewMs: 0,
     drift: 0,

@@ -24,6 +24,8 @@ export class Trouble {
   crashes = 0;
   cuts = 0;
   pauses = 0;
+  /** No new fault begins while this is set. */
+  isHeld = false;
   private readonly world: TroubleWorld;
   private readonly random: Prng;
   private readonly rotting: Prng;
@@ -41,7 +43,7 @@ export class Trouble {
   start(): void {
     const { swarm } = this.world;
     this.later(swarm.fastCrashes ? 2 + this.random.next() * 20 : this.random.next() * 2 * swarm.troubleMs, () => {
-      this.cause();
+      if (!this.isHeld) this.cause();
       this.start();
     });
   }

@@ -1,0 +1,71 @@
+/**
+ * Runs in which features meet (`--combined`). Each seed draws a set of workloads, a sequence of episodes (episodes.ts) and the
+ * faults that go on in the background, for three or five nodes.
+ */
+
+import { noFaults } from '../disk.ts';
+import { Prng } from '../prng.ts';
+import { calmNetwork } from './network-faults.ts';
+import { collections, type CompanyName, type EpisodeName, type Swarm, workloads } from './swarm.ts';
+
+/** The share of the seeds that have each company. */
+const COMPANY_CHANCES: Readonly<Record<CompanyName, number>> = {
+  tallies: 0.55,
+  pipelines: 0.25,
+  listings: 0.25,
+  marks: 0.2,
+  scripts: 0.2,
+  accounts: 0.15,
+  tokens: 0.1,
+  queues: 0.1,
+  streams: 0.1,
+};
+
+export function nodesOfCombination(seed: number): number {
+  return new Prng(seed).split('nodes').pick([3, 5]);
+}
+
+export function drawCombination(seed: number): Partial<Swarm> {
+  const random = new Prng(seed).split('combination');
+  const isDurable = random.chance(0.35);
+  const kinds: EpisodeName[] = ['outage', 'snapshot', 'stops', 'minority', 'powerCut'];
+  const episodes = Array.from({ length: random.pick([1, 1, 2]) }, () => random.pick(kinds));
+  // A write below quorum may be at one replica only, so these episodes may lose it.
+  const forgets = episodes.includes('snapshot') || (!isDurable && episodes.includes('powerCut'));
+  const losesWrites = !isDurable && episodes.includes('outage') && random.chance(0.4);
+  const keepsWeakWrites = !forgets && !losesWrites;
+  const names = Object.keys(COMPANY_CHANCES) as CompanyName[];
+  const hasTrouble = random.chance(0.5);
+  return {
+    episodes,
+    losesWrites,
+    appendfsync: isDurable ? 'always' : 'everysec',
+    companies: names.filter((name) => random.chance(COMPANY_CHANCES[name])),
+    keys: ['counter', random.pick(workloads), ...(random.chance(0.3) ? [random.pick(collections)] : [])],
+    clients: 2,
+    sessions: keepsWeakWrites ? random.pick([0, 0, 1]) : 0,
+    hintWriters: keepsWeakWrites ? random.pick([0, 0, 1]) : 0,
+    padding: random.pick([0, 0, 400, 1_500]),
+    thinkMs: random.pick([15, 30, 50]),
+    clientTimeoutMs: random.pick([400, 1_500]),
+    requestTimeoutMs: random.pick([300, 1_000]),
+    ...(hasTrouble ? {} : { network: calmNetwork(), cuts: false, pauses: false, lags: false, resets: false }),
+    troubleMs: random.pick([300, 1_000]),
+    kills: hasTrouble && random.chance(0.5),
+    powerCuts: hasTrouble && isDurable && random.chance(0.5),
+    purges: random.chance(0.25),
+    // Longer than a write below quorum takes.
+    purgeMarginsMs: [1_200, 2_000],
+    // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
+    disk: noFaults(),
+    joins: false,
+    fastCrashes: false,
+    blackouts: false,
+    crashPoints: false,
+    fullDisks: false,
+    losesDisk: false,
+    rots: false,
+    jumpMs: 0,
+    drift: 0,
+  };
+}

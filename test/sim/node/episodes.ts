@@ -1,0 +1,260 @@
+/**
+ * Faults that take several steps. Their machines, order and timing are drawn from the seed, and they happen while clients work
+ * and the faults of trouble.ts go on. An episode ends when every node votes again, which is itself a check. So only one replica
+ * at a time has lost writes, and no acknowledged write may be missing, unless the swarm says `losesWrites`.
+ */
+
+import { must } from '../../../src/assert.ts';
+import type { Life } from '../event-loop.ts';
+import type { Prng } from '../prng.ts';
+import { keyName } from './client.ts';
+import { hasJournalFor, memberOf, ownersOf, votesOnAll } from './inside.ts';
+import type { Machine } from './machine.ts';
+import { calmNetwork } from './network-faults.ts';
+import type { Swarm } from './swarm.ts';
+import { Talker, type TalkerWorld } from './talker.ts';
+import { TALLY_TAG } from './tallies-company.ts';
+import type { Trouble } from './trouble.ts';
+
+export interface EpisodesWorld extends TalkerWorld {
+  readonly machines: readonly Machine[];
+  readonly swarm: Swarm;
+}
+
+/** The replicas of one busy slot, in random order. */
+type Replicas = readonly [Machine, Machine, Machine];
+
+/** The longest that a node may take to start, to stop or to recover. */
+const PATIENCE_MS = 40_000;
+const STEP_MS = 20;
+
+/** Nodes notice within this time that a peer is unreachable. */
+const DETECTION_MS = 700;
+
+export class Episodes {
+  /** Episodes that have run, and those whose main fault met an open journal. */
+  readonly counts = { episodes: 0, withJournal: 0 };
+  private readonly world: EpisodesWorld;
+  private readonly trouble: Trouble;
+  private readonly random: Prng;
+  private readonly life: Life;
+  /** The hash tag of the slot that the current episode is about. */
+  private tag = '';
+  private client: Talker | undefined = undefined;
+
+  constructor(world: EpisodesWorld, trouble: Trouble, random: Prng) {
+    this.world = world;
+    this.trouble = trouble;
+    this.random = random;
+    this.life = world.loop.life();
+  }
+
+  /** Requires: all nodes serve. */
+  async run(): Promise<void> {
+    for (const name of this.world.swarm.episodes) {
+      const replicas = this.drawReplicas();
+      this.disturb();
+      await this.sleep(200, 900);
+      this.world.note(`episode ${name}: {${this.tag}} at ${replicas.map((machine) => machine.name).join(' ')}`);
+      this.counts.episodes++;
+      await this[name](replicas);
+      await this.recover(`after the episode ${name}`);
+    }
+    await this.sleep(100, 300);
+  }
+
+  // --- the episodes ------------------------------------------------------------------------------------------------
+
+  /** A majority of the replicas, or every machine, loses power. */
+  private async outage(replicas: Replicas): Promise<void> {
+    const { random } = this;
+    const { machines, swarm } = this.world;
+    const struck = random.pick([replicas.slice(0, 2), replicas, machines]);
+    const mayLose = swarm.losesWrites || swarm.appendfsync === 'always';
+    this.countJournal(replicas);
+    for (const machine of struck) machine.end(mayLose ? 'power cut' : 'power cut after a flush');
+    for (const machine of random.shuffle([...struck])) {
+      await this.sleep(5, 250);
+      machine.start();
+    }
+    if (random.chance(0.4)) await this.interrupt(replicas[0], replicas[1]);
+  }
+
+  /** One replica loses power, and under `everysec` the writes of its last second. */
+  private async powerCut(replicas: Replicas): Promise<void> {
+    const [victim, witness, absent] = replicas;
+    if (this.random.chance(0.8)) absent.end('killed');
+    await this.sleep(500, 1_200);
+    this.countJournal(replicas);
+    victim.end('power cut');
+    await this.sleep(5, 200);
+    victim.start();
+    for (let left = this.random.below(3); left > 0; left--) await this.interrupt(victim, witness);
+    await this.replace(witness, absent);
+  }
+
+  /** The disk of one replica is put back to a snapshot, while the nodes that saw its later writes are reachable. */
+  private async snapshot(replicas: Replicas): Promise<void> {
+    const [victim, witness, absent] = replicas;
+    if (this.random.chance(0.8)) absent.end('killed');
+    await this.sleep(0, 600);
+    const image = victim.disk.image();
+    const { lives } = absent;
+    const wasDown = !absent.isUp;
+    await this.sleep(1, this.random.pick([30, 400, 400, 1_500, 12_000]));
+    const sawNothing = wasDown && absent.lives === lives;
+    await this.calm(this.world.machines.filter((machine) => machine !== absent || !sawNothing));
+    this.countJournal(replicas);
+    victim.end(this.random.pick(['killed', 'power cut']));
+    victim.restore(image);
+    victim.start();
+    await this.until(() => victim.node !== undefined, `${victim.name} does not start from a snapshot`);
+    await this.sleep(DETECTION_MS, 2 * DETECTION_MS);
+    if (this.random.chance(0.3)) await this.interrupt(victim, witness);
+    await this.replace(witness, absent);
+  }
+
+  /** Nodes are stopped cleanly, one at a time or together, some of them just after they have started. */
+  private async stops(replicas: Replicas): Promise<void> {
+    const { random } = this;
+    this.countJournal(replicas);
+    for (let left = random.between(1, 3); left > 0; left--) {
+      const stopped = random.shuffle([...replicas]).slice(0, random.pick([1, 1, 2, 3]));
+      await Promise.all(stopped.map((machine) => this.restart(machine)));
+      await this.sleep(0, random.pick([20, 400]));
+    }
+  }
+
+  /** Only one replica is left. Writes at weak levels must succeed, must be readable there, and must survive. */
+  private async minority(replicas: Replicas): Promise<void> {
+    const { random, world } = this;
+    const lost: readonly Machine[] = replicas.slice(1);
+    await this.recover('before two replicas are lost');
+    await this.sleep(0, 400);
+    this.countJournal(replicas);
+    for (const machine of lost) {
+      if (random.chance(0.5)) machine.end('killed');
+      else this.isolate(machine);
+    }
+    await this.sleep(DETECTION_MS, DETECTION_MS);
+    const client = (this.client ??= new Talker(world, { name: 'weak', random: random.split('weak') }));
+    const { name: target } = random.pick(world.machines.filter((machine) => !lost.includes(machine)));
+    const key = `{${this.tag}}weak`;
+    const value = `one${this.counts.episodes}`;
+    // At `available` the hints alone may be enough, so only the write at `one` must be visible.
+    await this.expect(client, target, ['KV.WITH', 'available', 'SET', key, 'hinted'], 'OK');
+    await this.expect(client, target, ['KV.WITH', 'one', 'SET', key, value], 'OK');
+    for (const level of ['one', 'available']) await this.expect(client, target, ['KV.WITH', level, 'GET', key], value);
+    await this.recover('after two replicas were lost');
+    for (const { name } of replicas) await this.expect(client, name, ['GET', key], value);
+  }
+
+  // --- steps -------------------------------------------------------------------------------------------------------
+
+  /** Stops a node cleanly soon after its start, often while a node that it needs does not answer. */
+  private async interrupt(machine: Machine, needed: Machine): Promise<void> {
+    await this.serve(machine);
+    await this.sleep(0, this.random.pick([10, 150, 600]));
+    if (this.random.chance(0.6)) needed.pause();
+    await this.sleep(0, 200);
+    await this.restart(machine);
+    needed.resume();
+  }
+
+  /** The replica that has all writes gives way to one that may have missed them, so quorums depend on the third. */
+  private async replace(leaving: Machine, coming: Machine): Promise<void> {
+    if (this.random.chance(0.2)) return;
+    leaving.end('killed');
+    coming.start();
+    await this.sleep(600, 1_500);
+  }
+
+  private async restart(machine: Machine): Promise<void> {
+    await this.serve(machine);
+    const { life } = machine;
+    machine.stop();
+    await this.until(() => !life.alive, `${machine.name} does not stop`);
+    await this.sleep(1, 100);
+    machine.start();
+  }
+
+  private async serve(machine: Machine): Promise<void> {
+    await this.until(() => {
+      machine.start();
+      return machine.node !== undefined;
+    }, `${machine.name} does not start`);
+  }
+
+  private isolate({ name }: Machine): void {
+    const { network, machines } = this.world;
+    for (const other of machines) {
+      if (other.name === name) continue;
+      network.cut(name, other.name);
+      network.cut(other.name, name);
+    }
+  }
+
+  private disturb(): void {
+    this.trouble.isHeld = false;
+    this.world.network.faults = { ...this.world.swarm.network };
+  }
+
+  /** Ends the faults in the background, and waits until these machines serve. */
+  private async calm(machines: readonly Machine[]): Promise<void> {
+    const { network } = this.world;
+    this.trouble.isHeld = true;
+    network.faults = calmNetwork();
+    network.mendAll();
+    for (const machine of machines) machine.resume();
+    await Promise.all(machines.map((machine) => this.serve(machine)));
+  }
+
+  private async recover(when: string): Promise<void> {
+    const { machines } = this.world;
+    await this.calm(machines);
+    const isWhole = (): boolean => machines.every(({ node }) => node !== undefined && votesOnAll(node));
+    await this.until(isWhole, `the cluster does not recover ${when}`);
+  }
+
+  /** Asks until the reply is the expected one. A node that has just started may have to wait for its clock. */
+  private async expect(client: Talker, target: string, words: readonly string[], expected: string): Promise<void> {
+    const untilUs = this.world.loop.nowUs + PATIENCE_MS * 1000;
+    while (this.world.loop.nowUs < untilUs) {
+      client.move(target);
+      const told = await client.ask([words]);
+      if (told.kind === 'done' && told.reply === expected) return;
+      await this.sleep(200, 200);
+    }
+    throw new Error(`${words.join(' ')} is never answered ${expected} at ${target}`);
+  }
+
+  private drawReplicas(): Replicas {
+    const { machines, swarm } = this.world;
+    const tags = [keyName(must(swarm.keys[0], 'a key'), 0)];
+    if (swarm.companies.includes('tallies')) tags.push(TALLY_TAG, TALLY_TAG, TALLY_TAG);
+    if (swarm.tag !== '') tags.push(swarm.tag.slice(1, -1));
+    this.tag = this.random.pick(tags);
+    const nodes = machines.map(({ node }) => must(node, 'all nodes serve'));
+    const owners = ownersOf(must(nodes[0], 'a node'), this.tag);
+    const [a, b, c] = this.random.shuffle(
+      machines.filter((_, i) => owners.includes(memberOf(must(nodes[i], 'a node')))),
+    );
+    return [must(a, 'a replica'), must(b, 'a replica'), must(c, 'a replica')];
+  }
+
+  private countJournal(replicas: Replicas): void {
+    if (replicas.some(({ node }) => node !== undefined && hasJournalFor(node, this.tag))) this.counts.withJournal++;
+  }
+
+  private async until(isSo: () => boolean, failure: string): Promise<void> {
+    const untilUs = this.world.loop.nowUs + PATIENCE_MS * 1000;
+    for (let stepMs = 1; !isSo(); stepMs = Math.min(2 * stepMs, STEP_MS)) {
+      if (this.world.loop.nowUs > untilUs) throw new Error(failure);
+      await this.sleep(stepMs, stepMs);
+    }
+  }
+
+  private sleep(minMs: number, maxMs: number): Promise<void> {
+    return new Promise((resolve) => this.life.after(minMs + this.random.next() * (maxMs - minMs), resolve));
+  }
+}
