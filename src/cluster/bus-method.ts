@@ -56,6 +56,8 @@ export const busMethod = {
   TAKES_DIRECT: 38,
   /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/coordinator/parked-writes.ts */
   TAKES_EVENTUAL: 39,
+  /** As RECALL, without waiting for journals: repl/owner/recall-message.ts */
+  RECALL_HELD: 48,
 } as const;
 
 /** Method of a normal answer. */

@@ -3,7 +3,8 @@
  * tells the core when the event loop was late.
  *
  * A member describes itself (`about`) as `epoch=<epoch of the topology in force> version=<version of Kvorum>
- * since=<start of this process, wall clock in ms>`, then its ports (member-ports.ts); unknown words are ignored.
+ * since=<start of this process, wall clock in ms>`, then `recovering=1` while it is, then its ports
+ * (member-ports.ts); unknown words are ignored.
  *
  * Stored as the durable value `swim-lives`: the number of starts of this node, in decimal. The incarnation of a
  * process begins at this number × 65,536, so it is above all earlier ones, unless one of them refuted more often than
@@ -38,6 +39,8 @@ const ABOUT_INTERVAL_MS = 500;
 export interface About {
   readonly epoch: number;
   readonly version: string;
+  /** It does not vote on some of its slots until it has recovered writes that it may have lost. */
+  readonly isRecovering?: boolean;
   /** Undefined: a member of a release that does not tell them, or one without ports for clients. */
   readonly ports?: MemberPorts | undefined;
 }
@@ -221,8 +224,8 @@ export class Membership {
   }
 }
 
-function aboutText({ epoch, version, ports }: About, sinceMs: number): string {
-  const text = `epoch=${epoch} version=${version} since=${sinceMs}`;
+function aboutText({ epoch, version, ports, isRecovering }: About, sinceMs: number): string {
+  const text = `epoch=${epoch} version=${version} since=${sinceMs}${isRecovering === true ? ' recovering=1' : ''}`;
   return ports === undefined ? text : `${text} ${portWords(ports)}`;
 }
 
@@ -237,6 +240,7 @@ export function aboutOf(text: string): About {
   const about = {
     epoch: Number.isSafeInteger(epoch) && epoch > 0 ? epoch : 0,
     version: words.get('version') ?? '',
+    ...(words.get('recovering') === '1' ? { isRecovering: true } : {}),
   };
   const ports = portsOf(words);
   return ports === undefined ? about : { ...about, ports };

@@ -40,6 +40,8 @@ const REASONS: ReadonlyMap<string, string> = new Map([
 /** How long to wait at a stop for a disk that does not accept the last writes. */
 const STOP_WAIT_MS = 5_000;
 
+type BootStore = DurableValues & Pick<Engine, 'flush'>;
+
 export class BootMark {
   /** Writes that earlier runs acknowledged may be lost. */
   readonly mayHaveForgotten: boolean;
@@ -47,15 +49,16 @@ export class BootMark {
   readonly hasLostRecords: boolean;
   /** Why that is so, for an operator. */
   readonly reason: string;
-  private readonly values: DurableValues;
+  private readonly values: BootStore;
   /** The mark of this run, needed as soon as it may acknowledge what is not on disk. */
   private readonly text: string;
   private written: string;
   private isSuspect: boolean;
   private wasWeak: boolean;
+  private isOutdated = false;
   private isClosed = false;
 
-  private constructor(values: DurableValues, bootId: string, policy: FsyncPolicy) {
+  private constructor(values: BootStore, bootId: string, policy: FsyncPolicy) {
     this.values = values;
     this.text = bootId === '' ? 'unknown' : bootId;
     this.wasWeak = policy !== 'always';
@@ -83,6 +86,9 @@ export class BootMark {
   /** No slot is suspect any more. */
   async recovered(): Promise<void> {
     if (this.isClosed) return;
+    // After a power failure only newer versions are fetched, not records that were lost under the same version.
+    if (this.hasLostRecords || (this.values.getValue(HEALING) ?? '').length > 0) await this.values.flush();
+    if (this.isClosed || this.isOutdated) return;
     this.isSuspect = false;
     await this.values.setValue(HEALING, new Uint8Array(0));
     await this.write(this.wasWeak ? this.text : '');
@@ -92,6 +98,7 @@ export class BootMark {
   async outdated(): Promise<void> {
     if (this.isClosed) return;
     this.isSuspect = true;
+    this.isOutdated = true;
     await this.write(OLDER_COPY);
   }
 

@@ -134,6 +134,7 @@ export class NodeCluster {
       about: () => ({
         epoch: keeper.epoch,
         version: server.version,
+        isRecovering: made.cluster?.isRecovering ?? options.mayHaveForgotten,
         ports: made.cluster?.reach.told() ?? options.ports(keeper.clusterId, () => true),
       }),
       outdated: () => made.cluster?.outdated(),
@@ -190,6 +191,7 @@ export class NodeCluster {
       bus,
       version: server.version,
       ports: () => this.reach.told(),
+      isRecovering: () => this.isRecovering,
     });
     const run = dispatcher.share((host) => this.newRun(host));
     this.seeds = seedsOf(config);
@@ -208,6 +210,11 @@ export class NodeCluster {
 
   get isShared(): boolean {
     return this.keeper.isShared;
+  }
+
+  /** Whether this node does not vote on some of its slots until it has recovered writes that it may have lost. */
+  get isRecovering(): boolean {
+    return this.owner.isUndecided || this.owner.recall.suspectSlots > 0;
   }
 
   /** Deletes expired shared rows; true: there are more. undefined: rows are not shared. */

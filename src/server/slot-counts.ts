@@ -11,7 +11,7 @@ import { slotsByOwner, slotsInReach, slotsShortOfReplicas } from '../run/cluster
 export interface SlotCounts {
   /** Slots of which each member is an owner. */
   readonly byOwner: ReadonlyMap<MemberId, number>;
-  /** Slots with a majority of their owners in reach. */
+  /** Slots with a majority of their owners reachable and not recovering. */
   readonly served: number;
   /** Slots that are to get other owners. */
   readonly moving: number;
@@ -21,15 +21,16 @@ export interface SlotCounts {
 
 const kept = new WeakMap<Topology, { readonly reach: string; readonly counts: SlotCounts }>();
 
-export function slotCountsOf(cluster: Pick<ClusterFacade, 'isShown'>, topology: Topology): SlotCounts {
+export function slotCountsOf(cluster: Pick<ClusterFacade, 'isShown' | 'isRecovering'>, topology: Topology): SlotCounts {
   const shown = new Set(topology.members.filter(({ id }) => cluster.isShown(id)).map(({ id }) => id));
-  const reach = [...shown].join();
+  const voting = new Set([...shown].filter((id) => !cluster.isRecovering(id)));
+  const reach = `${[...shown].join()} ${[...voting].join()}`;
   const before = kept.get(topology);
   if (before?.reach === reach) return before.counts;
   const isShown = (id: MemberId): boolean => shown.has(id);
   const counts = {
     byOwner: slotsByOwner(topology),
-    served: slotsInReach(topology, isShown),
+    served: slotsInReach(topology, (id) => voting.has(id)),
     moving: topology.slots.filter(({ owners }) => owners.incoming.length > 0).length,
     shortOfReplicas: slotsShortOfReplicas(topology, isShown),
   };

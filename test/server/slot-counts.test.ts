@@ -15,7 +15,8 @@ void test('counts of slots are kept until the topology or the reach of a member 
     weight: 1,
   });
   const away = new Set<number>();
-  const cluster = { isShown: (id: number): boolean => !away.has(id) };
+  const recovering = new Set<number>();
+  const cluster = { isShown: (id: number) => !away.has(id), isRecovering: (id: number) => recovering.has(id) };
   const alone = foundTopology('0'.repeat(32), member(1), 2);
   const first = slotCountsOf(cluster, alone);
   assert.deepEqual([first.served, first.moving, first.shortOfReplicas], [SLOT_COUNT, 0, 0]);
@@ -28,4 +29,6 @@ void test('counts of slots are kept until the topology or the reach of a member 
   assert.equal(slotCountsOf(cluster, moving).served, SLOT_COUNT - 1, 'two owners have no majority without one of them');
   away.clear();
   assert.deepEqual(slotCountsOf(cluster, moving), second);
+  recovering.add(1);
+  assert.equal(slotCountsOf(cluster, moving).served, 0, 'an owner that is recovering does not vote');
 });

@@ -28,6 +28,7 @@ import { ACCEPTED_BYTES, decodeRequest, encodeAnswer } from '../register/owner-c
 import type { OwnerAnswer } from '../register/owner-message.ts';
 import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import type { Owner } from './owner.ts';
+import { decodeRecall, encodeHomes, encodeRaised } from './recall-message.ts';
 import {
   ANY_DATABASE,
   decodeCountRequest,
@@ -39,7 +40,6 @@ import {
   type SlotRange,
 } from './slot-list.ts';
 import { answerMove } from './slot-move.ts';
-import { decodeRecall, encodeRaised } from './slot-recovery.ts';
 import { listRows } from './slot-walk.ts';
 
 /** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
@@ -88,7 +88,10 @@ export class OwnerEndpoint {
       this.meet(arrival, answer, (payload, epoch) => answerMove(payload, epoch, this.epoch, this.owner));
     });
     bus.onRequest(busMethod.RECALL, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.recall(payload, epoch));
+      this.meet(arrival, answer, (payload, epoch) => this.recall(payload, epoch, true));
+    });
+    bus.onRequest(busMethod.RECALL_HELD, (arrival, answer) => {
+      this.meet(arrival, answer, (payload, epoch) => this.recall(payload, epoch, false));
     });
     bus.onRequest(busMethod.COPY, (arrival, answer) => {
       this.meet(arrival, answer, (payload) => this.owner.source.answer(payload));
@@ -235,14 +238,19 @@ export class OwnerEndpoint {
     return refusal ?? encodeCounts(this.count(request), request.bySlot);
   }
 
-  private recall(payload: Uint8Array, epoch: number): Uint8Array | Failed | Promise<Uint8Array | Failed> {
+  /** `waits`: rows are shown only once no entry of a journal is pending for them. */
+  private recall(
+    payload: Uint8Array,
+    epoch: number,
+    waits: boolean,
+  ): Uint8Array | Failed | Promise<Uint8Array | Failed> {
     const { owner } = this;
     const request = decodeRecall(payload);
-    if (request.kind === 'list') return this.listBytes(copyOf(request.request), epoch, true);
+    if (request.kind === 'list') return this.listBytes(copyOf(request.request), epoch, true, waits);
     if (request.kind === 'read') {
       const { row } = request;
       return new Promise((resolve) => {
-        owner.recall.tell(row, (told) => {
+        owner.recall.tell(row, waits, (told) => {
           const isLost = told.kind === 'unable' && told.reason === 'amnesia';
           resolve(told.kind === 'held' || isLost ? encodeAnswer(told) : { failed: told.kind });
         });
@@ -250,6 +258,7 @@ export class OwnerEndpoint {
     }
     const refusal = this.refusalOf(request.slots, epoch, true);
     if (refusal !== undefined) return refusal;
+    if (request.kind === 'journals') return this.openJournals(request.slots);
     if (!owner.raisePromises(request.slots, request.version)) return { failed: 'it cannot promise that yet' };
     let isTrusted = true;
     for (const { from, end } of request.slots) {
@@ -260,11 +269,27 @@ export class OwnerEndpoint {
     return encodeRaised(isTrusted, floors);
   }
 
-  private async listBytes(payload: Uint8Array, epoch: number, isRecall = false): Promise<Uint8Array | Failed> {
+  /** The homes of the open journals of these slots, and of all wide ones. */
+  private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
+    const { journals } = this.owner;
+    // No entry is older than the stamp -1, so this only finds out which journals are open.
+    await journals.stillness(slots, -1);
+    const isAsked = (home: number): boolean => slots.some(({ from, end }) => from <= home && home < end);
+    const homes = journals.opened.map(({ home }) => home);
+    return encodeHomes(homes.filter((home) => isAsked(home) || (journals.isWide(home) && !journals.isCovered(home))));
+  }
+
+  private async listBytes(
+    payload: Uint8Array,
+    epoch: number,
+    isRecall = false,
+    waits = true,
+  ): Promise<Uint8Array | Failed> {
     const request = decodeListRequest(payload);
     const refusal = this.refusalOf(request.slots, epoch, isRecall);
     if (refusal !== undefined) return refusal;
-    if (!(await this.owner.journals.stillness(request.slots))) return { failed: 'changes of the rows are not settled' };
+    const isSettled = !waits || (await this.owner.journals.stillness(request.slots));
+    if (!isSettled) return { failed: 'changes of the rows are not settled' };
     if (this.lists >= MAX_LISTS) return { failed: 'too many lists are under way' };
     this.lists++;
     let list: RowList;

@@ -11,9 +11,10 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
+import { type JournalCopy, JournalRecall } from '../journal/journal-recall.ts';
 import type { Waiter } from '../journal/waiting-line.ts';
 import type { MarkApply } from './mark-apply.ts';
-import { isMarkRow, slotOfRow, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
+import { isMarkRow, journalRowOf, slotOfRow, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import type { RowCopies } from './row-copies.ts';
 import { decodeRowState, isDelta } from './row-state.ts';
@@ -38,6 +39,7 @@ export interface RecallParts {
 
 export class OwnerRecall {
   private readonly parts: RecallParts;
+  private readonly journals: JournalRecall;
   private readonly suspect = new Uint8Array(SLOT_COUNT);
   private count = 0;
   private readonly unheard = new Uint8Array(SLOT_COUNT);
@@ -45,6 +47,7 @@ export class OwnerRecall {
 
   constructor(parts: RecallParts) {
     this.parts = parts;
+    this.journals = new JournalRecall(parts);
   }
 
   /** Number of suspect slots. */
@@ -148,6 +151,37 @@ export class OwnerRecall {
     }
   }
 
+  /**
+   * Takes what other owners hold of a journal (journal-recall.ts). If its home is not suspect, only rows are written. `anew`: as
+   * in `restore`. `isWritten`: whether this owner has written the row of the last entry of this journal, which is then
+   * chosen. Returns false if it has to be tried again.
+   */
+  async restoreJournal(
+    home: number,
+    others: readonly JournalCopy[],
+    { anew, isWritten }: { readonly anew: boolean; isWritten: (id: Version, row: RowName) => boolean },
+  ): Promise<boolean> {
+    const { journals, parts } = this;
+    try {
+      const own = await journals.own(home).catch((error: unknown) => {
+        if (anew && isCorruption(error)) return undefined;
+        throw error;
+      });
+      const [first] = own?.entry?.writes.keys() ?? [];
+      const isChosen = own?.journal !== undefined && first !== undefined && isWritten(own.journal.id, first);
+      const copies = own === undefined ? others : [...others, own];
+      if (!(await journals.writeChosen(copies, isChosen ? own.entry : undefined))) return false;
+      const newest = this.isSuspect(home) ? await journals.newest(copies) : undefined;
+      if (newest !== undefined && newest !== own) {
+        if (!(await this.restore(journalRowOf(home), newest.version, newest.value, anew))) return false;
+      }
+      return true;
+    } catch (error) {
+      parts.unableFor(error);
+      return false;
+    }
+  }
+
   /** Whether the row that was looked up last stays in place of this version; undefined: fetch it. */
   private isKept(version: Version, anew: boolean): boolean | undefined {
     const { rows, copies } = this.parts;
@@ -184,9 +218,9 @@ export class OwnerRecall {
 
   /**
    * Answers with the version held of a row, for an owner that has forgotten it, once it is durable; also for suspect
-   * slots.
+   * slots. `waits`: a pending entry of a journal is written to the row first.
    */
-  tell(row: RowName, answer: (told: OwnerAnswer<Uint8Array>) => void): void {
+  tell(row: RowName, waits: boolean, answer: (told: OwnerAnswer<Uint8Array>) => void): void {
     const { rows } = this.parts;
     if (!this.parts.isThere(slotOfRow(row))) {
       answer({ kind: 'unable', reason: 'refused' });
@@ -194,14 +228,14 @@ export class OwnerRecall {
     }
     try {
       const giveUp = (): void => answer({ kind: 'unable', reason: 'refused' });
-      if (this.parts.waits(row, { again: () => this.tell(row, answer), giveUp })) return;
+      if (waits && this.parts.waits(row, { again: () => this.tell(row, waits, answer), giveUp })) return;
       if (rows.lookUp(row) !== lookup.MISS && rows.readToSend(this.parts.copies?.limit ?? Infinity)) {
         const told: OwnerAnswer<Uint8Array> = { kind: 'held', version: rows.held, value: rows.stateRead };
         this.parts.whenDurable(rows.sequence, () => answer(told));
         return;
       }
       rows.fetch(row).then(
-        () => this.tell(row, answer),
+        () => this.tell(row, waits, answer),
         (error: unknown) => answer(this.parts.unableFor(error)),
       );
     } catch (error) {

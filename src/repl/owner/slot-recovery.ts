@@ -3,10 +3,13 @@
  * records: node/boot.ts) votes on none of its slots until it has got them back from the other owners.
  *
  * ```
- * suspect ─▶ RECALL raise: the others promise at least what this owner ever promised, and take nothing older any more
- *         ─▶ RECALL list:  what they hold
- *         ─▶ RECALL read:  where theirs is newer ─▶ written here ─▶ trusted again
+ * suspect ─▶ raise:     the others promise at least what this owner ever promised, and take nothing older any more
+ *         ─▶ journals:  those that are open, with their pending entries (journal/journal-recall.ts)
+ *         ─▶ list:      the rows that they hold
+ *         ─▶ read:      where theirs is newer ─▶ written here ─▶ trusted again
  * ```
+ *
+ * No step needs a vote, so owners that are all recovering do not wait for each other.
  *
  * Who is asked, in each set of owners that this one belongs to (the current ones and, during a move, the incoming
  * ones): all others; or enough that are not suspect themselves that every quorum this one was part of has one of
@@ -26,50 +29,29 @@
  * the versions are the same. A version that nobody else has is left as it is, unless a part of it is seen to be gone: then it is
  * forgotten, as if its head were too. Else every change would build on it, and no other owner could ever get it.
  *
- * ```
- * RECALL request   u8 1 raise | u64 stamp, u32 actor | slots      answer   u8 1 | u8 1: trusted;  or u8 0: not yet
- *                  u8 4 raise | likewise                                   the same | u64 floor of each slot in order
- *                  u8 2 list | as LIST                                     as LIST
- *                  u8 3 read | name of the row                             as OWNER to a read: held, or amnesia
- * ```
- * `slots` as in slot-list.ts; anything else is a `DamagedError`. Owners of releases that remove no deleted rows do not know
- * 4, and are asked with 1.
+ * The messages are in recall-message.ts.
  *
  * Invariants: a slot is trusted only under the document in which its owners were asked, and only once everything
  * found is durable here. What is not finished starts over after a restart: the durable value `boot` stays.
  */
 
 import { maxOf } from '../../arrays.ts';
-import { copyOf, latin1 } from '../../bytes.ts';
+import { copyOf } from '../../bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import { distinctOwners, type Owners, sameMembers } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, type Env } from '../../env.ts';
+import { type JournalCopy, journalCopy, rowsToJudge } from '../journal/journal-recall.ts';
+import { HOMES } from '../journal/span.ts';
 import { decodeAnswer } from '../register/owner-codec.ts';
-import { slotOfRow, type RowName } from '../register/owner-message.ts';
+import { isJournalRow, journalRowOf, type OwnerAnswer, slotOfRow, type RowName } from '../register/owner-message.ts';
+import { ceilingVersion, compareVersions, equalVersions, maxVersion, type Version } from '../register/version.ts';
 import type { Owner } from './owner.ts';
-import {
-  ANY_DATABASE,
-  listOf,
-  encodeListRequest,
-  readSlots,
-  slotRanges,
-  writeSlots,
-  type SlotRange,
-} from './slot-list.ts';
-import {
-  ceilingVersion,
-  compareVersions,
-  maxVersion,
-  readVersion,
-  VERSION_BYTES,
-  writeVersion,
-  type Version,
-} from '../register/version.ts';
+import { decodeHomes, decodeRaised, encodeRecall, type Raised, type RecallRequest } from './recall-message.ts';
 import { deletedRowState } from './row-state.ts';
+import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from './slot-list.ts';
 
 /**
  * Name of the durable value that says why slots are suspect (node/boot.ts), and its value after a repair that has
@@ -91,75 +73,10 @@ const TIMEOUT_MS = 2_000;
 /** Wait before starting over after a failure. */
 const RECOVERY_RETRY_MS = 100;
 
-const RAISE = 1;
-const LIST = 2;
-const READ = 3;
-const RAISE_FLOORS = 4;
-const YES = 1;
-
-export type RecallRequest =
-  | {
-      readonly kind: 'raise';
-      readonly version: Version;
-      readonly slots: readonly SlotRange[];
-      /** The floors are wanted too. */
-      readonly floors: boolean;
-    }
-  /** The encoded LIST request. */
-  | { readonly kind: 'list'; readonly request: Uint8Array }
-  | { readonly kind: 'read'; readonly row: RowName };
-
-export function encodeRecall(request: RecallRequest): Uint8Array {
-  const writer = new ByteWriter();
-  switch (request.kind) {
-    case 'raise': {
-      const version = new Uint8Array(VERSION_BYTES);
-      writeVersion(version, 0, request.version);
-      writer.u8(request.floors ? RAISE_FLOORS : RAISE).raw(version);
-      writeSlots(writer, request.slots);
-      break;
-    }
-    case 'list':
-      writer.u8(LIST).raw(request.request);
-      break;
-    case 'read':
-      writer.u8(READ).raw(Buffer.from(request.row, 'latin1'));
-      break;
-  }
-  return writer.finish();
-}
-
-/** Throws `DamagedError`. */
-export function decodeRecall(payload: Uint8Array): RecallRequest {
-  const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind === LIST) return { kind: 'list', request: reader.raw(reader.left) };
-  if (kind === READ) return { kind: 'read', row: latin1(reader.raw(reader.left)) };
-  if (kind !== RAISE && kind !== RAISE_FLOORS) throw new DamagedError('a request to recall of no known kind');
-  const version = readVersion(reader.raw(VERSION_BYTES), 0);
-  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
-  const slots = readSlots(reader);
-  reader.finish();
-  return { kind: 'raise', version, slots, floors: kind === RAISE_FLOORS };
-}
-
-export function encodeRaised(isTrusted: boolean, floors: readonly number[] = []): Uint8Array {
-  const writer = new ByteWriter().u8(YES).u8(Number(isTrusted));
-  for (const floor of floors) writer.u64(floor);
-  return writer.finish();
-}
-
-/** What an owner has said when it promised. */
-interface Raised {
-  readonly isTrusted: boolean;
-  /** Of each slot in order; none: it removes no deleted rows. */
-  readonly floors: readonly number[];
-}
-
 export interface RecoveryOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
-  readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  readonly owner: Pick<Owner, 'isBlocked' | 'isUndecided' | 'recall'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners'>;
+  readonly owner: Pick<Owner, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
   /** At least every promise of earlier processes. */
   readonly promisedBefore: Version;
   /** A repair has lost records on this node. */
@@ -182,8 +99,24 @@ export interface RecoveryOptions {
 }
 
 interface Batch {
+  /** The same for all batches with these owners. */
+  readonly name: string;
   readonly owners: Owners;
   readonly slots: number[];
+}
+
+/** Another owner, and the method of the bus with which it is asked for rows. */
+interface Source {
+  readonly id: MemberId;
+  readonly method: number;
+}
+
+/** One try to recover a batch. */
+interface Attempt {
+  readonly epoch: number;
+  readonly sources: readonly Source[];
+  /** By home: the journals that were recalled, or are being recalled. */
+  readonly journals: Map<number, Promise<boolean>>;
 }
 
 export class SlotRecovery {
@@ -224,14 +157,24 @@ export class SlotRecovery {
   private async recoverAll(): Promise<void> {
     const { owner, env } = this.options;
     while (!this.isClosed && (owner.isUndecided || owner.recall.suspectSlots > 0)) {
-      let isDone = false;
-      for (const batch of this.batches()) {
-        if (this.isClosed) return;
-        isDone = (await this.recover(batch)) || isDone;
-      }
-      if (!isDone) await sleep(env.timers, RECOVERY_RETRY_MS);
+      if (!(await this.recoverSome()) && !this.isClosed) await sleep(env.timers, RECOVERY_RETRY_MS);
     }
+    // A recovery that was stopped is not finished.
     if (this.isClosed) await new Promise<void>(() => undefined);
+  }
+
+  /** Tries each batch once. Returns false if none was recovered. */
+  private async recoverSome(): Promise<boolean> {
+    let isAnyDone = false;
+    const postponed = new Set<string>();
+    for (const batch of this.batches()) {
+      if (this.isClosed) break;
+      if (postponed.has(batch.name)) continue;
+      if (await this.recover(batch)) isAnyDone = true;
+      // The promise for the home of a wide journal stops its entries, which may change any slot with these owners.
+      else if (batch.slots.some((slot) => slot < HOMES)) postponed.add(batch.name);
+    }
+    return isAnyDone;
   }
 
   close(): void {
@@ -251,7 +194,7 @@ export class SlotRecovery {
       const name = `${owners.current.join()}>${owners.incoming.join()}`;
       let batch = open.get(name);
       if (batch === undefined || batch.slots.length === BATCH_SLOTS) {
-        open.set(name, (batch = { owners, slots: [] }));
+        open.set(name, (batch = { name, owners, slots: [] }));
         batches.push(batch);
       }
       batch.slots.push(slot);
@@ -273,9 +216,11 @@ export class SlotRecovery {
     const raised = await Promise.all(others.map((id) => this.raise(id, ranges, epoch)));
     const answered = new Map(others.map((id, at) => [id, raised[at]]));
     if (!sets.every((set) => isEnough(set, self, (id) => answered.get(id)?.isTrusted))) return false;
-    const sources = others.filter((id) => answered.get(id) !== undefined);
+    const promised = others.filter((id) => answered.get(id) !== undefined);
+    const attempt = await this.recallJournals(promised, { owners, slots }, epoch);
+    if (attempt === undefined) return false;
     const listed = new Set<RowName>();
-    const copied = await Promise.all(sources.map((id) => this.copyFrom(id, ranges, epoch, listed)));
+    const copied = await Promise.all(attempt.sources.map((source) => this.copyFrom(source, ranges, attempt, listed)));
     if (copied.includes(false)) return false;
     const floors = new Map<number, number>();
     for (const [at, slot] of slots.entries()) {
@@ -309,18 +254,81 @@ export class SlotRecovery {
   private async raise(to: MemberId, slots: readonly SlotRange[], epoch: number): Promise<Raised | undefined> {
     const { promisedBefore: version } = this;
     const ask = (floors: boolean): Promise<Uint8Array | undefined> =>
-      this.ask(to, encodeRecall({ kind: 'raise', version, slots, floors }), epoch);
+      this.ask({ id: to, method: busMethod.RECALL }, { kind: 'raise', version, slots, floors }, epoch);
     let answer = await ask(true);
     if (answer === undefined) {
       const plain = await ask(false);
       // It may just have been late.
       answer = plain === undefined ? undefined : ((await ask(true)) ?? plain);
     }
-    if (answer?.[0] !== YES || answer.length % 8 !== 2) return undefined;
-    const reader = new ByteReader(answer.subarray(2));
-    const floors: number[] = [];
-    while (reader.left > 0) floors.push(reader.u64());
-    return { isTrusted: answer[1] === 1, floors };
+    return decodeRaised(answer);
+  }
+
+  /**
+   * Recalls the journals that are open for these slots at the members. This comes before the lists, which then have
+   * each entry that is no longer pending. Returns undefined if the batch has to start over.
+   */
+  private async recallJournals(
+    members: readonly MemberId[],
+    { owners, slots }: Omit<Batch, 'name'>,
+    epoch: number,
+  ): Promise<Attempt | undefined> {
+    const { view, owner } = this.options;
+    const request = { kind: 'journals', slots: slotRanges(slots) } as const;
+    const answers = await Promise.all(
+      members.map((id) => this.ask({ id, method: busMethod.RECALL_HELD }, request, epoch)),
+    );
+    const sources = members.map((id, at) => ({
+      id,
+      method: answers[at] === undefined ? busMethod.RECALL : busMethod.RECALL_HELD,
+    }));
+    const attempt: Attempt = { epoch, sources, journals: new Map() };
+    for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
+      if (!slots.includes(home)) {
+        // It is a wide journal, which covers the slots with the same owners.
+        if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
+        if (owner.recall.isSuspect(home) && !slots.some((slot) => slot < HOMES)) return undefined;
+      }
+      if (!(await this.recallJournal(home, attempt))) return undefined;
+    }
+    return attempt;
+  }
+
+  private recallJournal(home: number, attempt: Attempt): Promise<boolean> {
+    let recalled = attempt.journals.get(home);
+    if (recalled === undefined) attempt.journals.set(home, (recalled = this.mergeJournal(home, attempt)));
+    return recalled;
+  }
+
+  private async mergeJournal(home: number, attempt: Attempt): Promise<boolean> {
+    const { owner } = this.options;
+    const row = journalRowOf(home);
+    const answers = await Promise.all(this.ownersAmong(attempt, row).map((from) => this.read(from, row, attempt)));
+    const copies: JournalCopy[] = [];
+    for (const told of answers) {
+      if (told?.kind !== 'held') return false;
+      copies.push(journalCopy(told.version, told.value));
+    }
+    const rows = [...rowsToJudge(copies)].filter((each) => owner.recall.isSuspect(slotOfRow(each)));
+    for (const from of attempt.sources) {
+      const owned = rows.filter((each) => this.ownersAmong(attempt, each).includes(from));
+      if (!(await inWindows(owned, (each) => this.copyRow(from, each, undefined, attempt)))) return false;
+    }
+    const isRestored = await owner.recall.restoreJournal(home, copies, {
+      anew: this.hasLostRecords(row),
+      isWritten: (id, each) => owner.journals.has(home, id) && !owner.journals.isPending(slotOfRow(each), each),
+    });
+    if (isRestored) await new Promise<void>((resolve) => owner.whenAllDurable(resolve));
+    return isRestored;
+  }
+
+  private ownersAmong({ sources }: Attempt, row: RowName): readonly Source[] {
+    const owners = distinctOwners(this.options.view.owners(slotOfRow(row)));
+    return sources.filter(({ id }) => owners.includes(id));
+  }
+
+  private hasLostRecords(row: RowName): boolean {
+    return this.options.hasLostRecords || this.losing[slotOfRow(row)] === 1;
   }
 
   /** Deletes rows up to these floors that no other owner has listed. */
@@ -348,60 +356,75 @@ export class SlotRecovery {
 
   /** Fetches every row of which this member holds a newer version. */
   private async copyFrom(
-    from: MemberId,
+    from: Source,
     slots: readonly SlotRange[],
-    epoch: number,
+    attempt: Attempt,
     listed: Set<RowName>,
   ): Promise<boolean> {
     const { env } = this.options;
     let after: RowName | undefined;
     for (;;) {
       const request = encodeListRequest({ slots, database: ANY_DATABASE, deleted: true, limit: LIST_ROWS, after });
-      const answer = await this.ask(from, encodeRecall({ kind: 'list', request }), epoch);
-      const list = this.isClosed ? undefined : listOf(answer, from, env.log);
+      const answer = await this.ask(from, { kind: 'list', request }, attempt.epoch);
+      const list = this.isClosed ? undefined : listOf(answer, from.id, env.log);
       if (list === undefined) return false;
       for (const { name } of list.rows) listed.add(name);
-      for (let at = 0; at < list.rows.length; at += READ_WINDOW) {
-        const rows = list.rows.slice(at, at + READ_WINDOW);
-        const copied = await Promise.all(rows.map((row) => this.copyRow(from, row.name, row.version, epoch)));
-        if (copied.includes(false)) return false;
-      }
+      if (!(await inWindows(list.rows, ({ name, version }) => this.copyRow(from, name, version, attempt))))
+        return false;
       after = list.rows.at(-1)?.name;
       if (list.complete) return true;
       if (after === undefined) return false;
     }
   }
 
-  private async copyRow(from: MemberId, row: RowName, version: Version, epoch: number): Promise<boolean> {
+  /** `version`: what the source has listed; without it the row is read in any case. */
+  private async copyRow(from: Source, row: RowName, version: Version | undefined, attempt: Attempt): Promise<boolean> {
     const { owner, env } = this.options;
-    const hasLostRecords = this.options.hasLostRecords || this.losing[slotOfRow(row)] === 1;
+    const hasLostRecords = this.hasLostRecords(row);
     const held = await owner.recall.held(row);
     if (held === undefined) return false;
-    const order = compareVersions(held.version, version);
+    if (isJournalRow(row)) {
+      const isSame = version !== undefined && equalVersions(held.version, version) && !hasLostRecords;
+      return isSame || (await this.recallJournal(slotOfRow(row), attempt));
+    }
+    const order = version === undefined ? -1 : compareVersions(held.version, version);
     const isRenewal = order >= 0 && held.standsApart && hasLostRecords && !this.renewed.has(row);
     if (order >= 0 && !isRenewal) return true;
-    const answer = await this.ask(from, encodeRecall({ kind: 'read', row }), epoch);
-    if (answer === undefined || this.isClosed) return false;
-    const told = decodeAnswer(answer);
+    const told = await this.read(from, row, attempt);
+    if (told === undefined) return false;
     if (isRenewal && told.kind === 'unable' && told.reason === 'amnesia') {
-      env.log.error('an owner has lost a part of a row that was lost here too', { from, row });
+      env.log.error('an owner has lost a part of a row that was lost here too', { from: from.id, row });
       return true;
     }
     if (told.kind !== 'held') return false;
     if (!(await owner.recall.restore(row, told.version, told.value, isRenewal))) return false;
+    if (version === undefined && compareVersions(told.version, held.version) <= 0) return true;
     this.restored++;
     if (hasLostRecords && order <= 0) this.renewed.add(row);
     return true;
   }
 
+  private async read(from: Source, row: RowName, { epoch }: Attempt): Promise<OwnerAnswer<Uint8Array> | undefined> {
+    const answer = await this.ask(from, { kind: 'read', row }, epoch);
+    return answer === undefined || this.isClosed ? undefined : decodeAnswer(answer);
+  }
+
   /** A copy of the answer; undefined: none. */
-  private ask(to: MemberId, payload: Uint8Array, epoch: number): Promise<Uint8Array | undefined> {
+  private ask({ id, method }: Source, request: RecallRequest, epoch: number): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => {
-      this.options.ask(to, { method: busMethod.RECALL, payload, epoch, timeoutMs: TIMEOUT_MS }, (answered) =>
+      this.options.ask(id, { method, payload: encodeRecall(request), epoch, timeoutMs: TIMEOUT_MS }, (answered) =>
         resolve(answered === undefined ? undefined : copyOf(answered)),
       );
     });
   }
+}
+
+/** Runs the step for `READ_WINDOW` items at a time. Returns false once one has failed. */
+async function inWindows<T>(items: readonly T[], step: (item: T) => Promise<boolean>): Promise<boolean> {
+  for (let at = 0; at < items.length; at += READ_WINDOW) {
+    if ((await Promise.all(items.slice(at, at + READ_WINDOW).map(step))).includes(false)) return false;
+  }
+  return true;
 }
 
 /**

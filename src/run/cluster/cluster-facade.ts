@@ -43,6 +43,8 @@ export interface ClusterFacadeOptions {
   readonly version: string;
   /** Where clients reach this node. */
   ports(): MemberPorts;
+  /** As `About.isRecovering`, for this node. */
+  isRecovering(): boolean;
 }
 
 export class ClusterFacade {
@@ -54,6 +56,7 @@ export class ClusterFacade {
   private readonly bus: ClusterFacadeOptions['bus'];
   private readonly version: string;
   private readonly ownPorts: () => MemberPorts;
+  private readonly isSelfRecovering: () => boolean;
   /** By name: since when nodes have been unreachable. */
   private readonly lostSinceMs = new Map<string, number>();
 
@@ -66,6 +69,7 @@ export class ClusterFacade {
     this.bus = options.bus;
     this.version = options.version;
     this.ownPorts = () => options.ports();
+    this.isSelfRecovering = () => options.isRecovering();
     this.bus.onHealth((name, healthy) => {
       if (healthy) this.lostSinceMs.delete(name);
       else if (!this.lostSinceMs.has(name)) this.lostSinceMs.set(name, this.nowMs());
@@ -103,6 +107,12 @@ export class ClusterFacade {
     const sinceMs = this.lostSinceMs.get(name) ?? nowMs;
     this.lostSinceMs.set(name, sinceMs);
     return nowMs - sinceMs < SHOWN_GRACE_MS && !this.membership.isGone(name);
+  }
+
+  /** Whether the member does not vote until it has recovered writes that it may have lost. */
+  isRecovering(id: MemberId): boolean {
+    if (id === this.keeper.self) return this.isSelfRecovering();
+    return aboutOf(this.membership.get(this.keeper.nameOf(id))?.about ?? '').isRecovering === true;
   }
 
   rttMs(id: MemberId): number {

@@ -6,6 +6,7 @@
 import { transactionMutants } from '../transaction/mutants.ts';
 import type { Patch } from './mutant-loader.ts';
 import { calmNetwork } from './network-faults.ts';
+import { recoveryMutants } from './recovery-mutants.ts';
 import type { ScheduleName } from './schedules.ts';
 import type { Swarm } from './swarm.ts';
 
@@ -556,6 +557,7 @@ export const mutants = {
     schedule: 'journalOfOldRows',
     seed: 1,
   },
+  ...recoveryMutants,
 } as const satisfies Readonly<Record<string, Mutant>>;
 
 export type MutantName = keyof typeof mutants;

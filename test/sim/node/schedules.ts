@@ -37,6 +37,7 @@ import {
   writtenOutside,
 } from './repair-schedules.ts';
 import { machineName } from './setting.ts';
+import { recoverySchedules } from './recovery-schedules.ts';
 import { Stage } from './stage.ts';
 
 /** What is wrong; undefined: nothing. */
@@ -583,6 +584,7 @@ export const schedules = {
   lostDirectAnswers,
   forgottenOwnPromise,
   journalAmongDirect,
+  ...recoverySchedules,
 } as const satisfies Readonly<Record<string, Schedule>>;
 
 export type ScheduleName = keyof typeof schedules;

@@ -7,6 +7,7 @@ import { Prng } from '../prng.ts';
 import { askOnce } from './ask-once.ts';
 import { formationOf } from './formation.ts';
 import {
+  clusterOf,
   forwardsOf,
   heldBy,
   isSettled,
@@ -152,6 +153,11 @@ export class Stage {
   /** Slots that this machine's node does not vote on, since it may have forgotten something. */
   suspectSlots(index: number): number {
     return suspectSlotsOf(this.nodeOf(index));
+  }
+
+  /** Journals that are open at this machine's node. */
+  openJournals(index: number): number {
+    return clusterOf(this.nodeOf(index))?.owner.journals.opened.length ?? 0;
   }
 
   /** The version that this machine's node has of a key, voting or not. */

@@ -1,0 +1,117 @@
+/**
+ * What an owner that is recovering (slot-recovery.ts) asks the other owners.
+ *
+ * ```
+ * RECALL        u8 1 raise | u64 stamp, u32 actor | slots      answer   u8 1 | u8 1: trusted;  or u8 0: not yet
+ *               u8 4 raise | likewise                                   the same | u64 floor of each slot in order
+ *               u8 2 list | as LIST                                     as LIST
+ *               u8 3 read | name of the row                             as OWNER to a read: held, or amnesia
+ * RECALL_HELD   u8 5 journals | slots                                   slots: the homes of their open journals
+ *               u8 2 list, u8 3 read                                    as above
+ * ```
+ *
+ * RECALL lists and reads rows once no entry of a journal is pending for them. RECALL_HELD does not wait for that; the asker
+ * reads the journals too (journal/journal-recall.ts).
+ *
+ * `slots` as in slot-list.ts; anything else is a `DamagedError`. Owners of releases that remove no deleted rows do not know
+ * 4, and are asked with 1. Owners that do not answer 5 are asked with RECALL.
+ */
+
+import { latin1 } from '../../bytes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { RowName } from '../register/owner-message.ts';
+import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../register/version.ts';
+import { readSlots, slotRanges, writeSlots, type SlotRange } from './slot-list.ts';
+
+const RAISE = 1;
+const LIST = 2;
+const READ = 3;
+const RAISE_FLOORS = 4;
+const JOURNALS = 5;
+const YES = 1;
+
+export type RecallRequest =
+  | {
+      readonly kind: 'raise';
+      readonly version: Version;
+      readonly slots: readonly SlotRange[];
+      /** The floors are wanted too. */
+      readonly floors: boolean;
+    }
+  | { readonly kind: 'journals'; readonly slots: readonly SlotRange[] }
+  /** The encoded LIST request. */
+  | { readonly kind: 'list'; readonly request: Uint8Array }
+  | { readonly kind: 'read'; readonly row: RowName };
+
+export function encodeRecall(request: RecallRequest): Uint8Array {
+  const writer = new ByteWriter();
+  switch (request.kind) {
+    case 'raise': {
+      const version = new Uint8Array(VERSION_BYTES);
+      writeVersion(version, 0, request.version);
+      writer.u8(request.floors ? RAISE_FLOORS : RAISE).raw(version);
+      writeSlots(writer, request.slots);
+      break;
+    }
+    case 'journals':
+      writeSlots(writer.u8(JOURNALS), request.slots);
+      break;
+    case 'list':
+      writer.u8(LIST).raw(request.request);
+      break;
+    case 'read':
+      writer.u8(READ).raw(Buffer.from(request.row, 'latin1'));
+      break;
+  }
+  return writer.finish();
+}
+
+/** Throws `DamagedError`. */
+export function decodeRecall(payload: Uint8Array): RecallRequest {
+  const reader = new ByteReader(payload);
+  const kind = reader.u8();
+  if (kind === LIST) return { kind: 'list', request: reader.raw(reader.left) };
+  if (kind === READ) return { kind: 'read', row: latin1(reader.raw(reader.left)) };
+  if (kind === JOURNALS) return { kind: 'journals', slots: readSlots(reader) };
+  if (kind !== RAISE && kind !== RAISE_FLOORS) throw new DamagedError('a request to recall of no known kind');
+  const version = readVersion(reader.raw(VERSION_BYTES), 0);
+  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
+  const slots = readSlots(reader);
+  reader.finish();
+  return { kind: 'raise', version, slots, floors: kind === RAISE_FLOORS };
+}
+
+export function encodeRaised(isTrusted: boolean, floors: readonly number[] = []): Uint8Array {
+  const writer = new ByteWriter().u8(YES).u8(Number(isTrusted));
+  for (const floor of floors) writer.u64(floor);
+  return writer.finish();
+}
+
+/** What an owner has said when it promised. */
+export interface Raised {
+  readonly isTrusted: boolean;
+  /** Of each slot in order; none: it removes no deleted rows. */
+  readonly floors: readonly number[];
+}
+
+/** Returns undefined if the owner has not promised. */
+export function decodeRaised(answer: Uint8Array | undefined): Raised | undefined {
+  if (answer?.[0] !== YES || answer.length % 8 !== 2) return undefined;
+  const reader = new ByteReader(answer.subarray(2));
+  const floors: number[] = [];
+  while (reader.left > 0) floors.push(reader.u64());
+  return { isTrusted: answer[1] === 1, floors };
+}
+
+export function encodeHomes(homes: readonly number[]): Uint8Array {
+  const writer = new ByteWriter();
+  writeSlots(writer, slotRanges(homes.toSorted((a, b) => a - b)));
+  return writer.finish();
+}
+
+/** Throws `DamagedError`. */
+export function decodeHomes(answer: Uint8Array): number[] {
+  return readSlots(new ByteReader(answer)).flatMap(({ from, end }) =>
+    Array.from({ length: end - from }, (_, i) => from + i),
+  );
+}

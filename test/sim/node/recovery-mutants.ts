@@ -1,0 +1,26 @@
+/** Wrong products (mutants.ts) in which a node that may have lost writes recovers badly. */
+
+import type { Mutant } from './mutants.ts';
+
+export const recoveryMutants = {
+  staysStuckAfterPowerLoss: {
+    why: 'a recovering owner waits until pending entries of journals are written, which needs its own vote',
+    file: 'repl/owner/slot-recovery.js',
+    find: 'answers[at] === undefined ? busMethod.RECALL : busMethod.RECALL_HELD',
+    replace: 'busMethod.RECALL',
+    nodes: 3,
+    swarm: {},
+    schedule: 'powerLossWithJournal',
+    seed: 2,
+  },
+  finishesRecoveryAtStop: {
+    why: 'a clean stop marks a recovery as finished, and the next run votes without acknowledged writes',
+    file: 'repl/owner/slot-recovery.js',
+    find: 'await new Promise(() => undefined);',
+    replace: 'return;',
+    nodes: 3,
+    swarm: {},
+    schedule: 'stopDuringRecovery',
+    seed: 1,
+  },
+} as const satisfies Readonly<Record<string, Mutant>>;

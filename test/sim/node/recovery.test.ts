@@ -1,0 +1,32 @@
+/** Power failures and clean stops in each phase of a journal or a recovery. KVORUM_SIM_SEEDS runs more seeds. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { powerLossWithJournal, stopDuringRecovery } from './recovery-schedules.ts';
+
+const MORE_SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 0);
+
+function seedsOr(fixed: readonly number[]): readonly number[] {
+  return MORE_SEEDS > 0 ? Array.from({ length: MORE_SEEDS }, (_, i) => i + 1) : fixed;
+}
+
+const powerLosses = [
+  { nodes: 3, journal: 'slot', seeds: [1, 3, 4] },
+  { nodes: 3, journal: 'wide', seeds: [2, 3, 6] },
+  { nodes: 5, journal: 'slot', seeds: [5] },
+  { nodes: 5, journal: 'wide', seeds: [9] },
+] as const;
+
+for (const { nodes, journal, seeds } of powerLosses) {
+  void test(`${nodes} nodes recover by themselves after a power failure with a ${journal} journal`, async () => {
+    for (const seed of seedsOr(seeds)) {
+      assert.equal(await powerLossWithJournal({ seed, nodes, journal }), undefined, `seed ${seed}`);
+    }
+  });
+}
+
+for (const nodes of [3, 5]) {
+  void test(`a recovery that is stopped goes on after the next start, on ${nodes} nodes`, async () => {
+    for (const seed of seedsOr([1, 2])) assert.equal(await stopDuringRecovery(seed, nodes), undefined, `seed ${seed}`);
+  });
+}
