@@ -58,6 +58,10 @@ export const busMethod = {
   TAKES_EVENTUAL: 39,
   /** As RECALL, without waiting for journals: repl/owner/recall-message.ts */
   RECALL_HELD: 48,
+  /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
+  TAKES_SERIES: 49,
+  /** The key that a cursor of SCAN stands for: run/cluster/scan-cursors.ts */
+  CURSOR: 50,
 } as const;
 
 /** Method of a normal answer. */

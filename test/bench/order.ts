@@ -75,7 +75,7 @@ async function setOrder({ nodes }: ClusterProcess, order: string): Promise<void>
   for (const node of nodes) {
     const client = await RawClient.connect(node);
     const reply = await client.callRaw('CONFIG', 'SET', 'cluster-pipeline-order', order);
-    client.close();
+    await client.close();
     if (reply.toString() !== '+OK\r\n') throw new Error(`CONFIG SET failed: ${reply.toString()}`);
   }
 }

@@ -24,7 +24,7 @@ import type { Store } from '../../engine/store.ts';
 import type { Env } from '../../env.ts';
 import type { ParkedWrites } from '../coordinator/parked-writes.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { ACCEPTED_BYTES, decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
+import { ACCEPTED_BYTES, decodeRequest, encodeAnswer, isFollowing } from '../register/owner-codec.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
 import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import type { Owner } from './owner.ts';
@@ -44,6 +44,8 @@ import { listRows } from './slot-walk.ts';
 
 /** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
 const MAX_LISTS = 64;
+
+const REFUSED_BYTES = encodeAnswer({ kind: 'unable', reason: 'refused' });
 
 export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
@@ -108,7 +110,7 @@ export class OwnerEndpoint {
   async answerSelf(method: number, payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
     if (method === busMethod.MOVE) return answerMove(payload, epoch, this.epoch, this.owner);
     if (method === busMethod.LIST) return await this.listBytes(payload, epoch);
-    return this.countBytes(payload, epoch);
+    return await this.countBytes(payload, epoch);
   }
 
   private get epoch(): number {
@@ -143,15 +145,22 @@ export class OwnerEndpoint {
     const group = { sequence: 0 };
     const told: (Uint8Array | undefined)[] = [];
     let accepted = 0;
+    // The last request that was served at once. Only the one right behind it may continue its series.
+    let served: number | undefined;
     for (let place = 0; place < count; place++) {
       if (place % EXPECTED_ROWS === 0 && count - place >= EXPECTED_MIN) this.expect(payload, batch, place);
       told.push(undefined);
       const start = batch.start(place);
       const end = batch.end(place);
+      if (isFollowing(payload, start) && served !== place - 1) {
+        told[place] = REFUSED_BYTES;
+        continue;
+      }
       try {
         const plain = owner.answerPlain(payload, start, end, epoch, group);
         if (plain !== undefined) {
           told[place] = plain;
+          served = place;
           if (plain === ACCEPTED_BYTES) accepted++;
           continue;
         }
@@ -160,6 +169,7 @@ export class OwnerEndpoint {
         const answer = asked === owner ? owner.answerNow(request, epoch, group) : undefined;
         if (answer === undefined) asked.ask(request, epoch, (late) => batch.answer(place, bytesOf(late)));
         else told[place] = bytesOf(answer);
+        if (answer?.kind === 'accepted' || answer?.kind === 'held') served = place;
       } catch (error) {
         this.fail(arrival, (text, method) => batch.answer(place, text, method), error);
       }
@@ -232,8 +242,9 @@ export class OwnerEndpoint {
     return undefined;
   }
 
-  private countBytes(payload: Uint8Array, epoch: number): Uint8Array | Failed {
+  private async countBytes(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
     const request = decodeCountRequest(payload);
+    await this.owner.proposals.hidden.whenAllShown();
     const refusal = this.refusalOf(request.slots, epoch);
     return refusal ?? encodeCounts(this.count(request), request.bySlot);
   }
@@ -288,6 +299,7 @@ export class OwnerEndpoint {
     const request = decodeListRequest(payload);
     const refusal = this.refusalOf(request.slots, epoch, isRecall);
     if (refusal !== undefined) return refusal;
+    if (!isRecall) await this.owner.proposals.hidden.whenAllShown();
     const isSettled = !waits || (await this.owner.journals.stillness(request.slots));
     if (!isSettled) return { failed: 'changes of the rows are not settled' };
     if (this.lists >= MAX_LISTS) return { failed: 'too many lists are under way' };
