@@ -16,6 +16,7 @@ import { ClusterFacade } from '../run/cluster/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { ForwardServer } from '../run/cluster/forward-server.ts';
+import { answerCursor, askForCursor } from '../run/cluster/scan-cursors.ts';
 import { answerSurvey } from '../run/pubsub/pubsub-survey.ts';
 import type { Config } from '../config/config.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
@@ -371,6 +372,8 @@ export class NodeCluster {
     server.pubsub.tellOthers = (payload) => calls.tellAll(busMethod.PUBLISH, payload);
     server.pubsub.askOthers = (payload) => calls.askAll(busMethod.SURVEY, payload);
     server.scripts.exchange.askOthers = (payload) => calls.askAll(busMethod.SCRIPTS, payload);
+    server.scanTokens.askOthers = (cursor) =>
+      askForCursor(cursor, (payload) => calls.askAll(busMethod.CURSOR, payload));
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 
@@ -389,6 +392,9 @@ export class NodeCluster {
     });
     this.calls.serve(busMethod.SCRIPTS, ({ message }, answer) => {
       answer(this.options.server.scripts.exchange.answer(message.payload));
+    });
+    this.calls.serve(busMethod.CURSOR, ({ message }, answer) => {
+      answer(answerCursor(this.options.server.scanTokens, message.payload));
     });
     this.calls.serve(busMethod.REREAD, (_arrival, answer) => void systemRows.reread().then(() => answer(EMPTY)));
     this.calls.serve(busMethod.REACH, this.reach.serve);

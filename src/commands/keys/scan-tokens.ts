@@ -3,13 +3,15 @@
  *
  * A SCAN cursor is `slot × 2^38 + token`, below 2^52, so that clients can handle it (as a double or a u64). Token 0
  * is the start of the slot, so cursor 0 is the start of the keyspace. Tokens count up from a random number, so that
- * one from before a restart is hardly ever mistaken for another. An unknown token (forgotten, or from another server)
- * starts its slot again: keys may be returned twice, but none is missed.
+ * one from before a restart is hardly ever mistaken for another. The nodes of a cluster learn one another's
+ * tokens on demand (run/cluster/scan-cursors.ts). A token that no node knows starts its slot again: keys may be returned
+ * twice, but none is missed.
  *
  * Invariant: at most `capacity` tokens are kept; the least recently used is forgotten first.
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { Miss } from '../../repl/rows/miss.ts';
 
 const TOKEN_RANGE = 2 ** 38;
 
@@ -17,7 +19,10 @@ const TOKEN_RANGE = 2 ** 38;
 const SCAN_TOKENS_MAX = 65_536;
 
 export class ScanTokens {
-  private readonly keys = new Map<number, Uint8Array>();
+  /** Asks the other nodes for the key of a cursor. Set in a cluster. */
+  askOthers: ((cursor: number) => Promise<Uint8Array | undefined>) | undefined = undefined;
+  /** By cursor; undefined: the other nodes were asked in vain. */
+  private readonly keys = new Map<number, Uint8Array | undefined>();
   private readonly capacity: number;
   private last: number;
 
@@ -30,19 +35,30 @@ export class ScanTokens {
   /** A cursor that continues after `physicalKey`, which it keeps without copying. */
   cursorAfter(slot: number, physicalKey: Uint8Array): number {
     this.last = this.last + 1 < TOKEN_RANGE ? this.last + 1 : 1;
-    this.keys.set(this.last, physicalKey);
-    if (this.keys.size > this.capacity) this.keys.delete(this.keys.keys().next().value as number);
-    return slot * TOKEN_RANGE + this.last;
+    const cursor = slot * TOKEN_RANGE + this.last;
+    this.remember(cursor, physicalKey);
+    return cursor;
+  }
+
+  /** As `keyOf`, but throws `Miss` if another node may have returned the cursor. */
+  find(cursor: number): Uint8Array | undefined {
+    const { askOthers } = this;
+    if (askOthers === undefined || cursor % TOKEN_RANGE === 0 || this.keys.has(cursor)) return this.keyOf(cursor);
+    throw new Miss(async () => this.remember(cursor, await askOthers(cursor)));
   }
 
   /** The physical key after which the cursor continues; `undefined`: the start of its slot. */
   keyOf(cursor: number): Uint8Array | undefined {
-    const token = cursor % TOKEN_RANGE;
-    const key = this.keys.get(token);
-    if (key === undefined) return undefined;
-    this.keys.delete(token);
-    this.keys.set(token, key);
+    const key = this.keys.get(cursor);
+    if (key !== undefined) this.remember(cursor, key);
     return key;
+  }
+
+  private remember(cursor: number, key: Uint8Array | undefined): void {
+    const { keys } = this;
+    keys.delete(cursor);
+    keys.set(cursor, key);
+    if (keys.size > this.capacity) keys.delete(keys.keys().next().value as number);
   }
 }
 

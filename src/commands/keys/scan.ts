@@ -131,14 +131,14 @@ function* scanRows(
   }
 }
 
-/** The start and end of the walk; undefined: it is over. */
+/** The start and end of the walk; undefined: it is over. Throws `Miss`. */
 function scanStart(view: View, cursor: number, filter: ScanFilter, tokens: ScanTokens): ScanOptions | undefined {
   const slot = slotOfCursor(cursor);
   const only = filter.pattern === undefined ? undefined : slotOfPattern(filter.pattern);
   const endSlot = only === undefined ? SLOT_COUNT : only + 1;
   if (slot >= endSlot) return undefined;
   if (only !== undefined && slot < only) return { slot: only, endSlot };
-  const after = tokens.keyOf(cursor);
+  const after = tokens.find(cursor);
   // A token of another slot or database cannot be used here.
   const isOurs =
     after !== undefined && slotOfHead(after) === slot && databaseOfHead(after) === view.physicalDatabase(view.database);

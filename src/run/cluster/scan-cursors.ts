@@ -1,0 +1,32 @@
+/**
+ * Lets a SCAN continue at another node than the one that returned its cursor, as behind a load balancer. A cursor stands for a key
+ * that only that node remembers (commands/keys/scan-tokens.ts), so a node that meets an unknown cursor asks the others.
+ *
+ * ```
+ * question   u64 cursor, big-endian
+ * answer     the physical key; empty: the cursor is unknown
+ * ```
+ */
+
+import { EMPTY } from '../../bytes.ts';
+import { readU64, writeU64 } from '../../cluster/big-endian.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { ScanTokens } from '../../commands/keys/scan-tokens.ts';
+
+const CURSOR_BYTES = 8;
+
+/** Returns the key of the cursor, or undefined if no node that answers in time knows it. */
+export async function askForCursor(
+  cursor: number,
+  askOthers: (question: Uint8Array) => Promise<readonly Uint8Array[]>,
+): Promise<Uint8Array | undefined> {
+  const question = new Uint8Array(CURSOR_BYTES);
+  writeU64(question, 0, cursor);
+  return (await askOthers(question)).find((answer) => answer.length > 0);
+}
+
+/** This node's answer to a question. Throws `DamagedError`. */
+export function answerCursor(tokens: ScanTokens, question: Uint8Array): Uint8Array {
+  if (question.length !== CURSOR_BYTES) throw new DamagedError('a question about a cursor of SCAN');
+  return tokens.keyOf(readU64(question, 0)) ?? EMPTY;
+}
