@@ -1,6 +1,6 @@
 /**
  * A cluster of a release is restarted node by node with another version while clients count: no acknowledged increment
- * may be lost, and none may be counted twice.
+ * may be lost, and none may be counted twice. Half of the clients count two keys of different slots in one transaction.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { isSettled } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { freePort } from '../support/free-port.ts';
+import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startServer } from '../support/server-process.ts';
 
 const NODES = 3;
@@ -36,13 +37,18 @@ async function sleep(ms: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-async function increment(port: number, key: string): Promise<Answer> {
+/** Increments one key, or several in a transaction. */
+async function increment(port: number, keys: readonly string[]): Promise<Answer> {
   const client = await RawClient.connect({ port }).catch(() => undefined);
   if (client === undefined) return 'refused';
   try {
-    const reply = await client.call('INCR', key);
-    if (typeof reply === 'number') return 'done';
-    return JSON.stringify(reply).includes('UNCERTAIN') ? 'unsure' : 'refused';
+    const increments = keys.map((key) => ['INCR', key]);
+    const commands = keys.length === 1 ? increments : [['MULTI'], ...increments, ['EXEC']];
+    for (const command of commands) {
+      const reply = await client.call(...command);
+      if (reply instanceof RespError) return reply.message.includes('UNCERTAIN') ? 'unsure' : 'refused';
+    }
+    return 'done';
   } catch {
     return 'unsure';
   } finally {
@@ -55,12 +61,12 @@ class Counter {
   unsure = 0;
   refused = 0;
   slowestMs = 0;
-  readonly key: string;
+  readonly keys: readonly string[];
   private readonly ports: readonly number[];
   private readonly first: number;
 
   constructor(number: number, ports: readonly number[]) {
-    this.key = `count:${number}`;
+    this.keys = number % 2 === 0 ? [`count:${number}`] : [`count:${number}`, `twin:${number}`];
     this.ports = ports;
     this.first = number;
   }
@@ -71,7 +77,7 @@ class Counter {
       const startMs = performance.now();
       let answer: Answer = 'refused';
       for (let attempt = 0; answer === 'refused' && !isOver(); attempt++) {
-        answer = await increment(this.ports[(this.first + attempt) % this.ports.length] as number, this.key);
+        answer = await increment(this.ports[(this.first + attempt) % this.ports.length] as number, this.keys);
         this[answer]++;
         if (answer === 'refused') await sleep(RETRY_MS);
       }
@@ -81,12 +87,14 @@ class Counter {
 
   async problem(port: number): Promise<string | undefined> {
     const client = await RawClient.connect({ port });
-    const value = Number(await client.call('GET', this.key));
+    const values = [];
+    for (const key of this.keys) values.push(Number(await client.call('GET', key)));
     await client.close();
-    const isRight = value >= this.done && value <= this.done + this.unsure;
+    const [value = 0] = values;
+    const isRight = value >= this.done && value <= this.done + this.unsure && values.every((each) => each === value);
     return isRight
       ? undefined
-      : `${this.key} is ${value} after ${this.done} increments and ${this.unsure} uncertain ones`;
+      : `${this.keys.join(', ')}: ${values.join(', ')} after ${this.done} increments and ${this.unsure} uncertain ones`;
   }
 }
 
