@@ -15,7 +15,7 @@ export type CommandLine =
   | { readonly kind: 'tool'; readonly argv: readonly string[] }
   /** `backup` or `restore`, and its arguments. */
   | { readonly kind: 'backup'; readonly argv: readonly string[] }
-  /** `import`, `export` or `compare`, and its arguments. */
+  /** `import`, `export`, `compare` or `cutover`, and its arguments. */
   | { readonly kind: 'transfer'; readonly argv: readonly string[] }
   /** Several nodes on this machine: the arguments of `demo`. */
   | { readonly kind: 'demo'; readonly argv: readonly string[] }
@@ -50,6 +50,7 @@ $0 ${toolNames.join('|')} DIR  looks at or mends the data of a server that is no
 $0 backup ... TARGET, $0 restore SOURCE --dir DIR: see $0 backup --help.
 $0 status [host:port]  shows a running cluster, what is wrong with it, and what to do.
 $0 import dump.rdb  brings in the data of Redis or Valkey: see $0 import --help.
+$0 compare SOURCE TARGET, $0 cutover SOURCE TARGET  check and end a migration; each has --help.
 $0 demo --nodes 3  starts a cluster on this machine and says what to try.`;
 
 /** The text of `--help`, up to `columns` wide. */

@@ -1,13 +1,12 @@
-/** Runs `kvorum import`, `kvorum export` and `kvorum compare` on the real disk and network. */
+/** Runs `kvorum import`, `export`, `compare` and `cutover` on the real disk and network. */
 
 import { bytesText } from './bytes.ts';
 import { formatHostPort } from './config/cluster-options.ts';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { LmdbManifest } from './engine/manifest/lmdb.ts';
 import { DirectoryInUse, lockDirectory } from './env/lock.ts';
 import { createNodeEnv } from './env/node-env.ts';
-import { type Env, messageOf, silentLog } from './env.ts';
+import { type Env, messageOf, monotonicMs, silentLog } from './env.ts';
 import { type FolderParts, stateOfFolder } from './node/folder-node.ts';
 import { aboutFile, exportFolder } from './node/redis-export.ts';
 import {
@@ -17,17 +16,31 @@ import {
   type Imported,
   type ImportRequest,
 } from './node/redis-import.ts';
-import { compareServers } from './transfer/compare.ts';
+import { compareServers, summaryOf } from './transfer/compare.ts';
 import { CountingSink } from './transfer/counting-sink.ts';
 import { EVERYTHING } from './transfer/file-import.ts';
 import { type Exported, type ExportOptions, exportRows } from './transfer/file-export.ts';
 import { TransferProgress } from './transfer/progress.ts';
-import { eachRemoteRow, remoteLibraries } from './transfer/remote-keys.ts';
+import { RemoteDataset } from './transfer/remote-dataset.ts';
 import { RemoteServer, type ServerAddress } from './transfer/remote-server.ts';
 import { formatsByName } from './rdb/format.ts';
 import { readVersion } from './version.ts';
 import { findSource } from './transfer/source-files.ts';
-import { filterFlags, filterOf, LineMistake, serverAt, serverFlags } from './tools/transfer-line.ts';
+import {
+  filterFlags,
+  filterOf,
+  LineMistake,
+  parseLine,
+  positiveInteger,
+  serverAt,
+  serverFlags,
+  sourceFlags,
+  sourceHelp,
+  sourceValues,
+  tlsHelp,
+} from './tools/transfer-line.ts';
+import { runCutover } from './tools/cutover/run-cutover.ts';
+import { oneLine } from './one-line.ts';
 
 const exitCode = { FINE: 0, PROBLEMS: 1, MISTAKE: 2 } as const;
 
@@ -38,11 +51,12 @@ const importHelp = `kvorum import SOURCE [--dir DIR | --to HOST:PORT | --dry-run
 --dir DIR           into the data directory of a server that does not run; default: ./data
 --to HOST:PORT      into a running server, or through any of its nodes into a cluster
 --user NAME, --pass WORD     who you are there; the password may also stand in the environment variable KVORUM_AUTH
---tls, --cacert FILE, --cert FILE, --key FILE     a connection with TLS, as for redis-cli
 --db N[,N...]       only these databases
 --match PATTERN     only keys that match, as in KEYS
 --replace           keys that exist get the new value; otherwise they stay as they are
 --dry-run           reads everything and says what is in it, and what could not be taken
+
+${tlsHelp}
 
 What cannot be taken over is listed, key by key. Exit codes: 0 all was taken over, 1 something was not, 2 wrong command
 line.`;
@@ -56,7 +70,7 @@ const exportHelp = `kvorum export FILE [--dir DIR | --from HOST:PORT] [options]
 --for SERVER        redis7, redis8 or valkey (9); default: redis7, unless fields of hashes expire, which needs redis8
 --functions         only the functions
 --replace           FILE may exist
---user, --pass, --tls, --cacert, --cert, --key     for the server, as in kvorum import
+--user, --pass, --tls, --cacert, --cert, --key, --sni     for the server, as in kvorum import
 
 Exit codes: 0 all was written, 1 something was not, 2 wrong command line.`;
 
@@ -71,22 +85,24 @@ const exportFlags = {
 } as const;
 
 const compareHelp = `kvorum compare SOURCE TARGET [options]
-    Compares two running servers, each HOST:PORT, of Kvorum, Redis or Valkey: numbers of keys, and each key's type,
-    content and deadline. A key that differs is looked at again, since it may just be written.
+    Compares two running servers, each HOST:PORT, of Kvorum, Redis or Valkey: numbers of keys, each key's type, content
+    and deadline, and the functions. Any node of a cluster stands for the whole cluster. A key that differs is read again,
+    since it may just be written.
 
---user, --pass, --tls, --cacert, --cert, --key     for the target, as in kvorum import
---source-user NAME, --source-pass WORD             for the source
---db N[,N...], --match PATTERN                     only these keys
---sample N                                         only N keys of each database
+--db N[,N...], --match PATTERN     only these keys
+--sample N                         only N keys of each database
 
-Exit codes: 0 no difference, 1 there are some, 2 wrong command line.`;
+--user NAME, --pass WORD     for both servers; the password may also be in the environment variable KVORUM_AUTH
+${tlsHelp}
+${sourceHelp}
+
+Exit codes: 0 no difference, 1 there are some, or not all keys could be compared, 2 wrong command line.`;
 
 const compareFlags = {
   ...serverFlags,
+  ...sourceFlags,
   ...filterFlags,
   help: { type: 'boolean', short: 'h' },
-  'source-user': { type: 'string' },
-  'source-pass': { type: 'string' },
   sample: { type: 'string' },
 } as const;
 
@@ -112,29 +128,19 @@ export async function runTransferHere([name, ...args]: readonly string[]): Promi
   const env = createNodeEnv({ log: silentLog });
   try {
     if (name === 'compare') return await runCompare(args, env);
+    if (name === 'cutover') return await runCutoverHere(args, env);
     return await (name === 'export' ? runExport(args, env) : runImport(args, env));
   } catch (error) {
     endLine();
     const isMistake = error instanceof LineMistake;
-    console.error(`kvorum ${name}: ${messageOf(error)}`);
+    console.error(`kvorum ${name}: ${messageOf(error).split('\n').map(oneLine).join('\n')}`);
     if (isMistake) console.error(`see kvorum ${name} --help`);
     return isMistake ? exitCode.MISTAKE : exitCode.PROBLEMS;
   }
 }
 
-function parse<Flags extends NonNullable<Parameters<typeof parseArgs>[0]>['options']>(
-  args: readonly string[],
-  options: Flags,
-) {
-  try {
-    return parseArgs({ args: [...args], options, allowPositionals: true, strict: true });
-  } catch (error) {
-    throw new LineMistake(messageOf(error), { cause: error });
-  }
-}
-
 async function runImport(args: readonly string[], env: Env): Promise<number> {
-  const { values, positionals } = parse(args, importFlags);
+  const { values, positionals } = parseLine(args, importFlags);
   if (values.help === true) {
     console.log(importHelp);
     return exitCode.FINE;
@@ -176,7 +182,7 @@ async function runImport(args: readonly string[], env: Env): Promise<number> {
 }
 
 async function runExport(args: readonly string[], env: Env): Promise<number> {
-  const { values, positionals } = parse(args, exportFlags);
+  const { values, positionals } = parseLine(args, exportFlags);
   if (values.help === true) {
     console.log(exportHelp);
     return exitCode.FINE;
@@ -243,14 +249,13 @@ async function exportLocked(
 }
 
 async function exportServer(env: Env, address: ServerAddress, options: Omit<ExportOptions, 'disk'>): Promise<Exported> {
-  const server = await RemoteServer.connect(env.network, address);
-  await server.allowReordering();
+  const server = await RemoteDataset.open(env.network, address);
   const half = `${options.path}.half`;
   if (env.disk.exists(half)) env.disk.unlink(half);
   try {
-    const libraries = await remoteLibraries(server);
+    const libraries = await server.libraries();
     const nowMs = (): number => env.clock.wallMs();
-    const exported = await exportRows(libraries, (take) => eachRemoteRow(server, EVERYTHING, nowMs, take), {
+    const exported = await exportRows(libraries, (take) => server.eachRow(nowMs, take), {
       ...options,
       disk: env.disk,
       path: half,
@@ -264,7 +269,7 @@ async function exportServer(env: Env, address: ServerAddress, options: Omit<Expo
 }
 
 async function runCompare(args: readonly string[], env: Env): Promise<number> {
-  const { values, positionals } = parse(args, compareFlags);
+  const { values, positionals } = parseLine(args, compareFlags);
   if (values.help === true) {
     console.log(compareHelp);
     return exitCode.FINE;
@@ -272,25 +277,43 @@ async function runCompare(args: readonly string[], env: Env): Promise<number> {
   const [from, to, ...more] = positionals;
   if (from === undefined || to === undefined || more.length > 0)
     throw new LineMistake('name two servers: SOURCE TARGET');
-  const sample = values.sample === undefined ? undefined : Number(values.sample);
-  if (sample !== undefined && !(Number.isInteger(sample) && sample > 0))
-    throw new LineMistake('--sample takes a number');
+  const asked = { sample: positiveInteger('--sample', values.sample), filter: filterOf(values) ?? EVERYTHING };
   const context = { disk: env.disk, password: process.env['KVORUM_AUTH'] };
-  const { 'source-user': user, 'source-pass': pass } = values;
-  const ofSource = { ...values, ...(user === undefined ? {} : { user }), ...(pass === undefined ? {} : { pass }) };
-  const source = await RemoteServer.connect(env.network, serverAt(from, ofSource, context));
-  const target = await RemoteServer.connect(env.network, serverAt(to, values, context));
-  await target.allowReordering();
+  const addresses = [serverAt(from, sourceValues(values), context), serverAt(to, values, context)];
+  const opened: RemoteDataset[] = [];
   try {
-    const tell = (what: string): void => console.log(what);
-    const filter = filterOf(values) ?? EVERYTHING;
-    const { keys, different } = await compareServers({ source, target, filter, sample, env, tell });
-    console.log(`${keys.toLocaleString('en')} keys compared, ${different.toLocaleString('en')} differ`);
-    return different === 0 ? exitCode.FINE : exitCode.PROBLEMS;
+    for (const address of addresses) {
+      const dataset = await RemoteDataset.open(env.network, address);
+      opened.push(dataset);
+      const masters = dataset.shards.map(formatHostPort).join(', ');
+      if (dataset.isCluster) tellLine(`${formatHostPort(address)} belongs to a cluster with the masters ${masters}`);
+    }
+    const [source, target] = opened as [RemoteDataset, RemoteDataset];
+    const progress = throttledProgress(env);
+    const advance = (keys: number): void => progress(`comparing: ${keys.toLocaleString('en')} keys`);
+    const compared = await compareServers({ ...asked, source, target, env, tell: tellLine, advance });
+    tellLine(summaryOf(compared, asked));
+    return compared.different === 0 ? exitCode.FINE : exitCode.PROBLEMS;
   } finally {
-    source.close();
-    target.close();
+    for (const dataset of opened) dataset.close();
   }
+}
+
+async function runCutoverHere(args: readonly string[], env: Env): Promise<number> {
+  const interrupted = new AbortController();
+  // A signal, a lost terminal or a closed pipe must not leave the source closed. A second signal ends the program.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => interrupted.abort());
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => interrupted.abort());
+  await runCutover(args, {
+    env,
+    disk: env.disk,
+    password: process.env['KVORUM_AUTH'],
+    print: tellLine,
+    printHelp: (text) => console.log(text),
+    progress: throttledProgress(env),
+    signal: interrupted.signal,
+  });
+  return exitCode.FINE;
 }
 
 async function intoLocked(parts: FolderParts, directory: string, request: ImportRequest): Promise<Imported> {
@@ -334,7 +357,17 @@ function everyMs(): number {
 
 function tellLine(what: string): void {
   endLine();
-  console.log(what);
+  console.log(oneLine(what));
+}
+
+/** Shows one of the lines that it is given every `everyMs()`. */
+function throttledProgress({ clock }: Env): (line: string) => void {
+  let shownMs = monotonicMs(clock);
+  return (line) => {
+    if (monotonicMs(clock) - shownMs < everyMs()) return;
+    shownMs = monotonicMs(clock);
+    sayProgress(oneLine(line));
+  };
 }
 
 function sayProgress(line: string): void {

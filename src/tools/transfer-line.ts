@@ -1,7 +1,8 @@
 /** What the command lines of the tools share: how to reach a server, and which keys are meant. */
 
+import { parseArgs } from 'node:util';
 import { type PemKind, readPem } from '../config/pem.ts';
-import type { Disk, TlsIdentity } from '../env.ts';
+import { type Disk, messageOf, type TlsIdentity } from '../env.ts';
 import type { RowFilter } from '../transfer/file-import.ts';
 import type { ServerAddress } from '../transfer/remote-server.ts';
 
@@ -29,12 +30,65 @@ export const serverFlags = {
   ...tlsFlags,
 } as const;
 
+/** For a command with two servers: what differs for the source. */
+export const sourceFlags = {
+  'source-user': { type: 'string' },
+  'source-pass': { type: 'string' },
+  'source-plain': { type: 'boolean' },
+  'source-tls': { type: 'boolean' },
+  'source-cacert': { type: 'string' },
+  'source-cert': { type: 'string' },
+  'source-key': { type: 'string' },
+  'source-sni': { type: 'string' },
+} as const;
+
+export const sourceHelp = `--source-user NAME, --source-pass WORD     another login for the source
+--source-tls, --source-cacert, --source-cert, --source-key, --source-sni     other TLS options for the source
+--source-plain  connects to the source without TLS`;
+
 export const filterFlags = {
   db: { type: 'string', multiple: true },
   match: { type: 'string' },
 } as const;
 
 export type ServerValues = { readonly [Name in keyof typeof serverFlags]?: string | boolean | undefined };
+
+type SourceValues = { readonly [Name in keyof typeof sourceFlags]?: string | boolean | undefined };
+
+/** Throws `LineMistake`. */
+export function parseLine<Flags extends NonNullable<Parameters<typeof parseArgs>[0]>['options']>(
+  args: readonly string[],
+  options: Flags,
+) {
+  try {
+    return parseArgs({ args: [...args], options, allowPositionals: true, strict: true });
+  } catch (error) {
+    throw new LineMistake(messageOf(error), { cause: error });
+  }
+}
+
+/** Returns undefined if the flag is not given. Throws `LineMistake`. */
+export function positiveInteger(flag: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const number = Number(text);
+  if (!Number.isInteger(number) || number <= 0) throw new LineMistake(`${flag} takes a number above 0`);
+  return number;
+}
+
+/** How to reach the source: like the target, unless one of `sourceFlags` says otherwise. Throws `LineMistake`. */
+export function sourceValues(values: ServerValues & SourceValues): ServerValues {
+  const login = { user: values['source-user'] ?? values.user, pass: values['source-pass'] ?? values.pass };
+  const own = {
+    tls: values['source-tls'],
+    cacert: values['source-cacert'],
+    cert: values['source-cert'],
+    key: values['source-key'],
+    sni: values['source-sni'],
+  };
+  if (values['source-plain'] !== true) return { ...(wantsTls(own) ? own : values), ...login };
+  if (wantsTls(own)) throw new LineMistake('--source-plain excludes the TLS options for the source');
+  return login;
+}
 
 const DEFAULT_PORT = 6379;
 const MAX_PORT = 65_535;
@@ -61,6 +115,12 @@ export function serverAt(
 /** Whether one of the TLS flags is given. */
 export function wantsTls({ tls, cacert, cert, key, sni }: ServerValues): boolean {
   return [tls, cacert, cert, key, sni].some((value) => value !== undefined);
+}
+
+/** The TLS flags as they are written after a command, each with a space before it. */
+export function tlsOptionsText(values: ServerValues): string {
+  const given = (['cacert', 'cert', 'key', 'sni'] as const).filter((name) => values[name] !== undefined);
+  return wantsTls(values) ? ` --tls${given.map((name) => ` --${name} ${values[name]}`).join('')}` : '';
 }
 
 /** Returns undefined for a plain connection. Throws `LineMistake`. */

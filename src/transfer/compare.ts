@@ -1,29 +1,35 @@
-/** Compares two servers: numbers of keys, and each key's type, content and deadline. */
+/** Compares two servers or clusters: numbers of keys, each key's type, content and deadline, and the functions. */
 
+import { equalBytes, textOf } from '../bytes.ts';
 import type { Env } from '../env.ts';
 import { sleep } from '../env.ts';
+import { oneLine } from '../one-line.ts';
 import { restoreValue } from '../rdb/payload.ts';
 import { valueText } from '../rdb/value-text.ts';
+import type { RdbValue } from '../rdb/value.ts';
 import type { RowFilter } from './file-import.ts';
-import { databasesOf, forEachKey, keysOf, readKeys, type RemoteKey } from './remote-keys.ts';
-import type { RemoteServer } from './remote-server.ts';
+import type { RemoteDataset } from './remote-dataset.ts';
+import type { RemoteKey } from './remote-keys.ts';
 import { rowName } from './row-sink.ts';
 
 export interface CompareOptions {
-  readonly source: RemoteServer;
-  readonly target: RemoteServer;
+  readonly source: RemoteDataset;
+  readonly target: RemoteDataset;
   readonly filter: RowFilter;
   /** Compares so many keys of each database; undefined: all. */
   readonly sample: number | undefined;
   readonly env: Pick<Env, 'clock' | 'timers'>;
   /** Called for each difference. */
   readonly tell: (what: string) => void;
+  /** Called with the number of keys that have been compared so far. */
+  readonly advance?: (keys: number) => void;
 }
 
 export interface Compared {
-  /** Keys that were compared, and that differ or are on one side only. */
-  readonly keys: number;
-  readonly different: number;
+  /** Keys that were compared. */
+  keys: number;
+  /** Keys and libraries that differ or are on one side only. */
+  different: number;
 }
 
 /** A key that differs may just be written: it is looked at again so often, after such a time. */
@@ -33,43 +39,68 @@ const LOOK_MS = 300;
 /** A server before Redis 7 tells only the time left, which is over when the reply arrives. */
 const DEADLINE_SLACK_MS = 2_000;
 
+/** Rejects if some of the wanted keys could not be compared. */
 export async function compareServers(options: CompareOptions): Promise<Compared> {
   const { source, target, filter } = options;
-  const all = new Set([...(await databasesOf(source)), ...(await databasesOf(target))]);
+  const all = new Set([...(await source.databases()), ...(await target.databases())]);
   const total = { keys: 0, different: 0 };
   for (const database of [...all].sort((a, b) => a - b)) {
     if (filter.databases?.has(database) === false) continue;
-    for (const server of [source, target]) await server.call('SELECT', String(database));
-    const { keys, different } = await new DatabaseCompare(options, database).run();
-    total.keys += keys;
-    total.different += different;
+    for (const dataset of [source, target]) await dataset.select(database);
+    await new DatabaseCompare(options, database, total).run();
   }
+  if (!isFiltered(filter)) total.different += await compareLibraries(options);
+  for (const dataset of [source, target]) await dataset.checkSlotsUnchanged();
   return total;
+}
+
+/** The last line of a comparison. It says so if only a part of the keys was asked for. */
+export function summaryOf({ keys, different }: Compared, asked: Pick<CompareOptions, 'filter' | 'sample'>): string {
+  const part =
+    asked.sample === undefined ? (isFiltered(asked.filter) ? ' among the chosen keys' : '') : ' in this sample';
+  return `${keys.toLocaleString('en')} keys compared, ${different.toLocaleString('en')} differ${part}`;
+}
+
+function isFiltered({ databases, match }: RowFilter): boolean {
+  return databases !== undefined || match !== undefined;
+}
+
+/** Returns the number of the source's libraries that the target lacks. */
+async function compareLibraries({ source, target, tell }: CompareOptions): Promise<number> {
+  const present = await target.libraries();
+  const missing = (await source.libraries()).filter((code) => !present.some((other) => equalBytes(code, other)));
+  for (const code of missing) {
+    const name = /name=(\S+)/.exec(textOf(code))?.[1] ?? '';
+    tell(`the library ${oneLine(name)} is missing in the target, or has other code`);
+  }
+  return missing.length;
 }
 
 class DatabaseCompare {
   private readonly options: CompareOptions;
   private readonly database: number;
-  private keys = 0;
-  private different = 0;
+  private readonly total: Compared;
 
-  constructor(options: CompareOptions, database: number) {
+  constructor(options: CompareOptions, database: number, total: Compared) {
     this.options = options;
     this.database = database;
+    this.total = total;
   }
 
-  async run(): Promise<Compared> {
-    const { source, target, sample = Number.POSITIVE_INFINITY, filter, tell } = this.options;
-    const sizes = [Number(await source.call('DBSIZE')), Number(await target.call('DBSIZE'))] as const;
+  async run(): Promise<void> {
+    const { source, target, sample, filter, tell, advance } = this.options;
+    const sizes = [await source.size(), await target.size()] as const;
     tell(`database ${this.database}: ${sizes[0].toLocaleString('en')} and ${sizes[1].toLocaleString('en')} keys`);
-    for await (const keys of keysOf(source, filter)) {
-      const wanted = keys.slice(0, sample - this.keys);
+    let left = sample ?? Number.POSITIVE_INFINITY;
+    for await (const keys of source.keys(filter, Math.ceil(left / source.shards.length))) {
+      const wanted = keys.slice(0, left);
       await this.compare(wanted);
-      this.keys += wanted.length;
-      if (this.keys >= sample) break;
+      this.total.keys += wanted.length;
+      advance?.(this.total.keys);
+      left -= wanted.length;
+      if (left === 0) break;
     }
-    if (sample === Number.POSITIVE_INFINITY) await this.findAdded();
-    return { keys: this.keys, different: this.different };
+    if (sample === undefined) await this.findAdded();
   }
 
   private async compare(keys: readonly Uint8Array[]): Promise<void> {
@@ -79,8 +110,8 @@ class DatabaseCompare {
       if (look > 0) await sleep(this.options.env.timers, LOOK_MS);
       const { source, target, env } = this.options;
       const nowMs = (): number => env.clock.wallMs();
-      const [ours, theirs] = await Promise.all([readKeys(source, left, nowMs), readKeys(target, left, nowMs)]);
-      reasons = ours.map((each, i) => differenceOf(each, theirs[i] as RemoteKey));
+      const [ours, theirs] = await Promise.all([source.read(left, nowMs), target.read(left, nowMs)]);
+      reasons = ours.map((each, i) => differenceOf(each, theirs[i] as RemoteKey, nowMs()));
       left = left.filter((_, i) => reasons[i] !== '');
       reasons = reasons.filter((reason) => reason !== '');
     }
@@ -90,15 +121,15 @@ class DatabaseCompare {
   /** Keys that only the target has. */
   private async findAdded(): Promise<void> {
     const { source, target, filter } = this.options;
-    for await (const keys of keysOf(target, filter)) {
-      const known = await forEachKey(source, keys, (key) => ['EXISTS', key]);
-      const suspects = keys.filter((_, i) => known[i] === 0);
+    for await (const keys of target.keys(filter)) {
+      const known = await source.exist(keys);
+      const suspects = keys.filter((_, i) => known[i] === false);
       if (suspects.length > 0) await this.compare(suspects);
     }
   }
 
   private note(keys: readonly Uint8Array[], reasons: readonly string[]): void {
-    this.different += keys.length;
+    this.total.different += keys.length;
     for (const [i, key] of keys.entries()) {
       this.options.tell(`${rowName({ key, database: this.database })} ${reasons[i] ?? 'differs'}`);
     }
@@ -106,16 +137,34 @@ class DatabaseCompare {
 }
 
 /** Empty: there is none. */
-function differenceOf(source: RemoteKey, target: RemoteKey): string {
-  if (source.payload === null || target.payload === null) {
-    if (source.payload === target.payload) return '';
-    return source.payload === null ? 'is only in the target' : 'is missing in the target';
-  }
-  const [a, b] = [restoreValue(source.payload), restoreValue(target.payload)];
+function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number): string {
+  const [a, b] = [liveValueOf(source, nowMs), liveValueOf(target, nowMs)];
   if (a === undefined || b === undefined) return 'has a payload that cannot be read';
+  if (a === null || b === null) {
+    if (a === b) return '';
+    return a === null ? 'is only in the target' : 'is missing in the target';
+  }
   if (a.kind !== b.kind) return `is a ${a.kind} and a ${b.kind}`;
+  // The text of such a value names only its type.
+  if (a.kind === 'foreign' && source.payload?.equals(target.payload as Buffer) !== true) {
+    return `is ${a.what}, and its payloads differ`;
+  }
   if (valueText(a) !== valueText(b)) return `differs in its content (${a.kind})`;
   const apart = Math.abs(source.expiresAtMs - target.expiresAtMs);
   const isSame = (source.expiresAtMs === 0) === (target.expiresAtMs === 0) && apart <= DEADLINE_SLACK_MS;
   return isSame ? '' : `expires at ${source.expiresAtMs} and at ${target.expiresAtMs}`;
+}
+
+/**
+ * The value without what has expired, since a replica keeps that until its master deletes it. Returns null if nothing is
+ * left, and undefined if the payload cannot be read.
+ */
+function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbValue | null | undefined {
+  const hasExpired = (deadlineMs = 0): boolean => deadlineMs > 0 && deadlineMs <= nowMs;
+  if (payload === null || hasExpired(expiresAtMs)) return null;
+  const value = restoreValue(payload);
+  if (value?.kind !== 'hash' || !value.deadlines.some((deadlineMs) => hasExpired(deadlineMs))) return value;
+  const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
+  const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
+  return words.length === 0 ? null : { ...value, words, deadlines };
 }

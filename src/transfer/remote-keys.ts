@@ -2,11 +2,9 @@
 
 import { wordsOf } from './command-stream.ts';
 import { latin1 } from '../bytes.ts';
-import { restoreFunctions, restoreValue } from '../rdb/payload.ts';
+import { restoreFunctions } from '../rdb/payload.ts';
 import type { RowFilter } from './file-import.ts';
-import type { LocalRow } from './local-rows.ts';
 import { RemoteError, type RemoteReply, type RemoteServer } from './remote-server.ts';
-import { rowName } from './row-sink.ts';
 
 const KEYS_AT_ONCE = 500;
 
@@ -17,11 +15,15 @@ export async function databasesOf(server: RemoteServer): Promise<number[]> {
 }
 
 /** All wanted keys of a database, in batches; those that exist all the time are among them at least once. */
-export async function* keysOf(server: RemoteServer, { match }: RowFilter): AsyncGenerator<Uint8Array[]> {
+export async function* keysOf(
+  server: RemoteServer,
+  { match }: RowFilter,
+  batchKeys = KEYS_AT_ONCE,
+): AsyncGenerator<Uint8Array[]> {
   let cursor = '0';
   do {
     const pattern = match === undefined ? [] : ['MATCH', match];
-    const reply = await server.call('SCAN', cursor, ...pattern, 'COUNT', String(KEYS_AT_ONCE));
+    const reply = await server.call('SCAN', cursor, ...pattern, 'COUNT', String(Math.min(batchKeys, KEYS_AT_ONCE)));
     if (!Array.isArray(reply)) throw new Error('SCAN replied with something else than keys');
     const [next, keys] = reply as readonly RemoteReply[];
     cursor = latin1(next as Buffer);
@@ -74,28 +76,6 @@ async function deadlinesOf(server: RemoteServer, keys: readonly Uint8Array[], no
   const left = await forEachKey(server, keys, (key) => ['PTTL', key]);
   const now = nowMs();
   return left.map((reply) => (Number(reply) > 0 ? now + Number(reply) : 0));
-}
-
-/** Calls `take` for each key of a server; keys that are written meanwhile may be as they were before or after. */
-export async function eachRemoteRow(
-  server: RemoteServer,
-  filter: RowFilter,
-  nowMs: () => number,
-  take: (row: LocalRow) => Promise<void> | undefined,
-): Promise<void> {
-  for (const database of await databasesOf(server)) {
-    if (filter.databases?.has(database) === false) continue;
-    await server.call('SELECT', String(database));
-    for await (const keys of keysOf(server, filter)) {
-      for (const { key, payload, expiresAtMs } of await readKeys(server, keys, nowMs)) {
-        if (payload === null) continue;
-        const value = restoreValue(payload);
-        if (value === undefined) throw new Error(`${rowName({ key, database })} has a payload that cannot be read`);
-        const busy = take({ database, key, expiresAtMs, value });
-        if (busy !== undefined) await busy;
-      }
-    }
-  }
 }
 
 /** The code of all libraries of functions; a server before Redis 7 has none. */

@@ -65,7 +65,7 @@ export function ofFollowing(address: string, info: Info): Finding[] {
   ];
 }
 
-function progressOf(info: Info): string {
+export function progressOf(info: Info): string {
   if (info.has('rounds')) return `the first round has read ${counted(numberIn(info, 'round_keys'), 'key')}`;
   const total = numberIn(info, 'master_sync_total_bytes');
   const received = bytesText(numberIn(info, 'master_sync_read_bytes'));

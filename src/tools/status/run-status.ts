@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { type Disk, sleep, messageOf } from '../../env.ts';
 import { exitCode } from '../run-tool.ts';
 import { type Address, addressIn } from '../address.ts';
-import { serverFlags, tlsHelp, tlsOf, wantsTls } from '../transfer-line.ts';
+import { serverFlags, tlsHelp, tlsOf, tlsOptionsText } from '../transfer-line.ts';
 import { askCluster, type AskParts, SilentNodeError } from './ask-cluster.ts';
 import type { Finding } from './finding.ts';
 import { findingsOf } from './findings.ts';
@@ -127,14 +127,11 @@ function parse(argv: readonly string[], { password, disk }: StatusParts): Status
   const first = addressIn(address);
   const isPort = Number.isInteger(first.port) && first.port > 0 && first.port <= MAX_PORT;
   if (!isPort || first.host === '') throw new Error(`'${address}' is no address: say host:port`);
-  const files = (['cacert', 'cert', 'key', 'sni'] as const).map((name) =>
-    values[name] === undefined ? '' : ` --${name} ${values[name]}`,
-  );
   return {
     help: values.help === true,
     first,
     login: { user: values.user ?? '', password: values.pass ?? password ?? '', tls: tlsOf(values, disk) },
-    tlsOptions: wantsTls(values) ? ` --tls${files.join('')}` : '',
+    tlsOptions: tlsOptionsText(values),
     json: values.json === true,
     everySeconds: values.watch === true ? every : undefined,
   };

@@ -1,0 +1,82 @@
+/** Decides from the INFO of both sides whether the target follows the source, and what it still lacks. */
+
+import { bytesText } from '../../bytes.ts';
+import { formatHostPort } from '../../config/cluster-options.ts';
+import type { Address } from '../address.ts';
+import { linkStateOf, progressOf, sourceOf } from '../status/following.ts';
+import { numberIn } from '../status/node-facts.ts';
+
+export type Info = ReadonlyMap<string, string>;
+
+interface Server {
+  readonly address: string;
+  readonly info: Info;
+}
+
+/** Both sides at one moment. The target has caught up when it has everything that the masters had then. */
+export interface Goal {
+  readonly masters: readonly Server[];
+  readonly target: Server;
+  /** For a target that reads the source by SCAN: the number of rounds that it has to reach. */
+  readonly rounds: number;
+}
+
+/** Throws if closing these masters would not stop the writes that the target receives. `names`: addresses of the source. */
+export function checkFollows({ masters, target }: Goal, names: readonly Address[]): void {
+  checkLink(target);
+  for (const { address, info } of masters) {
+    if (info.get('role') !== 'slave') continue;
+    throw new Error(`${address} is a replica: name its master ${sourceOf(info)}, which takes the writes`);
+  }
+  const source = sourceOf(target.info);
+  if (names.some((name) => formatHostPort(name) === source)) return;
+  // The target may know the source by another name, or follow one of its replicas.
+  const offsets = offsetsOf(target.info);
+  if (masters.some(({ info }) => offsets.has(info.get('master_replid') ?? ''))) return;
+  throw new Error(`${target.address} follows ${source}, and not ${names.map(formatHostPort)[0]}`);
+}
+
+/** Describes what the target still lacks; undefined: nothing. Throws if waiting cannot help. */
+export function backlogOf({ masters, target, rounds }: Goal, info: Info): string | undefined {
+  checkLink({ address: target.address, info });
+  const state = linkStateOf(info);
+  if (state === 'copying') return `it is copying the source, ${progressOf(info)}`;
+  if (state !== 'following') return `its link is down (${info.get('master_link_error') ?? 'connecting'})`;
+  if (info.has('rounds')) {
+    const left = rounds - numberIn(info, 'rounds');
+    return left > 0 ? `it has to read the source ${left === 1 ? 'once' : 'twice'} more` : undefined;
+  }
+  const offsets = offsetsOf(info);
+  let bytes = 0;
+  for (const master of masters) {
+    // A master gets a new id when its first replica connects, or when it restarts.
+    const applied = offsets.get(master.info.get('master_replid') ?? '');
+    if (applied === undefined) return `it has no link to ${master.address}`;
+    bytes += Math.max(Number(master.info.get('master_repl_offset')) - applied, 0);
+  }
+  if (bytes !== 0) return `${bytesText(bytes)} are not yet applied`;
+  const keys = numberIn(info, 'lag_keys');
+  return keys > 0 ? `${keys} keys of moved slots are not yet read` : undefined;
+}
+
+function checkLink({ address, info }: Server): void {
+  const state = linkStateOf(info);
+  if (info.has('following_node')) {
+    throw new Error(`the node of this cluster that follows the source is ${info.get('following_node')}: name that one`);
+  }
+  if (state === undefined) throw new Error(`${address} follows no server: begin with REPLICAOF`);
+  if (state === 'link stopped') throw new Error(`${address} has stopped following: ${info.get('master_link_error')}`);
+  if (!info.has('master_link_stopped')) {
+    throw new Error(`${address} does not report how far it has followed: it is an earlier release, or no Kvorum`);
+  }
+}
+
+/** The applied offset for each replication id, from the lines `source0:host=…,offset=…,replid=…`. */
+function offsetsOf(info: Info): Map<string, number> {
+  const offsets = new Map<string, number>();
+  for (const [name, value] of info) {
+    const replid = /^source\d+$/.test(name) ? /\breplid=(\w+)/.exec(value)?.[1] : undefined;
+    if (replid !== undefined) offsets.set(replid, Number(/\boffset=(-?\d+)/.exec(value)?.[1]));
+  }
+  return offsets;
+}

@@ -1,0 +1,94 @@
+/** The command line `kvorum cutover`. */
+
+import { formatHostPort } from '../../config/cluster-options.ts';
+import type { Disk } from '../../env.ts';
+import { mastersOf } from '../../transfer/follow/source-shards.ts';
+import {
+  LineMistake,
+  parseLine,
+  positiveInteger,
+  serverAt,
+  serverFlags,
+  sourceFlags,
+  sourceHelp,
+  sourceValues,
+  tlsHelp,
+  tlsOptionsText,
+} from '../transfer-line.ts';
+import { cutOver, type CutoverDeps, reopen } from './cutover.ts';
+import { CLOSE_METHODS } from './write-gate.ts';
+
+const DEFAULT_TIMEOUT_SECONDS = 300;
+
+const cutoverHelp = `kvorum cutover SOURCE TARGET [options]
+    Ends a migration that began with REPLICAOF. SOURCE is the HOST:PORT of the Redis or Valkey that takes the writes, or of
+    any node of a Redis Cluster. TARGET is the node of Kvorum that follows it. The command closes the source to writes,
+    waits until the target has applied all of them, compares both, and promotes the target. The source then stays
+    closed, however long it takes to give the applications the new address.
+    If a step fails or you press Ctrl-C, the source is reopened and the target goes on following it.
+kvorum cutover --reopen SOURCE [options]
+    Lets the source take writes again. It does not have what was written to Kvorum in the meantime.
+
+--sample N            compares only N keys of each database, which shortens the time without writes
+--no-compare          compares nothing
+--timeout SECONDS     how long the target may take to catch up; default: ${DEFAULT_TIMEOUT_SECONDS}
+--close-with METHOD   min-replicas: raises min-replicas-to-write, so that writes fail with NOREPLICAS
+                      pause: CLIENT PAUSE WRITE without a time limit, so that writes wait
+                      auto: the first of the two that the source allows (default)
+                      none: you have stopped all writers yourself
+
+--user NAME, --pass WORD     for both servers; the password may also be in the environment variable KVORUM_AUTH
+${tlsHelp}
+${sourceHelp}
+
+Exit codes: 0 done, 1 failed (the message says whether the source takes writes), 2 wrong command line.`;
+
+const flags = {
+  ...serverFlags,
+  ...sourceFlags,
+  help: { type: 'boolean', short: 'h' },
+  reopen: { type: 'boolean' },
+  sample: { type: 'string' },
+  'no-compare': { type: 'boolean' },
+  timeout: { type: 'string' },
+  'close-with': { type: 'string' },
+} as const;
+
+export interface CutoverLineDeps extends CutoverDeps {
+  readonly disk: Disk;
+  readonly printHelp: (text: string) => void;
+  /** Password from the environment. */
+  readonly password: string | undefined;
+}
+
+/** Runs `kvorum cutover <args>`. Rejects with `LineMistake`, or with an error for the operator. */
+export async function runCutover(args: readonly string[], deps: CutoverLineDeps): Promise<void> {
+  const { values, positionals } = parseLine(args, flags);
+  if (values.help === true) {
+    deps.printHelp(cutoverHelp);
+    return;
+  }
+  const [from, to, ...more] = positionals;
+  const ofSource = sourceValues(values);
+  if (values.reopen === true) {
+    if (from === undefined || to !== undefined) throw new LineMistake('name one server: --reopen SOURCE');
+    const source = serverAt(from, ofSource, deps);
+    const masters = await mastersOf(deps.env.network, source);
+    await reopen(source, masters.length > 0 ? masters : [{ ...source, has: () => true }], deps);
+    return;
+  }
+  if (from === undefined || to === undefined || more.length > 0)
+    throw new LineMistake('name two servers: SOURCE TARGET');
+  const closeWith = CLOSE_METHODS.find((method) => method === (values['close-with'] ?? 'auto'));
+  if (closeWith === undefined) throw new LineMistake(`--close-with takes one of ${CLOSE_METHODS.join(', ')}`);
+  const sample = positiveInteger('--sample', values.sample);
+  const isCompared = values['no-compare'] !== true;
+  if (!isCompared && sample !== undefined) throw new LineMistake('--sample and --no-compare exclude one another');
+  const timeoutMs = 1000 * (positiveInteger('--timeout', values.timeout) ?? DEFAULT_TIMEOUT_SECONDS);
+  const source = serverAt(from, ofSource, deps);
+  const login =
+    (source.user === '' ? '' : ` --user ${source.user}`) + (source.password === '' ? '' : ' --pass PASSWORD');
+  const reopenCommand = `kvorum cutover --reopen ${formatHostPort(source)}${login}${tlsOptionsText(ofSource)}`;
+  const compare = isCompared ? (sample ?? 'all') : 'none';
+  await cutOver({ source, target: serverAt(to, values, deps), closeWith, compare, timeoutMs, reopenCommand }, deps);
+}
