@@ -547,6 +547,16 @@ export const mutants = {
     schedule: 'restartedWriter',
     seed: 7,
   },
+  scriptDropsLock: {
+    why: 'a script in a journal overwrites a watched row that another transaction has locked, which loses half of that transaction',
+    file: 'repl/transactions/transaction-batch.js',
+    find: 'states.has(row) && !isLockedState(states.get(row))',
+    replace: 'states.has(row)',
+    also: { file: 'repl/journal/journal-writer.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
+    nodes: 3,
+    swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
+    seed: 7,
+  },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',
     file: 'repl/journal/journals.js',
