@@ -8,22 +8,20 @@ import type { View } from '../../repl/rows/view.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
-import { CommandError, invalidExpire } from '../errors.ts';
+import { CommandError } from '../errors.ts';
 import { fieldKeyAt, fieldsAt, fieldsOf, type HashFields } from './hash-fields.ts';
+import { type Condition, expireOptions, fieldDeadlineOf } from './hash-options.ts';
 import { hashCommand, hashDoc } from './hash-plain.ts';
-import { int64Of, parseInt64 } from '../number.ts';
-import { EX, EXAT, type ExpiryUnit, expiryUnit, optionName, PX, PXAT } from '../options.ts';
+import { parseInt64 } from '../number.ts';
+import { EX, EXAT, type ExpiryUnit, optionName, PX, PXAT } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { each, type EventRule } from '../events.ts';
 import { FIELDS, WHEN, usage } from '../syntax-words.ts';
 
-/** Latest deadline of a field, in ms since 1970, as in Redis. */
-const DEADLINE_MAX_MS = 2 ** 46 - 1;
-
 /** The reply for each field. */
 const answer = { NO_FIELD: -2, NO_DEADLINE: -1, NOT_MET: 0, SET: 1, DELETED: 2 } as const;
 
-export const NUMBER_OF_FIELDS = 'ERR Number of fields must be a positive integer';
+const NUMBER_OF_FIELDS = 'ERR Number of fields must be a positive integer';
 
 export const expiryHashCommands: readonly Command[] = [
   expire(`hexpire key seconds:i ${WHEN} ${FIELDS}`, 'Sets how long fields live, in seconds.', EX),
@@ -75,37 +73,18 @@ function ttl(words: string, summary: string, unit: ExpiryUnit): Command {
   });
 }
 
-/** The deadline in word i, in ms since 1970. Throws `CommandError`. */
-export function fieldDeadlineOf(args: Args, i: number, unit: ExpiryUnit, nowMs: number, command: string): number {
-  const time = int64Of(args, i);
-  if (time < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
-  const baseMs = unit.absolute ? 0 : nowMs;
-  const ms = Number(time) * (unit.seconds ? 1000 : 1);
-  if (ms > DEADLINE_MAX_MS - baseMs) throw new CommandError(invalidExpire(command));
-  return ms + baseMs;
-}
-
-/**
- * Index of the first field, for `FIELDS numfields field …` from word `at` up to the end. Throws `CommandError`, with
- * `numberError` for an invalid number.
- */
-export function firstFieldAfter(args: Args, at: number, numberError: string): number {
+/** Index of the first field, for `FIELDS numfields field …` from word 2 up to the end. Throws `CommandError`. */
+export function firstFieldOf(args: Args): number {
+  const at = 2;
   if (at + 1 >= args.count || optionName(args, at) !== 'FIELDS') {
     throw new CommandError('ERR Mandatory argument FIELDS is missing or not at the right position');
   }
   const count = parseInt64(args.bytes, args.starts[at + 1] as number, args.ends[at + 1] as number);
-  if (count === undefined || count < 1) throw new CommandError(numberError);
+  if (count === undefined || count < 1) throw new CommandError(NUMBER_OF_FIELDS);
   if (count !== args.count - at - 2) {
     throw new CommandError('ERR The `numfields` parameter must match the number of arguments');
   }
   return at + 2;
-}
-
-type Condition = 'NX' | 'XX' | 'GT' | 'LT';
-
-function conditionOf(args: Args, i: number): Condition | undefined {
-  const name = optionName(args, i);
-  return name === 'NX' || name === 'XX' || name === 'GT' || name === 'LT' ? name : undefined;
 }
 
 function isMet(condition: Condition | undefined, deadlineMs: number, newMs: number): boolean {
@@ -119,15 +98,10 @@ function isMet(condition: Condition | undefined, deadlineMs: number, newMs: numb
 function setDeadlines(view: View, args: Args, name: string, unit: ExpiryUnit): Reply {
   const row = typedRowAt(view, args, 1, rowType.HASH);
   const deadlineMs = fieldDeadlineOf(args, 2, unit, view.nowMs, name);
-  const condition = conditionOf(args, 3);
-  const first = firstFieldAfter(
-    args,
-    condition === undefined ? 3 : 4,
-    'ERR Parameter `numFields` should be greater than 0',
-  );
+  const { condition, first, end } = expireOptions(args);
   const fields = row.live ? fieldsOf(view, row) : undefined;
   const answers: Reply[] = [];
-  for (let i = first; i < args.count; i++) {
+  for (let i = first; i < end; i++) {
     const key = fieldKeyAt(args, i);
     if (fields?.get(key) === undefined) answers.push(answer.NO_FIELD);
     else if (!isMet(condition, fields.deadline(key), deadlineMs)) answers.push(answer.NOT_MET);
@@ -150,7 +124,7 @@ export function endAt(fields: HashFields, key: Uint8Array, deadlineMs: number, n
 function readDeadlines(view: View, args: Args, unit: ExpiryUnit): Reply {
   const fields = fieldsAt(view, args);
   const answers: Reply[] = [];
-  for (let i = firstFieldAfter(args, 2, NUMBER_OF_FIELDS); i < args.count; i++) {
+  for (let i = firstFieldOf(args); i < args.count; i++) {
     const key = fieldKeyAt(args, i);
     if (fields?.get(key) === undefined) answers.push(answer.NO_FIELD);
     else answers.push(shown(fields.deadline(key), unit, view.nowMs));
@@ -166,7 +140,7 @@ function shown(deadlineMs: number, unit: ExpiryUnit, nowMs: number): number {
 
 function persist(view: View, args: Args): Reply {
   const row = typedRowAt(view, args, 1, rowType.HASH);
-  const first = firstFieldAfter(args, 2, NUMBER_OF_FIELDS);
+  const first = firstFieldOf(args);
   const fields = row.live ? fieldsOf(view, row) : undefined;
   const answers: Reply[] = [];
   for (let i = first; i < args.count; i++) {
@@ -182,24 +156,14 @@ function persist(view: View, args: Args): Reply {
   return answers;
 }
 
-/** A deadline of fields that has passed deletes them. `unit` undefined: the option in word 2 says it, or PERSIST. */
-export function expiresFields(unit?: ExpiryUnit): EventRule {
+function expiresFields(unit: ExpiryUnit): EventRule {
   return (touched, args, put, nowMs) => {
-    const given = unit ?? expiryUnit(args.upper(2));
-    const event = given === undefined ? 'hpersist' : endsFields(args, unit === undefined ? 3 : 2, given, nowMs);
-    each('h', event)(touched, args, put, nowMs);
+    if (touched.length === 0) return;
+    each('h', deadlineEvent(fieldDeadlineOf(args, 2, unit, nowMs, ''), nowMs))(touched, args, put, nowMs);
   };
 }
 
-/** The event of a deadline for fields in word i. */
-function endsFields(args: Args, i: number, unit: ExpiryUnit, nowMs: number): 'hdel' | 'hexpire' {
-  return fieldDeadlineOf(args, i, unit, nowMs, '') > nowMs ? 'hexpire' : 'hdel';
+/** A deadline that has passed deletes the fields. */
+export function deadlineEvent(deadlineMs: number, nowMs: number): 'hdel' | 'hexpire' {
+  return deadlineMs > nowMs ? 'hexpire' : 'hdel';
 }
-
-export const setsFields: EventRule = (touched, args, put, nowMs) => {
-  for (const one of touched) put('h', 'hset', one);
-  let i = 2;
-  while (i < args.count && args.upper(i) !== 'FIELDS' && expiryUnit(args.upper(i)) === undefined) i++;
-  const unit = expiryUnit(args.upper(i));
-  if (unit !== undefined) each('h', endsFields(args, i + 1, unit, nowMs))(touched, args, put, nowMs);
-};

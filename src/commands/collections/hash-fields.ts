@@ -3,7 +3,7 @@
  * has passed that costs one comparison per command.
  */
 
-import { type Bytes, EMPTY } from '../../bytes.ts';
+import { type Bytes, copyOf, EMPTY } from '../../bytes.ts';
 import {
   DEADLINE,
   earliestDeadline,
@@ -87,7 +87,10 @@ export class HashFields implements Walkable {
 
   /** Sets the deadline of an existing field; 0: none. Throws `Miss`. */
   setDeadline(key: Uint8Array, deadlineMs: number): void {
-    setFieldDeadline(this.elements, key, deadlineMs);
+    const { elements } = this;
+    setFieldDeadline(elements, key, deadlineMs);
+    // As in Redis, setting the same deadline again counts as a write, for WATCH and keyspace events.
+    if (deadlineMs !== 0) elements.meta = copyOf(elements.meta);
   }
 
   /** A walk over the fields by their keys (member-key.ts). Must be closed. */
