@@ -19,6 +19,8 @@ export interface TouchedRow {
   readonly database: number;
   /** It existed before the command. */
   readonly wasLive: boolean;
+  /** It existed before the command, and had a deadline. */
+  readonly hadDeadline: boolean;
   /** It existed, but was past its deadline. */
   readonly wasExpired: boolean;
   /** The command has first removed fields that were past their deadline. */

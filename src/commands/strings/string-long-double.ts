@@ -30,6 +30,13 @@ export interface LongDouble {
 
 const ZERO: LongDouble = { mantissa: 0n, exponent: 0, infinity: 0 };
 
+/** The greatest finite number. */
+export const MAX_LONG_DOUBLE: LongDouble = { mantissa: 2n ** 64n - 1n, exponent: MAX_EXPONENT, infinity: 0 };
+
+export function negateLongDouble(value: LongDouble): LongDouble {
+  return value.infinity === 0 ? { ...value, mantissa: -value.mantissa } : infinity(value.infinity < 0 ? 1 : -1);
+}
+
 export function isFinite(value: LongDouble): boolean {
   return value.infinity === 0;
 }

@@ -3,6 +3,7 @@
 import type { Command } from '../command.ts';
 import { compareCommands } from './string-compare.ts';
 import { counterCommands } from './string-counter.ts';
+import { increxCommands } from './string-increx.ts';
 import { lcsCommands } from './string-lcs.ts';
 import { multiStringCommands } from './string-multi.ts';
 import { plainStringCommands } from './string-plain.ts';
@@ -12,6 +13,7 @@ export const stringCommands: readonly Command[] = [
   ...plainStringCommands,
   ...multiStringCommands,
   ...counterCommands,
+  ...increxCommands,
   ...stringRangeCommands,
   ...compareCommands,
   ...lcsCommands,

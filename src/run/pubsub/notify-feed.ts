@@ -30,6 +30,7 @@ import { topicKind } from './pubsub-topics.ts';
 interface RowBefore {
   readonly isDirty: boolean;
   readonly isLive: boolean;
+  readonly expiresAtMs: number;
   /** What was staged in its elements, and how many ranges were deleted. */
   readonly staged: number;
   readonly dropped: number;
@@ -83,7 +84,13 @@ export class NotifyFeed {
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
       const { staged = NONE, dropped = NONE } = row.elements ?? {};
-      before.set(row, { isDirty: row.dirty, isLive: row.live, staged: staged.length, dropped: dropped.length });
+      before.set(row, {
+        isDirty: row.dirty,
+        isLive: row.live,
+        expiresAtMs: row.expiresAtMs,
+        staged: staged.length,
+        dropped: dropped.length,
+      });
       row.dirty = false;
     }
     return before;
@@ -105,6 +112,7 @@ export class NotifyFeed {
           row,
           database: logicalOf(view, row),
           wasLive,
+          hadDeadline: wasLive && (known?.expiresAtMs ?? row.before.expiresAtMs) !== 0,
           wasExpired,
           hasLostFields: row.hasLostFields,
           changes: known === undefined ? staged : staged.slice(known.staged),
