@@ -116,6 +116,9 @@ function commandDocs(tree: Tree): string {
     .join('\n');
 }
 
+/** Redis 7.0 and 8.8 differ in when they know these two numbers of a group. redis8.ts compares them exactly. */
+const UNKNOWN_LAG = /(?<="(?:lag|entries-read)"(?: =>)? )\(null(?:-bulk)?\)/g;
+
 /** What of a reply is compared, as text. */
 export function aspect(tree: Tree, comparison: Comparison): string {
   switch (comparison.how) {
@@ -127,7 +130,9 @@ export function aspect(tree: Tree, comparison: Comparison): string {
       return unordered(tree);
     case 'masked':
     case 'fields':
-      return show(tree).replace(/-?\d+(\.\d+)?/g, '0');
+      return show(tree)
+        .replace(UNKNOWN_LAG, ':0')
+        .replace(/-?\d+(\.\d+)?/g, '0');
     case 'command-info':
       return commandInfo(tree);
     case 'command-docs':

@@ -274,6 +274,18 @@ export const options = {
     choices: ['auto', 'redis7', 'redis8', 'valkey'],
     summary: 'for whom DUMP, SAVE and BGSAVE write; auto: everybody, but fields that expire only for redis8',
   }),
+  'stream-idmp-duration': integer({
+    initial: 100,
+    min: 1,
+    max: 86_400,
+    summary: 'seconds for which a stream remembers a message of XADD IDMP',
+  }),
+  'stream-idmp-maxsize': integer({
+    initial: 100,
+    min: 1,
+    max: 10_000,
+    summary: 'messages of XADD IDMP that a stream remembers for each producer',
+  }),
   'save-rdb': yesNo({
     initial: true,
     summary: 'SAVE and BGSAVE also write dbfilename, for Redis and for backup scripts',
@@ -427,6 +439,8 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'dbfilename',
     'save-rdb',
     'dump-format',
+    'stream-idmp-duration',
+    'stream-idmp-maxsize',
     'save',
     'checkpoint-dir',
     'checkpoint-keep',

@@ -123,8 +123,6 @@ const encodings = withoutEffect('values have one form on disk; only OBJECT ENCOD
   'set-max-intset-entries': whole(512),
   'set-max-listpack-entries': whole(128),
   'set-max-listpack-value': size(64),
-  'stream-idmp-duration': whole(100, 1, 86_400),
-  'stream-idmp-maxsize': whole(100, 1, 10_000),
   'stream-node-max-bytes': size(4096),
   'stream-node-max-entries': whole(100),
   'zset-max-listpack-entries': whole(128),

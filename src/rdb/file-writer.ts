@@ -1,13 +1,13 @@
 /**
  * Writes an RDB file (file-reader.ts) piece by piece. Without a wish for a format it is one for Redis 7.0, which
- * everybody reads, unless a hash has fields with deadlines: then it becomes one for Redis 8, and whoever has the file
+ * everybody reads, unless a value needs a newer one: then it becomes one for Redis 8, and the caller
  * must write its beginning and its checksum again.
  */
 
 import { Crc64 } from './crc64.ts';
-import { COMMON, type Format, hasFieldDeadlines, magicOf, REDIS_FIELD_DEADLINES } from './format.ts';
+import { COMMON, type Format, magicOf } from './format.ts';
 import { FUNCTION_OPCODE } from './payload.ts';
-import { canHold, type RdbValue, writeValue } from './value.ts';
+import { canHold, formatOfValue, type RdbValue, writeValue } from './value.ts';
 import { RdbWriter } from './writer.ts';
 
 const AUX = 250;
@@ -47,8 +47,8 @@ export class RdbFileWriter {
     if (database !== this.database) out.u8(SELECT).length(database);
     this.database = database;
     if (expiresAtMs > 0) out.u8(EXPIRE_MS).ms(expiresAtMs);
-    const isHeld = canHold(this.format, value);
-    if (!isHeld && !this.isFixed) this.format = REDIS_FIELD_DEADLINES;
+    const needed = formatOfValue(value);
+    if (!this.isFixed && needed.version > this.format.version) this.format = needed;
     const encoded = new RdbWriter();
     writeValue(encoded, value, this.format);
     const bytes = encoded.bytes(0);
@@ -57,7 +57,7 @@ export class RdbFileWriter {
       .u8(bytes[0] as number)
       .string(key)
       .raw(bytes.subarray(1));
-    return isHeld || hasFieldDeadlines(this.format);
+    return canHold(this.format, value);
   }
 
   /** What was written since the last call. */

@@ -32,6 +32,12 @@ export const COMMON: Format = { dialect: 'redis', version: 10 };
 /** The first in which fields of hashes have deadlines. */
 export const REDIS_FIELD_DEADLINES: Format = { dialect: 'redis', version: 12 };
 
+/** The first in which streams have idempotent producers. */
+export const REDIS_IDEMPOTENT: Format = { dialect: 'redis', version: 13 };
+
+/** The first in which streams have pending entries that XNACK has released. */
+export const REDIS_NACKED: Format = { dialect: 'redis', version: 14 };
+
 /** The format of a payload of this version; undefined: it is not known. */
 export function formatOf(version: number): Format | undefined {
   const dialect = version >= FIRST_OF_VALKEY ? 'valkey' : 'redis';
@@ -48,6 +54,8 @@ export function formatFor(dialect: Dialect, serverVersion: string): Format {
   const [major = 0, minor = 0] = serverVersion.split('.').map(Number);
   const release = major * 100 + minor;
   if (dialect === 'valkey') return release >= 900 ? { dialect, version: FIRST_OF_VALKEY } : COMMON;
+  if (release >= 808) return REDIS_NACKED;
+  if (release >= 806) return REDIS_IDEMPOTENT;
   if (release >= 704) return REDIS_FIELD_DEADLINES;
   return release >= 700 ? COMMON : { dialect, version: release >= 500 ? 9 : 7 };
 }

@@ -11,17 +11,17 @@
 
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { writeCrc64 } from './crc64.ts';
-import { COMMON, type Format, formatOf, REDIS_FIELD_DEADLINES } from './format.ts';
+import { COMMON, type Format, formatOf } from './format.ts';
 import { skipKeyMeta } from './key-meta.ts';
 import { RdbReader } from './reader.ts';
-import { canHold, type RdbValue, readValue, writeValue } from './value.ts';
+import { formatOfValue, type RdbValue, readValue, writeValue } from './value.ts';
 import { RdbWriter } from './writer.ts';
 
 const FOOTER_BYTES = 10;
 
 /** The payload of a value. Requires: no foreign value. */
 export function dumpValue(value: RdbValue, format?: Format): Uint8Array {
-  const chosen = format ?? (canHold(COMMON, value) ? COMMON : REDIS_FIELD_DEADLINES);
+  const chosen = format ?? formatOfValue(value);
   const out = new RdbWriter();
   writeValue(out, value, chosen);
   return sealed(out, chosen.version);

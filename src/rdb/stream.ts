@@ -1,6 +1,6 @@
 /**
- * Streams in RDB values. Written as by Redis 7.0 (type 19), and as by Redis 5 (type 15) for older servers; read in all
- * forms so far:
+ * Streams in RDB values. Read in all forms so far; written in the oldest one that holds the stream, from type 19 on, as
+ * far as the reader knows it:
  *
  * ```
  * type   since        has in addition
@@ -25,8 +25,8 @@
  *                       each value] | values … | number of elements of the entry
  * ```
  *
- * An id is written as two 64-bit lengths. A pending entry without a consumer gets the one without a name, as which
- * XPENDING shows it.
+ * An id is written as two 64-bit lengths. Forms before 26 leave the producers out. In forms before 27 a pending entry
+ * without a consumer gets the one without a name, as which XPENDING shows it.
  */
 
 import { pushAll } from '../arrays.ts';
@@ -34,6 +34,7 @@ import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../bytes.t
 import { readU64, writeU64 } from '../cluster/big-endian.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { clampToSafe, parseInt64 } from '../integer-text.ts';
+import { COMMON, type Format, REDIS_IDEMPOTENT, REDIS_NACKED } from './format.ts';
 import { readListpack, writeListpack } from './listpack.ts';
 import type { RdbReader } from './reader.ts';
 import type { RdbWriter } from './writer.ts';
@@ -56,7 +57,7 @@ export function isStreamForm(form: number): boolean {
 export interface PendingImage {
   readonly id: StreamId;
   readonly deliveredMs: number;
-  readonly deliveries: number;
+  readonly deliveries: number | bigint;
 }
 
 export interface ConsumerImage {
@@ -70,7 +71,36 @@ export interface GroupImage {
   readonly lastId: StreamId;
   readonly entriesRead: number | undefined;
   readonly consumers: readonly ConsumerImage[];
+  /** The pending entries that XNACK has released, in that order. */
+  readonly nacked: readonly PendingImage[];
 }
+
+export interface MessageImage {
+  /** The idempotent id. */
+  readonly iid: Uint8Array;
+  readonly id: StreamId;
+}
+
+export interface ProducerImage {
+  readonly name: Uint8Array;
+  /** The oldest first. */
+  readonly messages: readonly MessageImage[];
+}
+
+/** The state of XADD IDMP. */
+export interface IdempotencyImage {
+  readonly durationS: number;
+  readonly maxSize: number;
+  readonly producers: readonly ProducerImage[];
+  readonly added: number;
+  readonly duplicates: number;
+}
+
+export const MAX_IDMP_DURATION_S = 86_400;
+export const MAX_IDMP_SIZE = 10_000;
+
+/** What Redis writes, with its default configuration, for a stream that has never had an idempotent producer. */
+const UNUSED: IdempotencyImage = { durationS: 100, maxSize: 100, producers: [], added: 0, duplicates: 0 };
 
 export interface EntryImage {
   readonly id: StreamId;
@@ -87,8 +117,8 @@ export interface StreamImage {
   readonly groups: readonly GroupImage[];
   /** Written before Redis 7: nobody has counted what was added, nor what groups have read. */
   readonly isUncounted?: true;
-  /** It has messages of idempotent producers, which are not taken over. */
-  readonly hasProducers?: true;
+  /** Missing if the stream has never used XADD IDMP or XCFGSET. */
+  readonly idempotency?: IdempotencyImage | undefined;
 }
 
 const DELETED = 1;
@@ -100,9 +130,27 @@ const NODE_BYTES = 4096;
 
 const UNKNOWN = new Uint8Array(8).fill(0xff);
 
-/** With its first byte. `isCounted`: for Redis 7 and newer. */
-export function writeStream(out: RdbWriter, stream: StreamImage, isCounted: boolean): void {
-  out.u8(isCounted ? streamForm.COUNTED : streamForm.PLAIN);
+/** The first version whose streams have counters. */
+const FIRST_COUNTED = 10;
+
+/** The oldest format that holds everything of the stream. */
+export function formatOfStream({ groups, idempotency }: StreamImage): Format {
+  if (groups.some(({ nacked }) => nacked.length > 0)) return REDIS_NACKED;
+  return idempotency === undefined ? COMMON : REDIS_IDEMPOTENT;
+}
+
+function formOf(stream: StreamImage, { dialect, version }: Format): number {
+  const known = dialect === 'redis' ? Math.min(version, formatOfStream(stream).version) : COMMON.version;
+  if (known >= REDIS_NACKED.version) return streamForm.RELEASED;
+  if (known >= REDIS_IDEMPOTENT.version) return streamForm.IDEMPOTENT;
+  return known >= FIRST_COUNTED ? streamForm.COUNTED : streamForm.PLAIN;
+}
+
+/** With its first byte. */
+export function writeStream(out: RdbWriter, stream: StreamImage, format: Format): void {
+  const form = formOf(stream, format);
+  const isCounted = form !== streamForm.PLAIN;
+  out.u8(form);
   const nodes = nodesOf(stream.entries);
   out.length(nodes.length);
   for (const node of nodes) out.string((node[0] as EntryImage).id).string(packNode(node));
@@ -114,29 +162,68 @@ export function writeStream(out: RdbWriter, stream: StreamImage, isCounted: bool
     out.length(stream.added);
   }
   out.length(stream.groups.length);
-  for (const group of stream.groups) writeGroup(out, group, isCounted);
+  for (const group of stream.groups) writeGroup(out, group, form);
+  if (form >= streamForm.IDEMPOTENT) writeIdempotency(out, stream.idempotency ?? UNUSED);
+}
+
+function writeIdempotency(out: RdbWriter, image: IdempotencyImage): void {
+  out.length(image.durationS).length(image.maxSize).length(image.producers.length);
+  for (const { name, messages } of image.producers) {
+    out.string(name).length(messages.length);
+    for (const { iid, id } of messages) writeId(out.string(iid), id);
+  }
+  out.length(image.added).length(image.duplicates);
 }
 
 function writeId(out: RdbWriter, id: StreamId): void {
   out.length64(id.subarray(0, 8)).length64(id.subarray(8));
 }
 
-function writeGroup(out: RdbWriter, { name, lastId, entriesRead, consumers }: GroupImage, isCounted: boolean): void {
+function writeGroup(out: RdbWriter, group: GroupImage, form: number): void {
+  const { name, lastId, entriesRead } = group;
+  const { consumers, nacked } = form >= streamForm.RELEASED ? group : withNackedAssigned(group);
   out.string(name);
   writeId(out, lastId);
-  if (isCounted) {
+  if (form !== streamForm.PLAIN) {
     if (entriesRead === undefined) out.length64(UNKNOWN);
     else out.length(entriesRead);
   }
-  const pending = consumers.flatMap((consumer) => consumer.pending);
+  const pending = consumers.flatMap((consumer) => consumer.pending).concat(nacked);
   pending.sort((a, b) => compareBytes(a.id, b.id));
   out.length(pending.length);
-  for (const { id, deliveredMs, deliveries } of pending) out.raw(id).ms(deliveredMs).length(deliveries);
+  for (const { id, deliveredMs, deliveries } of pending) writeCounter(out.raw(id).ms(deliveredMs), deliveries);
   out.length(consumers.length);
   for (const consumer of consumers) {
-    out.string(consumer.name).ms(consumer.seenMs).length(consumer.pending.length);
-    for (const { id } of consumer.pending) out.raw(id);
+    out.string(consumer.name).ms(consumer.seenMs);
+    // When it was last active is not stored here.
+    if (form >= streamForm.ACTIVE) out.ms(consumer.seenMs);
+    writeIds(out, consumer.pending);
   }
+  if (form >= streamForm.RELEASED) writeIds(out, nacked);
+}
+
+/** The group for servers without XNACK: the consumer without a name has the released entries. */
+function withNackedAssigned(group: GroupImage): GroupImage {
+  if (group.nacked.length === 0) return group;
+  const nameless = group.consumers.find(({ name }) => name.length === 0);
+  const pending = group.nacked.concat(nameless?.pending ?? []);
+  const others = group.consumers.filter((consumer) => consumer !== nameless);
+  return { ...group, consumers: [{ name: EMPTY, seenMs: nameless?.seenMs ?? 0, pending }, ...others], nacked: [] };
+}
+
+function writeIds(out: RdbWriter, pending: readonly PendingImage[]): void {
+  out.length(pending.length);
+  for (const { id } of pending) out.raw(id);
+}
+
+function writeCounter(out: RdbWriter, value: number | bigint): void {
+  if (typeof value === 'number') {
+    out.length(value);
+    return;
+  }
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setBigUint64(0, value);
+  out.length64(bytes);
 }
 
 function nodesOf(entries: readonly EntryImage[]): EntryImage[][] {
@@ -220,32 +307,36 @@ export function readStreamEnd(from: RdbReader, form: number, length: number): Om
   const added = Math.min(isCounted ? from.length() : length, Number.MAX_SAFE_INTEGER);
   const groups: GroupImage[] = [];
   for (let left = from.count(); left > 0; left--) groups.push(readGroup(from, form));
-  const hasProducers = form >= streamForm.IDEMPOTENT && skipProducers(from);
+  const idempotency = form >= streamForm.IDEMPOTENT ? readIdempotency(from) : undefined;
   return {
     lastId,
     maxDeletedId,
     added,
     groups,
     ...(isCounted ? {} : { isUncounted: true }),
-    ...(hasProducers ? { hasProducers } : {}),
+    ...(idempotency === undefined ? {} : { idempotency }),
   };
 }
 
-/** Whether there are any. */
-function skipProducers(from: RdbReader): boolean {
-  from.length();
-  from.length();
-  const producers = from.count();
-  for (let left = producers; left > 0; left--) {
-    from.string();
-    for (let messages = from.count(); messages > 0; messages--) {
-      from.string();
-      readId(from);
-    }
+/** Returns undefined for a stream that has never used the feature. */
+function readIdempotency(from: RdbReader): IdempotencyImage | undefined {
+  const durationS = from.length();
+  const maxSize = from.length();
+  if (durationS < 1 || durationS > MAX_IDMP_DURATION_S || maxSize < 1 || maxSize > MAX_IDMP_SIZE) {
+    throw new DamagedError('a stream whose limits for idempotent producers are out of range');
   }
-  from.length();
-  from.length();
-  return producers > 0;
+  const producers: ProducerImage[] = [];
+  for (let left = from.count(); left > 0; left--) {
+    const name = from.string();
+    if (name.length === 0) throw new DamagedError('an idempotent producer without a name');
+    const messages = Array.from({ length: from.count() }, () => ({ iid: from.string(), id: readId(from) }));
+    producers.push({ name, messages });
+  }
+  const added = Math.min(from.length(), Number.MAX_SAFE_INTEGER);
+  const duplicates = Math.min(from.length(), Number.MAX_SAFE_INTEGER);
+  const hasDefaults = durationS === UNUSED.durationS && maxSize === UNUSED.maxSize;
+  if (hasDefaults && added === 0 && producers.length === 0) return undefined;
+  return { durationS, maxSize, producers, added, duplicates };
 }
 
 /** The entries of the next node. Throws `DamagedError`. */
@@ -275,16 +366,21 @@ function readGroup(from: RdbReader, form: number): GroupImage {
   const known = new Map<string, PendingImage>();
   for (let left = from.count(); left > 0; left--) {
     const id = from.raw(ID_BYTES);
-    known.set(hex(id), { id, deliveredMs: from.ms(), deliveries: Math.min(from.length(), Number.MAX_SAFE_INTEGER) });
+    known.set(hex(id), { id, deliveredMs: from.ms(), deliveries: readCounter(from) });
   }
   const consumers: ConsumerImage[] = [];
   for (let left = from.count(); left > 0; left--) consumers.push(readConsumer(from, known, form >= streamForm.ACTIVE));
-  const released = form >= streamForm.RELEASED ? readPending(from, known) : [];
-  if (released.length > 0) consumers.push({ name: EMPTY, seenMs: 0, pending: released });
-  const assigned = consumers.reduce((sum, { pending }) => sum + pending.length, 0);
+  const nacked = form >= streamForm.RELEASED ? readPending(from, known) : [];
+  const assigned = consumers.reduce((sum, { pending }) => sum + pending.length, nacked.length);
   if (assigned !== known.size) throw new DamagedError('a pending entry without a consumer');
   const entriesRead = equalBytes(read, UNKNOWN) ? undefined : Number(new DataView(copyOf(read).buffer).getBigUint64(0));
-  return { name, lastId, entriesRead, consumers };
+  return { name, lastId, entriesRead, consumers, nacked };
+}
+
+function readCounter(from: RdbReader): number | bigint {
+  const bytes = from.length64();
+  const value = readU64(bytes, 0);
+  return Number.isSafeInteger(value) ? value : new DataView(bytes.buffer, bytes.byteOffset, 8).getBigUint64(0);
 }
 
 function readConsumer(

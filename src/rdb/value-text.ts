@@ -1,6 +1,7 @@
 /**
  * A text that is the same for equal values, whatever their encoding and whoever encoded them: the members of sets and
- * hashes are sorted. Not in it is when consumers of a stream were last seen, which reading changes.
+ * hashes are sorted. Not in it is when consumers of a stream were last seen, which reading changes, nor the
+ * messages of idempotent producers, which each server forgets by its own clock.
  */
 
 import { compareBytes } from '../bytes.ts';
@@ -51,12 +52,13 @@ function streamText({ entries, lastId, maxDeletedId, added, groups }: StreamImag
   return `${all} last ${hex(lastId)} deleted ${hex(maxDeletedId)} added ${added} groups ${parts}`;
 }
 
-function groupText({ name, lastId, entriesRead, consumers }: GroupImage): string {
+function groupText({ name, lastId, entriesRead, consumers, nacked }: GroupImage): string {
   const parts = consumers.map((consumer) => {
     const pending = consumer.pending.map(
       ({ id, deliveredMs, deliveries }) => `${hex(id)} ${deliveredMs} ${deliveries}`,
     );
     return `${quoted(consumer.name)} ${pending.sort().join(' ')}`;
   });
+  for (const { id, deliveries } of nacked) parts.push(`nacked ${hex(id)} ${deliveries}`);
   return `${quoted(name)} ${hex(lastId)} ${entriesRead ?? '?'} ${parts.sort().join(' ')}`;
 }

@@ -31,9 +31,9 @@ import { latin1 } from '../bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './listpack.ts';
 import type { RdbReader } from './reader.ts';
-import { type Dialect, type Format, hasFieldDeadlines } from './format.ts';
+import { COMMON, type Dialect, type Format, hasFieldDeadlines, REDIS_FIELD_DEADLINES } from './format.ts';
 import { skipForeign } from './foreign.ts';
-import { isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
+import { formatOfStream, isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
 import type { RdbWriter } from './writer.ts';
 
 export interface Scored {
@@ -66,16 +66,19 @@ export const rdbForm = {
   HASH_WITH_DEADLINES_OF_VALKEY: 22,
 } as const;
 
-/** The first version whose streams have counters. */
-const FIRST_COUNTED = 10;
-
 const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
 
-/** Whether the format has room for everything in the value. */
+/** Whether the format can hold the value. A stream fits into any format, with the losses that stream.ts names. */
 export function canHold(format: Format, value: RdbValue): boolean {
   if (value.kind === 'foreign') return false;
   return value.kind !== 'hash' || hasFieldDeadlines(format) || !hasDeadlines(value.deadlines);
+}
+
+/** The oldest format, from Redis 7.0 on, that holds everything in the value. */
+export function formatOfValue(value: RdbValue): Format {
+  if (value.kind === 'stream') return formatOfStream(value.stream);
+  return canHold(COMMON, value) ? COMMON : REDIS_FIELD_DEADLINES;
 }
 
 export function hasDeadlines(deadlines: readonly number[]): boolean {
@@ -106,7 +109,7 @@ export function writeValue(out: RdbWriter, value: RdbValue, format: Format): voi
       for (const { member, score } of value.members) out.string(member).double(score);
       return;
     case 'stream':
-      writeStream(out, value.stream, format.version >= FIRST_COUNTED);
+      writeStream(out, value.stream, format);
       return;
     case 'foreign':
       assert(false, `${value.what} has no encoding`);

@@ -8,9 +8,9 @@ arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arl
 arring arscan arseek arset client|capa client|import-source clusterscan cluster|cancelslotmigrations
 cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|myshardid
 cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
-hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop increx restore-asking
+hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
 script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
-waitaof xcfgset xidmprecord xnack
+waitaof
 @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
 `;
 

@@ -8,7 +8,7 @@ import { type Clock, type Env, sleep, type Timers } from '../env.ts';
 import type { RdbRow } from '../rdb/row.ts';
 import type { Format } from '../rdb/format.ts';
 import { dumpValue, payloadOf } from '../rdb/payload.ts';
-import type { GroupImage, StreamId, StreamImage } from '../rdb/stream.ts';
+import type { StreamId, StreamImage } from '../rdb/stream.ts';
 import type { RdbValue } from '../rdb/value.ts';
 import { type CommandStream, type Outcome, outcomeOf, wordsOf, type Word } from './command-stream.ts';
 import { isTaken, RowCounts, rowName, type RowOptions, type RowSink } from './row-sink.ts';
@@ -167,6 +167,7 @@ function firstEntries(stream: StreamImage): StreamImage {
     maxDeletedId: new Uint8Array(16),
     added: entries.length,
     groups: [],
+    idempotency: undefined,
   };
 }
 
@@ -200,25 +201,29 @@ function* additions(key: Uint8Array, value: RdbValue, isLast: boolean): Generato
 }
 
 function* streamEnd(key: Uint8Array, stream: StreamImage): Generator<Word[]> {
-  const { lastId, added, maxDeletedId, groups } = stream;
+  const { lastId, added, maxDeletedId } = stream;
   yield ['XSETID', key, idText(lastId), 'ENTRIESADDED', added, 'MAXDELETEDID', idText(maxDeletedId)];
-  for (const group of groups) yield* groupCommands(key, group);
+  for (const part of stateInParts(stream)) yield ['KV.XRESTORE', key, dumpValue({ kind: 'stream', stream: part })];
 }
 
-function* groupCommands(key: Uint8Array, { name, lastId, entriesRead, consumers }: GroupImage): Generator<Word[]> {
-  yield [
-    'XGROUP',
-    'CREATE',
-    key,
-    name,
-    idText(lastId),
-    ...(entriesRead === undefined ? [] : ['ENTRIESREAD', entriesRead]),
-  ];
-  for (const consumer of consumers) {
-    yield ['XGROUP', 'CREATECONSUMER', key, name, consumer.name];
-    for (const { id, deliveredMs, deliveries } of consumer.pending) {
-      const state = ['TIME', deliveredMs, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID'];
-      yield ['XCLAIM', key, name, consumer.name, 0, idText(id), ...state];
+/** The groups and producers of a stream, in values of bounded size. */
+function* stateInParts({ lastId, maxDeletedId, added, groups, idempotency }: StreamImage): Generator<StreamImage> {
+  const empty: StreamImage = { entries: [], lastId, maxDeletedId, added, groups: [] };
+  for (const group of groups) {
+    const bare = { ...group, consumers: [], nacked: [] };
+    yield { ...empty, groups: [bare] };
+    for (const consumer of group.consumers) {
+      for (const pending of consumer.pending.length === 0 ? [[]] : sliced(consumer.pending, MOST_ELEMENTS)) {
+        yield { ...empty, groups: [{ ...bare, consumers: [{ ...consumer, pending }] }] };
+      }
+    }
+    for (const nacked of sliced(group.nacked, MOST_ELEMENTS)) yield { ...empty, groups: [{ ...bare, nacked }] };
+  }
+  if (idempotency === undefined) return;
+  yield { ...empty, idempotency: { ...idempotency, producers: [] } };
+  for (const producer of idempotency.producers) {
+    for (const messages of sliced(producer.messages, MOST_ELEMENTS)) {
+      yield { ...empty, idempotency: { ...idempotency, producers: [{ ...producer, messages }] } };
     }
   }
 }

@@ -58,9 +58,5 @@ export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, options: 
     if (row.isFirst) counts.expired++;
     return false;
   }
-  if (value.kind === 'stream' && value.stream.hasProducers === true) {
-    counts.leftOut++;
-    tell(`${rowName(row)}: the stream is taken, but not what its idempotent producers have sent`);
-  }
   return true;
 }

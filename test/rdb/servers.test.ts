@@ -60,7 +60,8 @@ test('values are what was written', () => {
 
 test('each server gets a format that it reads, and nothing is lost in it', () => {
   for (const [dialect, version, number] of [
-    ['redis', '8.8.0', 12],
+    ['redis', '8.4.0', 12],
+    ['redis', '8.8.0', 14],
     ['valkey', '9.1.0', 80],
   ] as const) {
     for (const [key, payload] of payloadsOf('valkey-9.1')) {

@@ -49,7 +49,7 @@ const stream = fc
       { name: Buffer.from('alice'), seenMs: 5, pending: waiting.slice(2) },
       { name: Buffer.from('bob'), seenMs: 7, pending: waiting.slice(0, 2) },
     ];
-    const made = groups.map((name) => ({ name, lastId: sorted[0] ?? lastId, entriesRead, consumers }));
+    const made = groups.map((name) => ({ name, lastId: sorted[0] ?? lastId, entriesRead, consumers, nacked: [] }));
     const image = { entries, lastId, maxDeletedId: new Uint8Array(16).fill(3), added: 77, groups: made };
     return { kind: 'stream', stream: image };
   });

@@ -9,12 +9,10 @@ import { fieldsOfHash, membersOfSet, membersOfSortedSet, valuesOfList } from './
 import { HashFields } from '../collections/hash-fields.ts';
 import { List } from '../collections/list-row.ts';
 import { memberKey } from '../collections/member-key.ts';
-import type { ConsumerImage, GroupImage, StreamImage } from '../../rdb/stream.ts';
 import type { RdbValue } from '../../rdb/value.ts';
 import { SortedSet } from '../sorted-sets/sorted-set-row.ts';
-import { type Consumer, entriesUpTo, Group } from '../streams/stream-group.ts';
-import { GREATEST_ID, LEAST_ID } from '../streams/stream-id.ts';
-import { entryOf, Stream, wordsOfEntry } from '../streams/stream-row.ts';
+import { fillStream, imageOfStream } from '../streams/stream-image.ts';
+import { Stream } from '../streams/stream-row.ts';
 
 /** The content of a row. Requires: row.live. Throws `Miss`. */
 export function valueOfRow(view: View, row: Row): RdbValue {
@@ -28,7 +26,7 @@ export function valueOfRow(view: View, row: Row): RdbValue {
     case rowType.HASH:
       return hashOfRow(view, row);
     case rowType.STREAM:
-      return { kind: 'stream', stream: imageOf(new Stream(view.elements(row))) };
+      return { kind: 'stream', stream: imageOfStream(new Stream(view.elements(row)), view.nowMs) };
     default:
       return { kind: 'string', value: copyOf(view.string(row)) };
   }
@@ -40,28 +38,6 @@ function hashOfRow(view: View, row: Row): RdbValue {
   const hasDeadlines = fields.elements.meta.length > 0;
   const names = words.filter((_, i) => i % 2 === 0);
   return { kind: 'hash', words, deadlines: hasDeadlines ? names.map((name) => fields.deadline(memberKey(name))) : [] };
-}
-
-function imageOf(stream: Stream): StreamImage {
-  const entries: { id: Uint8Array; words: Uint8Array[] }[] = [];
-  stream.each(LEAST_ID, GREATEST_ID, (id, entry) => {
-    entries.push({ id: copyOf(id), words: wordsOfEntry(entry) });
-  });
-  const { lastId, maxDeletedId, added } = stream;
-  return { entries, lastId, maxDeletedId, added, groups: Group.all(stream).map(imageOfGroup) };
-}
-
-function imageOfGroup(group: Group): GroupImage {
-  const { name, lastId, entriesRead } = group;
-  const consumers = group.allConsumers().map((consumer): ConsumerImage => {
-    const ids = group.pendingIdsOf(consumer.name, LEAST_ID);
-    const pending = ids.map((id) => {
-      const known = group.pendingAt(id);
-      return { id, deliveredMs: known?.deliveredMs ?? 0, deliveries: known?.deliveries ?? 1 };
-    });
-    return { name: consumer.name, seenMs: consumer.seenMs, pending };
-  });
-  return { name, lastId, entriesRead, consumers };
 }
 
 /**
@@ -91,7 +67,7 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
       return value.members.every(({ member, score }) => set.put(member, score) === 'added');
     }
     case 'stream':
-      return fillStream(new Stream(view.create(row, rowType.STREAM)), value.stream);
+      return fillStream(new Stream(view.create(row, rowType.STREAM)), value.stream, view.nowMs);
     default:
       return false;
   }
@@ -105,30 +81,5 @@ function fillHash(view: View, row: Row, words: readonly Uint8Array[], deadlines:
     const deadline = deadlines[i / 2] ?? 0;
     if (deadline > 0) fields.setDeadline(key, deadline);
   }
-  return true;
-}
-
-function fillStream(stream: Stream, image: StreamImage): boolean {
-  stream.begin();
-  for (const { id, words } of image.entries) stream.append(id, entryOf(words));
-  stream.setId(image.lastId, image.added, image.maxDeletedId);
-  return image.groups.every((each) => {
-    const isKnown = image.isUncounted !== true;
-    return fillGroup(stream, isKnown ? each : { ...each, entriesRead: entriesUpTo(stream, each.lastId) });
-  });
-}
-
-function fillGroup(stream: Stream, { name, lastId, entriesRead, consumers }: GroupImage): boolean {
-  if (Group.find(stream, name) !== undefined) return false;
-  const group = Group.create(stream, name, lastId, entriesRead);
-  for (const image of consumers) {
-    if (group.consumer(image.name) !== undefined) return false;
-    const consumer: Consumer = group.createConsumer(image.name, image.seenMs);
-    for (const { id, deliveredMs, deliveries } of image.pending) {
-      if (group.pendingAt(id) !== undefined) return false;
-      group.assign(id, consumer, deliveredMs, deliveries, undefined);
-    }
-  }
-  group.save();
   return true;
 }

@@ -91,16 +91,14 @@ function deleteEntries(view: View, args: Args): Reply {
   if (stream === undefined) return ids.map(() => NOTHING);
   const groups = policy === 'KEEPREF' ? [] : Group.all(stream);
   const replies = ids.map((id) => deleteOne(stream, groups, id, policy));
-  for (const group of groups) group.save();
+  for (const group of groups) group.saveReleases();
   return replies;
 }
 
 function deleteOne(stream: Stream, groups: readonly Group[], id: StreamId, policy: DeletionPolicy): number {
   if (policy === 'DELREF') forget(groups, id);
-  if (stream.entry(id) === undefined) return NOTHING;
   if (policy === 'ACKED' && isNeeded(groups, id)) return NEEDED;
-  stream.delete(id);
-  return DELETED;
+  return stream.delete(id) ? DELETED : NOTHING;
 }
 
 function acknowledgeAndDelete(view: View, args: Args): Reply {
@@ -116,7 +114,7 @@ function acknowledgeAndDelete(view: View, args: Args): Reply {
     // It may have been deleted before: then nothing is left to do.
     return deleteOne(stream, groups, id, policy) === NEEDED ? NEEDED : DELETED;
   });
-  for (const group of groups) group.save();
+  for (const group of groups) group.saveReleases();
   return replies;
 }
 

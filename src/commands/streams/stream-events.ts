@@ -1,7 +1,7 @@
 /** The keyspace events of commands on streams that depend on what happened. */
 
 import { ELEMENT } from '../../repl/cells/elements.ts';
-import type { EventRule, TouchedRow } from '../events.ts';
+import { type EventRule, hasWord, type TouchedRow } from '../events.ts';
 import { CONSUMER } from './stream-group.ts';
 
 /** Entries deleted from a stream. */
@@ -9,8 +9,10 @@ function hasDeleted({ changes, hasDropped }: TouchedRow): boolean {
   return hasDropped || changes.some(({ tag, value }) => tag === ELEMENT && value === undefined);
 }
 
-export const addsEntry: EventRule = (touched, _args, put) => {
+export const addsEntry: EventRule = (touched, args, put) => {
   for (const one of touched) {
+    // A duplicate of an idempotent producer changes only a counter.
+    if (!one.changes.some(({ tag }) => tag === ELEMENT) && hasWord(args, /^IDMP/)) continue;
     put('t', 'xadd', one);
     if (hasDeleted(one)) put('t', 'xtrim', one);
   }

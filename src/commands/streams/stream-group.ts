@@ -6,22 +6,30 @@
  * GROUP             key: name                                  value: u32 number | last id delivered 16 | u64 entries read + 1
  *                                                              (0: unknown) | u64 pending | u32 consumers
  *                                                              | least pending 16 | greatest pending 16
+ *                                                              [| u64 assignments | u64 ms of the oldest delivery]
  * CONSUMER          key: u32 group | name                      value: u64 ms when it was seen last | u64 pending
  * PENDING           key: u32 group | id                        value: u64 ms of the delivery | u64 deliveries | consumer's name
- * CONSUMER_PENDING  key: u32 group | u32 length | name | id    value: empty
+ * CONSUMER_PENDING  key: u32 group | u32 length | name | id    value: [u32 number of the assignment]
  * ```
+ *
+ * The parts in brackets speed up and order XREADGROUP CLAIM, and count as 0 where they are missing. Earlier releases
+ * ignore them, and drop those of a group when they change it.
+ *
+ * An entry that XNACK has released is pending for the consumer `NACKED`, which clients do not see. To earlier releases
+ * that is an ordinary consumer, whose entries have been idle since 1970.
  *
  * Invariants: each pending entry has one element under PENDING, and one under CONSUMER_PENDING of its consumer; the
  * counts of the group and the consumers match these elements; every pending id lies between least and greatest
- * pending. Those two save walks over tombstones, and look-ups of ids that cannot be pending.
+ * pending. Those two save walks over tombstones, and look-ups of ids that cannot be pending. No pending entry was
+ * delivered before the group's oldest delivery.
  */
 
-import { compareBytes, copyOf, EMPTY } from '../../bytes.ts';
+import { bytesOf, compareBytes, copyOf, EMPTY, equalBytes } from '../../bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { keyAfter, keyPastPrefix } from '../../repl/cells/elements.ts';
 import type { TagRange } from '../../repl/cells/element-steps.ts';
 import { readStamp, writeStamp } from '../../repl/rows/row-key.ts';
-import { GREATEST_ID, ID_BYTES, idAfter, LEAST_ID, type StreamId } from './stream-id.ts';
+import { GREATEST_ID, ID_BYTES, idAfter, isLeast, LEAST_ID, type StreamId } from './stream-id.ts';
 import type { Stream } from './stream-row.ts';
 
 export const GROUP = 0x20;
@@ -35,10 +43,20 @@ const PENDING_AT = READ_AT + 8;
 const CONSUMERS_AT = PENDING_AT + 8;
 const LEAST_AT = CONSUMERS_AT + 4;
 const GREATEST_AT = LEAST_AT + ID_BYTES;
-const GROUP_BYTES = GREATEST_AT + ID_BYTES;
+const ASSIGNMENTS_AT = GREATEST_AT + ID_BYTES;
+const OLDEST_AT = ASSIGNMENTS_AT + 8;
+const GROUP_BYTES = OLDEST_AT + 8;
 
 const CONSUMER_BYTES = 16;
 const PENDING_HEADER = 16;
+const ASSIGNMENT_BYTES = 4;
+
+/** The name of the consumer that holds the entries which XNACK has released. */
+export const NACKED: Uint8Array = bytesOf('\0kvorum:nacked');
+
+export function isNacked(consumer: Uint8Array): boolean {
+  return equalBytes(consumer, NACKED);
+}
 
 export interface Consumer {
   readonly name: Uint8Array;
@@ -50,7 +68,12 @@ export interface Consumer {
 export interface Pending {
   readonly consumer: Uint8Array;
   readonly deliveredMs: number;
+  /** In its stored form (stream-deliveries.ts). */
   readonly deliveries: number;
+}
+
+export interface PendingEntry extends Pending {
+  readonly id: StreamId;
 }
 
 /** One group as one command sees and changes it; `save` writes the changes. */
@@ -62,9 +85,15 @@ export class Group {
   /** Number of entries up to the last id, including deleted ones; undefined: unknown. */
   entriesRead: number | undefined;
   pending = 0;
+  /** Including `NACKED`. */
   consumers = 0;
+  /** A lower bound of the delivery times of the pending entries. */
+  oldestDeliveryMs = 0;
+  /** Counts the calls of `assign`, to order the deliveries of one millisecond. */
+  private assignments = 0;
   private leastPending: StreamId = GREATEST_ID;
   private greatestPending: StreamId = LEAST_ID;
+  private hasReleased = false;
   /** Consumers that this command has used, by name. */
   private readonly known = new Map<string, Consumer>();
 
@@ -111,7 +140,11 @@ export class Group {
     group.pending = readStamp(record, PENDING_AT);
     group.consumers = readU32(record, CONSUMERS_AT);
     group.leastPending = record.slice(LEAST_AT, GREATEST_AT);
-    group.greatestPending = record.slice(GREATEST_AT, GROUP_BYTES);
+    group.greatestPending = record.slice(GREATEST_AT, ASSIGNMENTS_AT);
+    if (record.length >= GROUP_BYTES) {
+      group.assignments = readStamp(record, ASSIGNMENTS_AT);
+      group.oldestDeliveryMs = readStamp(record, OLDEST_AT);
+    }
     return group;
   }
 
@@ -124,6 +157,8 @@ export class Group {
     writeU32(record, CONSUMERS_AT, this.consumers);
     record.set(this.leastPending, LEAST_AT);
     record.set(this.greatestPending, GREATEST_AT);
+    writeStamp(record, ASSIGNMENTS_AT, this.assignments);
+    writeStamp(record, OLDEST_AT, this.oldestDeliveryMs);
     return record;
   }
 
@@ -134,6 +169,11 @@ export class Group {
     for (const consumer of this.known.values()) {
       elements.replace(CONSUMER, this.keyOf(consumer.name), recordOf(consumer));
     }
+  }
+
+  /** Saves the group if `release` was called. */
+  saveReleases(): void {
+    if (this.hasReleased) this.save();
   }
 
   /** The consumer with this name; undefined: there is none. Throws `Miss`. */
@@ -164,13 +204,13 @@ export class Group {
     return consumer;
   }
 
-  /** All consumers, by name; without changes that were not saved yet. Throws `Miss`. */
+  /** All consumers but `NACKED`, by name; without changes that were not saved yet. Throws `Miss`. */
   allConsumers(): Consumer[] {
     const consumers: Consumer[] = [];
     const prefix = this.keyOf(EMPTY);
     this.stream.elements.each(CONSUMER, rangeOfPrefix(prefix), (key, record) => {
       const name = key.slice(prefix.length);
-      consumers.push({ name, seenMs: readStamp(record, 0), pending: readStamp(record, 8) });
+      if (!isNacked(name)) consumers.push({ name, seenMs: readStamp(record, 0), pending: readStamp(record, 8) });
     });
     return consumers;
   }
@@ -186,6 +226,9 @@ export class Group {
   assign(id: StreamId, consumer: Consumer, deliveredMs: number, deliveries: number, before: Pending | undefined): void {
     const { elements } = this.stream;
     const record = encodePending(consumer.name, deliveredMs, deliveries);
+    const assignment = new Uint8Array(ASSIGNMENT_BYTES);
+    writeU32(assignment, 0, ++this.assignments % 2 ** 32);
+    if (this.pending === 0 || deliveredMs < this.oldestDeliveryMs) this.oldestDeliveryMs = deliveredMs;
     if (before === undefined) {
       elements.add(PENDING, this.keyOf(id), record);
       if (this.pending === 0 || compareBytes(id, this.leastPending) < 0) this.leastPending = id;
@@ -193,10 +236,13 @@ export class Group {
       this.pending++;
     } else {
       elements.replace(PENDING, this.keyOf(id), record);
-      if (compareBytes(before.consumer, consumer.name) === 0) return;
+      if (compareBytes(before.consumer, consumer.name) === 0) {
+        elements.replace(CONSUMER_PENDING, this.keyOfConsumer(consumer.name, id), assignment);
+        return;
+      }
       this.leave(id, before.consumer);
     }
-    elements.add(CONSUMER_PENDING, this.keyOfConsumer(consumer.name, id), EMPTY);
+    elements.add(CONSUMER_PENDING, this.keyOfConsumer(consumer.name, id), assignment);
     consumer.pending++;
   }
 
@@ -204,6 +250,7 @@ export class Group {
   release(id: StreamId, { consumer }: Pending): void {
     this.stream.elements.drop(PENDING, this.keyOf(id));
     this.leave(id, consumer);
+    this.hasReleased = true;
     this.pending--;
     if (compareBytes(id, this.leastPending) === 0) this.leastPending = idAfter(id) ?? id;
   }
@@ -251,6 +298,24 @@ export class Group {
       return ids.length < count;
     });
     return ids;
+  }
+
+  /** The ids of the entries that XNACK has released, in the order of their release. Throws `Miss`. */
+  nackedIds(): StreamId[] {
+    if ((this.consumer(NACKED)?.pending ?? 0) === 0) return [];
+    const entries = this.pendingIdsOf(NACKED, LEAST_ID).map((id) => ({ id, consumer: NACKED }));
+    return this.inOrderOfAssignment(entries).map(({ id }) => id);
+  }
+
+  /** Sorts pending entries by when they were assigned to their consumers. Throws `Miss`. */
+  inOrderOfAssignment<T extends Pick<PendingEntry, 'id' | 'consumer'>>(entries: readonly T[]): T[] {
+    const aged = entries.map((entry) => {
+      const record = this.stream.elements.get(CONSUMER_PENDING, this.keyOfConsumer(entry.consumer, entry.id));
+      const assignment = record?.length === ASSIGNMENT_BYTES ? readU32(record, 0) : 0;
+      // Only the low 32 bits of the counter are stored.
+      return { entry, age: (this.assignments - assignment) >>> 0 };
+    });
+    return aged.sort((a, b) => b.age - a.age).map(({ entry }) => entry);
   }
 
   /** Deletes a consumer and its pending entries. Throws `Miss`. */
@@ -334,6 +399,7 @@ export function entriesUpTo(
   if (added === 0) return 0;
   const toLast = compareBytes(id, lastId);
   if (length === 0 && toLast <= 0) return added;
+  if (!isLeast(id) && compareBytes(id, maxDeletedId) < 0) return undefined;
   if (toLast === 0) return added;
   if (toLast > 0) return undefined;
   const first = stream.firstId();
@@ -349,6 +415,13 @@ export function entriesUpTo(
 export function hasGaps(stream: Stream, start: StreamId): boolean {
   const { maxDeletedId } = stream;
   if (stream.length === 0 || compareBytes(maxDeletedId, LEAST_ID) === 0) return false;
-  if (compareBytes(start, maxDeletedId) > 0) return false;
-  return compareBytes(stream.firstId(), maxDeletedId) <= 0;
+  return compareBytes(start, maxDeletedId) <= 0;
+}
+
+/** Whether the id is below that of the stream's first entry, so that trimming may have deleted entries after it. Throws `Miss`. */
+export function isBeforeFirst(stream: Stream, id: StreamId): boolean {
+  const { start } = stream;
+  if (compareBytes(id, start) < 0) return true;
+  // Unless XDEL has deleted it, an entry at the start saves the walk.
+  return stream.entry(start) === undefined && compareBytes(id, stream.firstId()) < 0;
 }

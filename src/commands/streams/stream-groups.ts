@@ -180,6 +180,11 @@ function groupStart(args: Args, stream: Stream | undefined, isStrict: boolean): 
   return isStrict ? idAt(args, 4) : idOrEdgeAt(args, 4);
 }
 
+/** A group cannot have read more entries than the stream has ever had. */
+function atMostAdded(stream: Stream, entriesRead: number | undefined): number | undefined {
+  return entriesRead === undefined ? undefined : Math.min(entriesRead, stream.added);
+}
+
 function create(view: View, args: Args): Reply {
   const { makeStream, entriesRead } = groupOptions(args, true);
   const isThere = typedRowAt(view, args, 2, rowType.STREAM).live;
@@ -189,7 +194,7 @@ function create(view: View, args: Args): Reply {
   if (Group.find(stream, args.at(3)) !== undefined) {
     throw new CommandError('BUSYGROUP Consumer Group name already exists');
   }
-  Group.create(stream, args.at(3), id, entriesRead);
+  Group.create(stream, args.at(3), id, atMostAdded(stream, entriesRead));
   return OK;
 }
 
@@ -197,7 +202,7 @@ function setId(view: View, args: Args): Reply {
   const { entriesRead } = groupOptions(args, false);
   const group = groupAt(view, args);
   group.lastId = groupStart(args, group.stream, false);
-  group.entriesRead = entriesRead;
+  group.entriesRead = atMostAdded(group.stream, entriesRead);
   group.save();
   return OK;
 }

@@ -1,16 +1,19 @@
 /** XINFO: information about a stream, its groups and their consumers. */
 
+import { compareBytes } from '../../bytes.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
-import { CommandError, NO_SUCH_KEY } from '../errors.ts';
+import { CommandError } from '../errors.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName } from '../options.ts';
 import { MapReply, type Reply, SimpleString } from '../reply.ts';
-import { entriesUpTo, Group, hasGaps } from './stream-group.ts';
+import { shownDeliveries } from './stream-deliveries.ts';
+import { entriesUpTo, Group, hasGaps, isNacked, NACKED } from './stream-group.ts';
 import { GREATEST_ID, LEAST_ID, textOfId } from './stream-id.ts';
 import { entriesBetween } from './stream-plain.ts';
-import { quoted, type Stream, streamAt, streamCommand, streamDoc } from './stream-row.ts';
+import { Producers } from './stream-producers.ts';
+import { existingStreamAt, quoted, type Stream, streamCommand, streamDoc } from './stream-row.ts';
 
 const SECOND_KEY = { first: 2, last: 2, step: 1 } as const;
 
@@ -86,15 +89,13 @@ export const streamInfoCommands: readonly Command[] = [
 ];
 
 function existing(view: View, args: Args): Stream {
-  const stream = streamAt(view, args, 2);
-  if (stream === undefined) throw new CommandError(NO_SUCH_KEY);
-  return stream;
+  return existingStreamAt(view, args, 2);
 }
 
 function streamInfo(view: View, args: Args): Reply {
   const stream = existing(view, args);
   const count = args.count > 3 ? fullCount(args) : undefined;
-  return count === undefined ? shortInfo(stream) : fullInfo(stream, count);
+  return count === undefined ? shortInfo(view, stream) : fullInfo(view, stream, count);
 }
 
 function fullCount(args: Args): number {
@@ -109,7 +110,7 @@ function fullCount(args: Args): number {
 }
 
 /** The fields of both forms. The number of nodes is what Redis would have for small entries. */
-function numbers(stream: Stream): [Reply, Reply][] {
+function numbers(view: View, stream: Stream): [Reply, Reply][] {
   const nodes = Math.ceil(stream.length / NODE_ENTRIES);
   return [
     ['length', stream.length],
@@ -119,22 +120,37 @@ function numbers(stream: Stream): [Reply, Reply][] {
     ['max-deleted-entry-id', textOfId(stream.maxDeletedId)],
     ['entries-added', stream.added],
     ['recorded-first-entry-id', textOfId(stream.firstId())],
+    ...producerNumbers(Producers.find(stream, view.nowMs)),
   ];
 }
 
-function shortInfo(stream: Stream): Reply {
+/** Only a stream that has used the feature shows these fields: some clients of Redis 7 fail on fields that they do not know. */
+function producerNumbers(producers: Producers | undefined): [Reply, Reply][] {
+  if (producers === undefined) return [];
+  const tracked = producers.tracked();
+  return [
+    ['idmp-duration', producers.limits.durationS],
+    ['idmp-maxsize', producers.limits.maxSize],
+    ['pids-tracked', tracked.producers],
+    ['iids-tracked', tracked.messages],
+    ['iids-added', producers.added],
+    ['iids-duplicates', producers.duplicates],
+  ];
+}
+
+function shortInfo(view: View, stream: Stream): Reply {
   const edge = (reverse: boolean): Reply => entriesBetween(stream, LEAST_ID, GREATEST_ID, 1, reverse)[0] ?? null;
   return new MapReply([
-    ...numbers(stream),
+    ...numbers(view, stream),
     ['groups', Group.all(stream).length],
     ['first-entry', edge(false)],
     ['last-entry', edge(true)],
   ]);
 }
 
-function fullInfo(stream: Stream, count: number): Reply {
+function fullInfo(view: View, stream: Stream, count: number): Reply {
   return new MapReply([
-    ...numbers(stream),
+    ...numbers(view, stream),
     ['entries', entriesBetween(stream, LEAST_ID, GREATEST_ID, count)],
     ['groups', Group.all(stream).map((group) => fullGroup(group, count))],
   ]);
@@ -142,7 +158,9 @@ function fullInfo(stream: Stream, count: number): Reply {
 
 /** Number of entries that the group has not received yet; null: unknown. */
 function lagOf({ stream, entriesRead, lastId }: Group): Reply {
-  if (stream.added === 0) return 0;
+  if (stream.added === 0 || stream.length === 0) return 0;
+  const firstId = stream.firstId();
+  if (compareBytes(lastId, firstId) < 0 && compareBytes(stream.maxDeletedId, firstId) < 0) return stream.length;
   const read = entriesRead !== undefined && !hasGaps(stream, lastId) ? entriesRead : entriesUpTo(stream, lastId);
   return read === undefined ? null : stream.added - read;
 }
@@ -150,7 +168,7 @@ function lagOf({ stream, entriesRead, lastId }: Group): Reply {
 function groupInfo(group: Group): Reply {
   return new MapReply([
     ['name', group.name],
-    ['consumers', group.consumers],
+    ['consumers', group.consumers - (group.consumer(NACKED) === undefined ? 0 : 1)],
     ['pending', group.pending],
     ['last-delivered-id', textOfId(group.lastId)],
     ['entries-read', group.entriesRead ?? null],
@@ -161,15 +179,17 @@ function groupInfo(group: Group): Reply {
 function fullGroup(group: Group, count: number): Reply {
   const pending: Reply[] = [];
   group.eachPending(LEAST_ID, GREATEST_ID, (id, { consumer, deliveredMs, deliveries }) => {
-    pending.push([textOfId(id), consumer, deliveredMs, deliveries]);
+    pending.push([textOfId(id), isNacked(consumer) ? '' : consumer, deliveredMs, shownDeliveries(deliveries)]);
     return pending.length < count;
   });
+  const nacked = group.consumer(NACKED);
   return new MapReply([
     ['name', group.name],
     ['last-delivered-id', textOfId(group.lastId)],
     ['entries-read', group.entriesRead ?? null],
     ['lag', lagOf(group)],
     ['pel-count', group.pending],
+    ...(nacked === undefined ? [] : [['nacked-count', nacked.pending] as const]),
     ['pending', pending],
     ['consumers', group.allConsumers().map((consumer) => fullConsumer(group, consumer, count))],
   ]);
@@ -186,7 +206,7 @@ function fullConsumer(group: Group, consumer: ReturnType<Group['allConsumers']>[
       'pending',
       ids.map((id) => {
         const known = group.pendingAt(id);
-        return [textOfId(id), known?.deliveredMs ?? 0, known?.deliveries ?? 0];
+        return [textOfId(id), known?.deliveredMs ?? 0, shownDeliveries(known?.deliveries ?? 0)];
       }),
     ],
   ]);

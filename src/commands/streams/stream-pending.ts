@@ -1,14 +1,16 @@
-/** Pending entries (delivered, not acknowledged): XPENDING, XCLAIM, XAUTOCLAIM. */
+/** Pending entries (delivered, not acknowledged): XPENDING, XCLAIM, XAUTOCLAIM, XNACK. */
 
 import { compareBytes } from '../../bytes.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
-import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
+import { clampedIntegerOf, clampToSafe, int64Of, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { NULL_ARRAY, type Reply } from '../reply.ts';
-import { Group, type Pending } from './stream-group.ts';
+import { noEvents } from '../events.ts';
+import { MAX_DELIVERIES, oneMoreDelivery, shownDeliveries, storedDeliveries } from './stream-deliveries.ts';
+import { Group, isNacked, NACKED, type Pending } from './stream-group.ts';
 import {
   GREATEST_ID,
   idAt,
@@ -28,6 +30,8 @@ const CLAIM_COUNT = 100;
 const LOOKED_AT_FACTOR = 10;
 /** A COUNT beyond this is refused, as in Redis. */
 const MAX_CLAIM_COUNT = 2 ** 59 - 1;
+
+const BAD_ID_COUNT = 'ERR numids must be a positive integer';
 
 export const pendingStreamCommands: readonly Command[] = [
   streamCommand({
@@ -64,6 +68,17 @@ export const pendingStreamCommands: readonly Command[] = [
     access: 'update',
     doc: streamDoc('Takes over what is pending for long, wherever it is.', '6.2.0', 'O(N) for N entries'),
     run: unseen(claimIdle),
+  }),
+  streamCommand({
+    name: 'xnack',
+    syntax: 'key group (SILENT|FAIL|FATAL) (IDS numids:i id...) [RETRYCOUNT count:i] [FORCE]',
+    keyFlags: 'RW update',
+    events: noEvents,
+    arity: -7,
+    flags: ['write', 'fast'],
+    access: 'update',
+    doc: streamDoc('Releases pending entries, so that any consumer can claim them at once.', '8.8.0', 'O(N) for N ids'),
+    run: unseen(nack),
   }),
 ];
 
@@ -126,7 +141,8 @@ function pendingEntries(view: View, group: Group, query: PendingQuery): Reply {
   if (count === 0 || compareBytes(first, last) > 0) return entries;
   const show = (id: StreamId, { consumer, deliveredMs, deliveries }: Pending): boolean => {
     const idleMs = Math.max(view.nowMs - deliveredMs, 0);
-    if (idleMs >= minIdleMs) entries.push([textOfId(id), consumer, idleMs, deliveries]);
+    if (isNacked(consumer)) entries.push([textOfId(id), '', -1, shownDeliveries(deliveries)]);
+    else if (idleMs >= minIdleMs) entries.push([textOfId(id), consumer, idleMs, shownDeliveries(deliveries)]);
     return entries.length < count;
   };
   if (ofConsumer === undefined) {
@@ -193,8 +209,8 @@ function claimOptions(view: View, args: Args, from: number, group: Group): Claim
     } else if (name === 'TIME' && hasNext) {
       options.deliveredMs = integerAt(args, ++i, 'ERR Invalid TIME option argument for XCLAIM');
     } else if (name === 'RETRYCOUNT' && hasNext) {
-      const deliveries = integerAt(args, ++i, 'ERR Invalid RETRYCOUNT option argument for XCLAIM');
-      options.deliveries = deliveries < 0 ? undefined : deliveries;
+      const isNegative = integerAt(args, ++i, 'ERR Invalid RETRYCOUNT option argument for XCLAIM') < 0;
+      options.deliveries = isNegative ? undefined : storedDeliveries(int64Of(args, i));
     } else if (name === 'LASTID' && hasNext) lastId = idAt(args, ++i);
     else throw new CommandError(`ERR Unrecognized XCLAIM option '${quoted(args, i)}'`);
   }
@@ -219,9 +235,11 @@ function claimOne(
     return null;
   }
   if (before === undefined && !options.force) return undefined;
-  if (before !== undefined && minIdleMs > 0 && view.nowMs - before.deliveredMs < minIdleMs) return undefined;
+  const isOwned = before !== undefined && !isNacked(before.consumer);
+  if (isOwned && minIdleMs > 0 && view.nowMs - before.deliveredMs < minIdleMs) return undefined;
   const consumer = group.seenConsumer(name, view.nowMs);
-  const counted = (before?.deliveries ?? 1) + (justId ? 0 : 1);
+  const soFar = before?.deliveries ?? 1;
+  const counted = justId ? soFar : oneMoreDelivery(soFar);
   group.assign(id, consumer, deliveredMs, options.deliveries ?? counted, before);
   return justId ? textOfId(id) : entryReply(id, entry);
 }
@@ -263,4 +281,57 @@ function claimIdle(view: View, args: Args): Reply {
   });
   group.save();
   return [next, claimed, deleted];
+}
+
+/** What each mode of XNACK makes of an entry's delivery counter. */
+const NACK_MODES: ReadonlyMap<string, (deliveries: number) => number> = new Map([
+  ['SILENT', (deliveries: number) => Math.max(deliveries - 1, 0)],
+  ['FAIL', (deliveries: number) => deliveries],
+  ['FATAL', () => MAX_DELIVERIES],
+]);
+
+interface NackOptions {
+  readonly ids: readonly StreamId[];
+  readonly deliveries: number | undefined;
+  readonly force: boolean;
+}
+
+function nackOptions(args: Args): NackOptions {
+  let [idsAt, count] = [0, 0];
+  let deliveries: number | undefined;
+  let force = false;
+  for (let i = 4; i < args.count; i++) {
+    const name = optionName(args, i);
+    const hasNext = i + 1 < args.count;
+    if (name === 'FORCE') force = true;
+    else if (name === 'RETRYCOUNT' && hasNext) {
+      const given = int64Of(args, ++i);
+      if (given < 0) throw new CommandError('ERR Invalid RETRYCOUNT value, must be >= 0');
+      deliveries = storedDeliveries(given);
+    } else if (name === 'IDS' && hasNext) {
+      count = integerAt(args, ++i, BAD_ID_COUNT);
+      if (count < 1) throw new CommandError(BAD_ID_COUNT);
+      if (i + count >= args.count) throw new CommandError("ERR number of IDs doesn't match numids");
+      idsAt = i + 1;
+      i += count;
+    } else throw new CommandError(`ERR Unrecognized XNACK option '${quoted(args, i)}'`);
+  }
+  if (count === 0) throw new CommandError('ERR syntax error, expected IDS keyword');
+  return { ids: Array.from({ length: count }, (_, n) => idAt(args, idsAt + n)), deliveries, force };
+}
+
+function nack(view: View, args: Args): Reply {
+  const group = groupAt(view, args);
+  const mode = NACK_MODES.get(optionName(args, 3));
+  if (mode === undefined) throw new CommandError('ERR mode must be SILENT, FAIL, or FATAL');
+  const { ids, deliveries, force } = nackOptions(args);
+  let released = 0;
+  for (const id of ids) {
+    const before = group.pendingAt(id);
+    if (before === undefined && (!force || group.stream.entry(id) === undefined)) continue;
+    group.assign(id, group.seenConsumer(NACKED, 0), 0, deliveries ?? mode(before?.deliveries ?? 0), before);
+    released++;
+  }
+  if (released > 0) group.save();
+  return released;
 }

@@ -6,8 +6,8 @@ import { rowType } from '../../repl/rows/head.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Args } from '../args.ts';
 import { eachSliced, isLarge, lastingElementsAt, SLICED_FROM, typedRowAt } from '../collections/collection-row.ts';
-import type { Command } from '../command.ts';
-import { CommandError, NO_SUCH_KEY, wrongArity } from '../errors.ts';
+import type { Command, Context } from '../command.ts';
+import { CommandError, wrongArity } from '../errors.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { NULL_ARRAY, OK, type Reply } from '../reply.ts';
@@ -29,6 +29,7 @@ import {
 } from './stream-id.ts';
 import {
   entryOfWords,
+  existingStreamAt,
   Stream,
   streamAt,
   streamCommand,
@@ -37,7 +38,9 @@ import {
   wordsOfEntry,
   unseen,
 } from './stream-row.ts';
-import { addOrTrimOptions, trim, trimInTurns, trims } from './stream-trim.ts';
+import { producersOf } from './stream-idempotent.ts';
+import { contentIdOf } from './stream-producers.ts';
+import { type AddOptions, addOrTrimOptions, trim, trimInTurns, trims } from './stream-trim.ts';
 import { each } from '../events.ts';
 import { addsEntry } from './stream-events.ts';
 import { TRIM } from '../syntax-words.ts';
@@ -45,7 +48,7 @@ import { TRIM } from '../syntax-words.ts';
 export const plainStreamCommands: readonly Command[] = [
   streamCommand({
     name: 'xadd',
-    syntax: `key [NOMKSTREAM] [${TRIM}] (*|id) (field value)...`,
+    syntax: `key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMPAUTO pid|(IDMP pid iid)] [${TRIM}] (*|id) (field value)...`,
     keyFlags: 'RW update',
     tips: ['nondeterministic_output'],
     events: addsEntry,
@@ -100,7 +103,7 @@ export const plainStreamCommands: readonly Command[] = [
   }),
   streamCommand({
     name: 'xtrim',
-    syntax: `key (${TRIM})`,
+    syntax: `key (${TRIM} [KEEPREF|DELREF|ACKED])`,
     keyFlags: 'RW delete',
     tips: ['nondeterministic_output'],
     events: each('t', 'xtrim'),
@@ -125,19 +128,61 @@ export const plainStreamCommands: readonly Command[] = [
 ];
 
 /** An entry as in replies, copied. */
-export function entryReply(id: Uint8Array, entry: Uint8Array): Reply {
+export function entryReply(id: Uint8Array, entry: Uint8Array): Reply[] {
   return [textOfId(id), wordsOfEntry(entry)];
 }
 
-function add(view: View, args: Args): Reply {
-  const options = addOrTrimOptions(args, true);
+function add(view: View, args: Args, context: Context): Reply {
+  const options = addOrTrimOptions(args, true, isReplayed(view));
   const { wanted, end } = options;
   if (args.count - end < 2 || (args.count - end) % 2 === 1) throw new CommandError(wrongArity('xadd'));
   if (wanted?.sequenceGiven === true && isLeast(wanted.id)) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
   if (options.noMakeStream && !typedRowAt(view, args, 1, rowType.STREAM).live) return null;
+  if (options.idempotent !== undefined) return addOnce(view, args, context, options, options.idempotent);
+  return textOfId(append(view, args, streamToFill(view, args), options));
+}
+
+/** Whether the command comes from the source of REPLICAOF or from an append-only file: only then does nothing expire. */
+function isReplayed(view: View): boolean {
+  return view.expiryMs === 0;
+}
+
+/** XADD with IDMP or IDMPAUTO. */
+function addOnce(
+  view: View,
+  args: Args,
+  context: Context,
+  options: AddOptions,
+  { producerAt, iidAt }: NonNullable<AddOptions['idempotent']>,
+): Reply {
+  const row = typedRowAt(view, args, 1, rowType.STREAM);
+  const { isSeen } = row;
+  // The server that ran a replayed command has decided: it left the `*` in a duplicate, and replaced it otherwise.
+  const isDecided = isReplayed(view);
+  if (isDecided && options.wanted === undefined && !row.live) return null;
   const stream = streamToFill(view, args);
+  const producers = producersOf(view, stream, context);
+  const name = args.at(producerAt);
+  const iid = iidAt === undefined ? contentIdOf(args, options.end) : args.at(iidAt);
+  const known = producers.entryOf(name, iid);
+  if (isDecided ? options.wanted === undefined : known !== undefined) {
+    producers.duplicates++;
+    producers.save();
+    // As in Redis, WATCH and client-side caches do not see a duplicate.
+    row.isSeen = isSeen;
+    return known === undefined ? null : textOfId(known);
+  }
+  const id = append(view, args, stream, options);
+  producers.record(name, iid, id);
+  producers.save();
+  return textOfId(id);
+}
+
+/** Adds the entry of an XADD, trims the stream, and returns the entry's id. */
+function append(view: View, args: Args, stream: Stream, options: AddOptions): StreamId {
+  const { wanted, end } = options;
   if (compareBytes(stream.lastId, GREATEST_ID) === 0) {
     throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
   }
@@ -147,7 +192,7 @@ function add(view: View, args: Args): Reply {
   }
   stream.append(id, entryOfWords(args, end, args.count));
   if (trims(options)) trim(stream, options);
-  return textOfId(id);
+  return id;
 }
 
 /** The id of a new entry after the last one; undefined: there is none with these milliseconds. */
@@ -257,8 +302,7 @@ function setId(view: View, args: Args): Reply {
       }
     } else throw syntaxError();
   }
-  const stream = streamAt(view, args);
-  if (stream === undefined) throw new CommandError(NO_SUCH_KEY);
+  const stream = existingStreamAt(view, args);
   checkNewLastId(stream, id, added);
   stream.setId(id, added, maxDeletedId === undefined || isLeast(maxDeletedId) ? undefined : maxDeletedId);
   return OK;

@@ -11,7 +11,9 @@ import { CommandError } from '../errors.ts';
 import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { EntriesReply, NULL_ARRAY, type Reply } from '../reply.ts';
-import { Group, hasGaps, entriesUpTo } from './stream-group.ts';
+import { claimable } from './stream-claimable.ts';
+import { oneMoreDelivery, shownDeliveries } from './stream-deliveries.ts';
+import { Group, hasGaps, entriesUpTo, isBeforeFirst } from './stream-group.ts';
 import { GREATEST_ID, idAfter, idAt, idBefore, LEAST_ID, type StreamId, textOfId } from './stream-id.ts';
 import { entriesBetween, entryReply } from './stream-plain.ts';
 import { quoted, type Stream, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
@@ -26,6 +28,8 @@ export interface ReadOptions {
   /** For XREADGROUP: indexes of the words with group and consumer. */
   readonly group: { readonly nameAt: number; readonly consumerAt: number } | undefined;
   readonly noAck: boolean;
+  /** For CLAIM: pending entries that have been idle for this long are delivered before new ones. */
+  readonly claimIdleMs: number | undefined;
   /** Index of the first key. */
   readonly keysAt: number;
   readonly keyCount: number;
@@ -61,7 +65,8 @@ export const readStreamCommands: readonly Command[] = [
   }),
   streamCommand({
     name: 'xreadgroup',
-    syntax: '(GROUP group consumer) [COUNT count:i] [BLOCK milliseconds:i] [NOACK] (STREAMS key... id...)',
+    syntax:
+      '(GROUP group consumer) [COUNT count:i] [BLOCK milliseconds:i] [CLAIM min-idle-time:i] [NOACK] (STREAMS key... id...)',
     keyFlags: 'RO access',
     events: namesConsumer,
     arity: -7,
@@ -87,6 +92,7 @@ export function readOptions(args: Args): ReadOptions {
   let blockMs: number | undefined;
   let group: ReadOptions['group'];
   let noAck = false;
+  let claimIdleMs: number | undefined;
   for (let i = 1; i < args.count; i++) {
     const name = optionName(args, i);
     const left = args.count - i - 1;
@@ -100,11 +106,14 @@ export function readOptions(args: Args): ReadOptions {
       }
       if (isGroup && group === undefined) throw new CommandError('ERR Missing GROUP option for XREADGROUP');
       const most = count === 0 ? Number.MAX_SAFE_INTEGER : count;
-      return { count: most, blockMs, group, noAck, keysAt: i + 1, keyCount: left / 2 };
+      return { count: most, blockMs, group, noAck, claimIdleMs, keysAt: i + 1, keyCount: left / 2 };
     } else if (name === 'GROUP' && left >= 2) {
       if (!isGroup) throw onlyOfGroups('GROUP');
       group = { nameAt: i + 1, consumerAt: i + 2 };
       i += 2;
+    } else if (name === 'CLAIM' && left >= 1) {
+      if (!isGroup) throw onlyOfGroups('CLAIM');
+      claimIdleMs = minIdleOf(args, ++i);
     } else if (name === 'NOACK') {
       if (!isGroup) throw onlyOfGroups('NOACK');
       noAck = true;
@@ -121,6 +130,13 @@ function waitOf(args: Args, i: number): number {
   const value = parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number);
   if (value === undefined) throw new CommandError('ERR timeout is not an integer or out of range');
   if (value < 0) throw new CommandError('ERR timeout is negative');
+  return clampToSafe(value);
+}
+
+function minIdleOf(args: Args, i: number): number {
+  const value = parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number);
+  if (value === undefined) throw new CommandError('ERR min-idle-time is not an integer or out of range');
+  if (value < 0) throw new CommandError('ERR min-idle-time must be a positive integer');
   return clampToSafe(value);
 }
 
@@ -193,7 +209,13 @@ function behind(stream: Stream | undefined, start: StreamId, count: number): Rep
 
 function ofGroup(view: View, args: Args, group: Group, start: ReadStart, options: ReadOptions): Reply[] | undefined {
   const name = args.at((options.group as { consumerAt: number }).consumerAt);
-  if (start === undefined) return deliver(view, group, name, options);
+  if (start === undefined) {
+    const claimed = claim(view, group, name, options);
+    const entries = claimed.concat(deliver(view, group, name, options.count - claimed.length, options));
+    if (entries.length === 0) return undefined;
+    group.save();
+    return entries;
+  }
   const consumer = group.seenConsumer(name, view.nowMs);
   const entries = history(view, group, consumer, idAfter(start), options.count);
   group.save();
@@ -202,32 +224,45 @@ function ofGroup(view: View, args: Args, group: Group, start: ReadStart, options
 
 type SeenConsumer = ReturnType<Group['seenConsumer']>;
 
-/** Delivers entries that the group has not delivered yet; undefined: there are none. */
-function deliver(view: View, group: Group, name: Uint8Array, { count, noAck }: ReadOptions): Reply[] | undefined {
+/** Delivers the pending entries that CLAIM asks for, each with its idle time and its earlier deliveries. */
+function claim(view: View, group: Group, name: Uint8Array, { count, claimIdleMs }: ReadOptions): Reply[] {
+  if (claimIdleMs === undefined) return [];
+  return claimable(group, view.nowMs, claimIdleMs, count).map((pending) => {
+    const { id, deliveredMs, deliveries } = pending;
+    const shown = entryReply(id, group.stream.entry(id) as Uint8Array);
+    group.assign(id, group.seenConsumer(name, view.nowMs), view.nowMs, oneMoreDelivery(deliveries), pending);
+    return [...shown, Math.max(view.nowMs - deliveredMs, 0), shownDeliveries(deliveries)];
+  });
+}
+
+/** Delivers up to `count` entries that the group has not delivered yet. */
+function deliver(view: View, group: Group, name: Uint8Array, count: number, options: ReadOptions): Reply[] {
   const { stream } = group;
   const first = idAfter(group.lastId);
-  if (first === undefined || stream.length === 0 || compareBytes(first, stream.lastId) > 0) return undefined;
+  if (count === 0 || first === undefined || stream.length === 0 || compareBytes(first, stream.lastId) > 0) return [];
   const entries: Reply[] = [];
   const delivered: StreamId[] = [];
   stream.each(first, GREATEST_ID, (id, entry) => {
-    entries.push(entryReply(id, entry));
+    const shown = entryReply(id, entry);
+    if (options.claimIdleMs !== undefined) shown.push(0, 0);
+    entries.push(shown);
     delivered.push(copyOf(id));
     return entries.length < count;
   });
-  if (entries.length === 0) return undefined;
+  if (entries.length === 0) return entries;
   const consumer = group.seenConsumer(name, view.nowMs);
   for (const id of delivered) {
     moveOn(group, id);
-    if (!noAck) group.assign(id, consumer, view.nowMs, 1, group.pendingAt(id));
+    if (!options.noAck) group.assign(id, consumer, view.nowMs, 1, group.pendingAt(id));
   }
-  group.save();
   return entries;
 }
 
 /** Sets the group's last id to `id`. */
 function moveOn(group: Group, id: StreamId): void {
   const { stream } = group;
-  if (group.entriesRead !== undefined && !hasGaps(stream, id)) group.entriesRead++;
+  const isGapless = !hasGaps(stream, group.lastId) && !isBeforeFirst(stream, group.lastId);
+  if (group.entriesRead !== undefined && isGapless) group.entriesRead++;
   else if (stream.added > 0) group.entriesRead = entriesUpTo(stream, id);
   group.lastId = id;
 }
@@ -245,7 +280,7 @@ function history(
     const entry = group.stream.entry(id);
     if (entry === undefined) return [textOfId(id), NULL_ARRAY];
     const before = group.pendingAt(id);
-    if (before !== undefined) group.assign(id, consumer, view.nowMs, before.deliveries + 1, before);
+    if (before !== undefined) group.assign(id, consumer, view.nowMs, oneMoreDelivery(before.deliveries), before);
     return entryReply(id, entry);
   });
 }

@@ -4,7 +4,7 @@
  * ```
  * tag ELEMENT   key: id (u64 BE ms, u64 BE sequence)     value: varint number of words, then each word:
  *                                                        varint length | bytes   (fields and values in turn)
- * other tags    groups, consumers and pending entries (stream-group.ts)
+ * other tags    groups, consumers and pending entries (stream-group.ts), idempotent producers (stream-producers.ts)
  * meta          last id 16 | greatest id that XDEL deleted 16 | u64 BE entries ever added | start 16 | u32 BE groups ever made
  * ```
  *
@@ -28,7 +28,7 @@ import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from '../collections/collection-row.ts';
 import type { Run } from '../command.ts';
 import { ID_BYTES, idAfter, idIn, LEAST_ID, type StreamId } from './stream-id.ts';
-import { checkStored } from '../errors.ts';
+import { checkStored, CommandError, NO_SUCH_KEY } from '../errors.ts';
 
 export const streamCommand = commandsOf('stream');
 export const streamDoc = docsOf('stream');
@@ -242,6 +242,13 @@ export class Stream {
 export function streamAt(view: View, args: Args, i = 1): Stream | undefined {
   const row = typedRowAt(view, args, i, rowType.STREAM);
   return row.live ? new Stream(view.elements(row)) : undefined;
+}
+
+/** The stream in the key of word i, which must exist. Throws `Miss`, `CommandError`. */
+export function existingStreamAt(view: View, args: Args, i = 1): Stream {
+  const stream = streamAt(view, args, i);
+  if (stream === undefined) throw new CommandError(NO_SUCH_KEY);
+  return stream;
 }
 
 /** As `streamAt`; a missing key becomes an empty stream. */

@@ -36,6 +36,9 @@ const TWO_STRATEGIES = 'ERR syntax error, MAXLEN and MINID options at the same t
 const LIMIT_ALONE = 'ERR syntax error, LIMIT cannot be used without specifying a trimming strategy';
 const NO_STRATEGY = 'ERR syntax error, XTRIM must be called with a trimming strategy';
 const LIMIT_EXACT = 'ERR syntax error, LIMIT cannot be used without the special ~ option';
+const TWO_PRODUCERS = 'ERR syntax error, IDMP/IDMPAUTO specified multiple times';
+const EMPTY_IID = 'ERR syntax error, IDMP requires a non-empty idempotent ID';
+const IDEMPOTENT_WITH_ID = 'ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs';
 
 export interface TrimOptions {
   maxLength: number | undefined;
@@ -50,12 +53,17 @@ export interface AddOptions extends TrimOptions {
   noMakeStream: boolean;
   /** undefined: the next id. */
   wanted: WantedId | undefined;
+  /** For IDMP and IDMPAUTO: indexes of the words with the producer and, for IDMP, the idempotent id. */
+  idempotent: { readonly producerAt: number; readonly iidAt: number | undefined } | undefined;
   /** Index of the first word after the id. */
   end: number;
 }
 
-/** Parses the words of XADD from word 2 to the id, or those of XTRIM to the end. Throws `CommandError`. */
-export function addOrTrimOptions(args: Args, isAdd: boolean): AddOptions {
+/**
+ * Parses the words of XADD from word 2 to the id, or those of XTRIM to the end. `isReplayed`: another server has run the
+ * command, and has replaced `*` by the id that it chose. Throws `CommandError`.
+ */
+export function addOrTrimOptions(args: Args, isAdd: boolean, isReplayed = false): AddOptions {
   const options: AddOptions = {
     maxLength: undefined,
     minId: undefined,
@@ -64,9 +72,11 @@ export function addOrTrimOptions(args: Args, isAdd: boolean): AddOptions {
     policy: 'KEEPREF',
     noMakeStream: false,
     wanted: undefined,
+    idempotent: undefined,
     end: args.count,
   };
   let limitGiven = false;
+  let policy: DeletionPolicy | undefined;
   for (let i = 2; i < args.count; i++) {
     const name = optionName(args, i);
     const hasNext = i + 1 < args.count;
@@ -80,15 +90,29 @@ export function addOrTrimOptions(args: Args, isAdd: boolean): AddOptions {
       if (options.limit < 0) throw new CommandError('ERR The LIMIT argument must be >= 0.');
       limitGiven = true;
     } else if (isAdd && name === 'NOMKSTREAM') options.noMakeStream = true;
-    else if (policyOf(name) !== undefined) options.policy = policyOf(name) as DeletionPolicy;
-    else if (isAdd) {
+    else if (policy === undefined && policyOf(name) !== undefined) policy = policyOf(name);
+    else if (isAdd && ((name === 'IDMP' && i + 2 < args.count) || (name === 'IDMPAUTO' && hasNext))) {
+      i = producerAt(args, i, name, options);
+    } else if (isAdd) {
       options.wanted = wantedIdAt(args, i);
+      if (options.idempotent !== undefined && !isReplayed) throw new CommandError(IDEMPOTENT_WITH_ID);
       options.end = i + 1;
       break;
     } else throw syntaxError();
   }
+  options.policy = policy ?? 'KEEPREF';
   checkLimit(options, limitGiven, isAdd);
   return options;
+}
+
+/** Parses IDMP or IDMPAUTO at word i; returns the index of its last word. */
+function producerAt(args: Args, i: number, name: 'IDMP' | 'IDMPAUTO', options: AddOptions): number {
+  if (options.idempotent !== undefined) throw new CommandError(TWO_PRODUCERS);
+  if (args.length(i + 1) === 0) throw new CommandError(`ERR syntax error, ${name} requires a non-empty producer ID`);
+  const iidAt = name === 'IDMP' ? i + 2 : undefined;
+  if (iidAt !== undefined && args.length(iidAt) === 0) throw new CommandError(EMPTY_IID);
+  options.idempotent = { producerAt: i + 1, iidAt };
+  return iidAt ?? i + 1;
 }
 
 /** Parses MAXLEN or MINID at word i; returns the index of its last word. */
@@ -227,7 +251,7 @@ function trimReferenced(stream: Stream, options: TrimOptions): number {
     if (policy === 'DELREF') forget(groups, id);
     stream.remove(id);
   }
-  for (const group of groups) group.save();
+  for (const group of groups) group.saveReleases();
   return ids.length;
 }
 
