@@ -56,6 +56,12 @@ export const busMethod = {
   TAKES_DIRECT: 38,
   /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/coordinator/parked-writes.ts */
   TAKES_EVENTUAL: 39,
+  /** LIST or COUNT with the locked rows, for clients: repl/owner/client-lists.ts */
+  CLIENT_LIST: 44,
+  /** What became of a forwarded write: repl/outcome/outcomes.ts. Its greeting stands for CLIENT_LIST and LOST_WRITE too. */
+  OUTCOME: 45,
+  /** A write has lost to one that the asked node made during a partition: repl/coordinator/lost-writes.ts */
+  LOST_WRITE: 46,
   /** As RECALL, without waiting for journals: repl/owner/recall-message.ts */
   RECALL_HELD: 48,
   /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */

@@ -113,6 +113,7 @@ export class Bus {
   private readonly batchHandlers: (BatchHandler | undefined)[] = [];
   private readonly noticeHandlers: (NoticeHandler | undefined)[] = [];
   private readonly healthListeners = new Set<HealthListener>();
+  private readonly flushListeners: (() => void)[] = [];
   /** The node last met at each address. */
   private readonly aliases = new Map<string, NodeName>();
   /** Peers with something to write at the end of the turn. */
@@ -262,6 +263,11 @@ export class Bus {
     return () => this.healthListeners.delete(listener);
   }
 
+  /** Calls `run` right before each turn's frames are written. Notices sent in it come before that turn's batches of requests. */
+  beforeEachFlush(run: () => void): void {
+    this.flushListeners.push(run);
+  }
+
   /** Smoothed round trip in milliseconds; Infinity before the first measurement. */
   rttMs(name: NodeName): number {
     return this.peers.get(name)?.rttMs ?? Number.POSITIVE_INFINITY;
@@ -342,6 +348,7 @@ export class Bus {
   private flushAll(): void {
     if (this.isClosed) return;
     this.options.beforeFlush();
+    for (const run of this.flushListeners) run();
     this.updateCluster();
     this.tick();
     // Peers that get new output meanwhile join the end of the queue.

@@ -162,8 +162,8 @@ export interface CommandRow {
   readonly selectsDatabase?: boolean;
   /** It leaves a mark at the client's connection, so it always runs at the client's node (WATCH). */
   readonly marksClient?: boolean;
-  /** In a cluster too it reads only what this node holds. */
-  readonly isOfNode?: boolean;
+  /** It reads only the slot whose number is this word (CLUSTER COUNTKEYSINSLOT). */
+  readonly slotAt?: number;
   /** It runs only at a node that shares its rows with no other (SWAPDB). */
   readonly needsUnsharedRows?: boolean;
   /** It reads rows that its words do not name: always (MOVE), perhaps (scripts), or if they say so (SORT_RO). */

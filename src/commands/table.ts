@@ -25,7 +25,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   isForSubscribers: undefined,
   selectsDatabase: undefined,
   marksClient: undefined,
-  isOfNode: undefined,
+  slotAt: undefined,
   needsUnsharedRows: undefined,
   meetsOtherRows: undefined,
   looksAtOldValue: undefined,

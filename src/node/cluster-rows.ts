@@ -3,9 +3,9 @@
  * missed. It only puts the parts together, each in a function.
  */
 
-import { EMPTY } from '../bytes.ts';
+import { EMPTY, utf8 } from '../bytes.ts';
 import { AbleMembers } from '../cluster/able-members.ts';
-import { busMethod } from '../cluster/bus-method.ts';
+import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
 import type { Bus } from '../cluster/bus.ts';
 import type { MemberId } from '../cluster/member.ts';
@@ -19,9 +19,12 @@ import { Forwarder } from '../repl/coordinator/forward.ts';
 import { Hints } from '../repl/coordinator/hints.ts';
 import { Ledger } from '../repl/coordinator/ledger.ts';
 import { type Deliver, LevelRun } from '../repl/coordinator/level-run.ts';
+import type { LostWrites } from '../repl/coordinator/lost-writes.ts';
 import type { KeepHint } from '../repl/coordinator/missed-writes.ts';
 import { NewOwners } from '../repl/coordinator/new-owners.ts';
 import { ParkedWrites } from '../repl/coordinator/parked-writes.ts';
+import type { Outcomes } from '../repl/outcome/outcomes.ts';
+import { answerClientList } from '../repl/owner/client-lists.ts';
 import { ClusterExpiry } from '../repl/owner/cluster-expiry.ts';
 import { Owner } from '../repl/owner/owner.ts';
 import { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
@@ -35,6 +38,8 @@ import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { Server } from '../run/server-state.ts';
 import type { MemberCalls } from './cluster-calls.ts';
+import { newLostWrites } from './cluster-ledger.ts';
+import { newOutcomes } from './cluster-outcomes.ts';
 import { NodeRepair } from './cluster-repair.ts';
 import type { Identity } from './identity.ts';
 import { newRollCall } from './run-check.ts';
@@ -86,6 +91,8 @@ export class ClusterRows {
   readonly forwarder: Forwarder;
   private readonly options: ClusterRowsOptions;
   private readonly ledger = new Ledger();
+  private readonly outcomes: Outcomes;
+  private readonly lostWrites: LostWrites;
 
   constructor(options: ClusterRowsOptions) {
     this.options = options;
@@ -95,10 +102,14 @@ export class ClusterRows {
     this.rollCall = newRollCall({ ...options, owner: this.owner }, () => options.outdated());
     this.recovery = this.newRecovery();
     this.hints = this.newHints();
+    this.outcomes = newOutcomes(options);
     this.coordinator = this.newCoordinator();
+    const { coordinator, ledger, outcomes } = this;
+    this.lostWrites = newLostWrites({ ...options, coordinator, ledger, able: outcomes.members });
     this.repair = this.newRepair();
     this.parked = this.newParked();
     this.endpoint = this.newEndpoint();
+    this.serveClientLists();
     this.expiry = this.newExpiry();
     this.levelRun = this.newLevelRun();
     options.bus.onHealth((name, healthy) => {
@@ -181,6 +192,23 @@ export class ClusterRows {
     });
   }
 
+  private serveClientLists(): void {
+    this.options.calls.serve(busMethod.CLIENT_LIST, ({ message }, answer) => {
+      this.answerHere(busMethod.CLIENT_LIST, message.payload, message.epoch).then(
+        (told) => ('failed' in told ? answer(utf8(told.failed), METHOD_FAILED) : answer(told)),
+        (error: unknown) => answer(utf8(String(error)), METHOD_FAILED),
+      );
+    });
+  }
+
+  /** Answers a request about whole slots. Rejects with a `DamagedError` or an `EngineError`. */
+  private answerHere(method: number, payload: Uint8Array, epoch: number): ReturnType<OwnerEndpoint['answerSelf']> {
+    const { endpoint, owner } = this;
+    if (method !== busMethod.CLIENT_LIST) return endpoint.answerSelf(method, payload, epoch);
+    const answer = (plain: number, request: Uint8Array) => endpoint.answerSelf(plain, request, epoch);
+    return answerClientList({ owner, locked: this.options.state.locked, answer }, payload);
+  }
+
   /** Deletes shared rows past their deadlines. */
   private newExpiry(): ClusterExpiry {
     const { coordinator } = this;
@@ -228,6 +256,7 @@ export class ClusterRows {
       hlc: identity.hlc,
       actor: identity.actor,
       takesDirect: (member) => config.get('cluster-direct-changes') && direct.knows(member),
+      links: this.outcomes.links,
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),
       copies: this.copies,
@@ -277,6 +306,7 @@ export class ClusterRows {
       bus,
       owner: this.owner,
       mayCoordinate: (slot) => this.coordinator.mayCoordinate(slot),
+      outcomes: this.outcomes,
     });
   }
 
@@ -289,7 +319,10 @@ export class ClusterRows {
       store: engine,
       write: (batch) => this.owner.remembered.writeBeside(batch),
       view: keeper,
-      send: (to, request, answered) => this.coordinator.deliverHint(to, request, answered),
+      send: (to, request, answered) => {
+        const isWeak = this.hints.looseVersion(to, request.row) !== undefined;
+        this.lostWrites.deliver(to, request, isWeak, answered);
+      },
       settle: (row) => this.coordinator.bringTogether(row),
       bring: (target, hint, done) => this.repair.late.bring(target, hint, done),
     });
@@ -301,6 +334,7 @@ export class ClusterRows {
       this.repair.suspect(target, [slotOfRow(row)]);
       return true;
     }
+    if (loose === true) this.lostWrites.noteMissed(target, row, version);
     const isKept = !this.repair.isFenced(row, version) && this.hints.keep(target, row, version, rowState, loose);
     if (!isKept) this.repair.suspect(target, [slotOfRow(row)]);
     return isKept;
@@ -342,7 +376,7 @@ export class ClusterRows {
   ): void {
     const { method, payload, epoch, timeoutMs } = request;
     if (to === this.options.keeper.self) {
-      this.endpoint.answerSelf(method, payload, epoch).then(
+      this.answerHere(method, payload, epoch).then(
         (told) => answered('failed' in told ? undefined : told),
         () => answered(undefined),
       );

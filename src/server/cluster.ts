@@ -156,10 +156,10 @@ function keySlot(_view: View, args: Args): Reply {
   return slotOf(args.bytes, args.starts[2] as number, args.ends[2] as number);
 }
 
-function countKeysInSlot(_view: View, args: Args, { client, server }: ServerContext): Reply {
+function countKeysInSlot(view: View, args: Args): Reply {
   const slot = clampedIntegerOf(args, 2);
   if (slot < 0 || slot >= SLOT_COUNT) throw new CommandError('ERR Invalid slot');
-  return server.keyspace.sizeOfSlot(client.database, slot);
+  return view.sizeOfSlot(slot);
 }
 
 function* getKeysInSlot(view: View, args: Args): Sliced<Reply> {
@@ -304,10 +304,14 @@ export const clusterCommands: readonly ServerCommand[] = [
       row('myid', 2, STALE, 'The name of this node.', (_view, _args, { server }) => server.nodeId),
       row('keyslot key:s', 3, STALE, 'The slot of a key.', keySlot),
       row('links', 2, STALE, 'Connections to other nodes.', links),
-      { ...row('countkeysinslot slot:i', 3, STALE, 'The number of keys in a slot.', countKeysInSlot), isOfNode: true },
+      {
+        ...row('countkeysinslot slot:i', 3, STALE, 'The number of keys in a slot.', countKeysInSlot),
+        access: 'read',
+        slotAt: 2,
+      },
       {
         name: 'getkeysinslot',
-        isOfNode: true,
+        slotAt: 2,
         arity: 4,
         syntax: 'slot:i count:i',
         tips: ['nondeterministic_output'],

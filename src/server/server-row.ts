@@ -9,7 +9,7 @@ import { type Reply, SimpleString } from '../commands/reply.ts';
 
 export interface PlainRow extends Pick<
   ServerCommand,
-  'syntax' | 'keyFlags' | 'tips' | 'isNeverQueued' | 'isForSubscribers' | 'selectsDatabase' | 'tellsMisses' | 'isOfNode'
+  'syntax' | 'keyFlags' | 'tips' | 'isNeverQueued' | 'isForSubscribers' | 'selectsDatabase' | 'tellsMisses'
 > {
   readonly name: string;
   readonly arity: number;

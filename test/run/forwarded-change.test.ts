@@ -69,6 +69,7 @@ void test('replies of a change that waits for its owners are in memory of their 
     transactions: { whenUnlocked: () => assert.fail('there are no locks') },
     submit: () => assert.fail('a change runs once'),
     release: () => undefined,
+    postponement: () => assert.fail('no request is tracked'),
     notChosen: new NotChosen(0),
   };
   const begin = (exec: boolean, ...calls: [ReturnType<typeof call>, ...ReturnType<typeof call>[]]): ForwardedChange => {

@@ -20,6 +20,7 @@ import type { RegisterCore } from '../register/register-core.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 import { Miss } from '../rows/miss.ts';
 import type { CoordinatorOptions, CoordinatorOwner } from './coordinator-world.ts';
+import { modifiedOf } from './given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type OwnerAsks, UNSENT } from './owner-asks.ts';
 import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
@@ -28,6 +29,7 @@ import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
 const COPIER_POLL_MS = 10;
 
 type Request = AcceptRequest<Uint8Array>;
+type Ran = ReturnType<typeof runTasks> | 'later' | 'moved' | 'elsewhere';
 
 export interface ChangeRunnerOptions {
   readonly self: () => MemberId;
@@ -36,6 +38,7 @@ export interface ChangeRunnerOptions {
   readonly copies: CoordinatorOptions['copies'];
   readonly asks: OwnerAsks;
   readonly missed: MissedWrites;
+  readonly links: CoordinatorOptions['links'];
   readonly core: () => Pick<RegisterCore<Uint8Array, RowTask, undefined>, 'mayStillAsk' | 'isUnderWay' | 'isNeeded'>;
   /** Whether another owner would coordinate the slot's rows while this node lacks elements of one. */
   hasStandIn(slot: number): boolean;
@@ -66,13 +69,16 @@ export class ChangeRunner {
     return this.whole;
   }
 
-  /** Runs changes on `value`. A delta is only valid while this node's copy is still the version that it is against. */
-  run(
-    row: RowName,
-    tasks: readonly RowTask[],
-    value: Uint8Array | undefined,
-    modified: Version,
-  ): ReturnType<typeof runTasks> | 'later' | 'moved' | 'elsewhere' {
+  /** Runs changes on `value`. The caller proposes the result. */
+  run(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
+    const ran = this.runOnCopy(row, tasks, value, modified);
+    if (typeof ran === 'string') return ran;
+    this.options.links?.record({ row, ballot: modified, parent: modifiedOf(value), after: ran.value, tasks });
+    return ran;
+  }
+
+  /** A delta is only valid while this node's copy is still the version that it is against. */
+  private runOnCopy(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const { owner, copies, hasStandIn } = this.options;
     const whole = this.wholeOf(row);
     if (!isDelta(value) && !isJournalRow(row)) return runTasks(tasks, value, modified, whole);

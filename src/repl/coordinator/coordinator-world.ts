@@ -7,6 +7,7 @@ import type { Owners } from '../../cluster/owners.ts';
 import type { Env } from '../../env.ts';
 import type { RowsAhead } from '../owner/rows-ahead.ts';
 import type { Hlc } from '../register/hlc.ts';
+import type { LinkRecorder } from '../outcome/link-recorder.ts';
 import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
 import type { TransactionOutcome, TransactionRun } from '../transactions/transaction-run.ts';
@@ -98,6 +99,8 @@ export interface CoordinatorOptions {
   readonly takesDirect?: (member: MemberId) => boolean;
   /** Whether the member is known to keep the order of a series of requests; default: none is. */
   readonly takesSeries?: (member: MemberId) => boolean;
+  /** Records what this node proposes, so that the outcome of a write can be found out later. */
+  readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp'>;
   /** Keeps a write for an owner that missed it. */
   readonly keepHint?: KeepHint;
   /** The target may lack rows of the slot, and no hint will bring them. */

@@ -137,7 +137,7 @@ export class Coordinator {
   };
 
   constructor(options: CoordinatorOptions) {
-    const { env, view, owner, hlc } = options;
+    const { env, view, owner, hlc, links } = options;
     this.env = env;
     this.view = view;
     this.asks = new OwnerAsks(options, (from, asked, answer) => this.answeredChange(from, asked, answer));
@@ -185,6 +185,7 @@ export class Coordinator {
         held: (row) => owner.held(row),
         learnersOf,
         looks: (task) => task.looks === true,
+        needsNewStamp: (row, ballot, value) => links?.needsNewStamp(row, ballot, value) === true,
         transferMs: (value) => transferMs(value?.length ?? 0),
         run: (row, changes, value, ballot) => this.runner.run(row, changes, value, ballot),
       },
@@ -198,6 +199,7 @@ export class Coordinator {
       copies: this.copies,
       asks: this.asks,
       missed: this.missed,
+      links,
       core: () => this.register,
       hasStandIn: (slot) => this.hasStandIn(slot),
       loaded: (row) => this.carryOut(this.register.step({ kind: 'loaded', row }, this.nowMs())),
@@ -212,6 +214,7 @@ export class Coordinator {
       ballots: this.ballots,
       register: this.register,
       missed: this.missed,
+      links,
       giveUp,
       counts: this.counts,
       takesDirect: options.takesDirect ?? (() => false),

@@ -8,18 +8,18 @@
  *   unsent, busy, or "not now"    certainly nothing happened: the next healthy owner
  *   answered                      as it says
  *   learner reply                 as it says once this node's own copy is durable with that version (learner-reply.ts)
- *   no answer, failed             uncertain
+ *   postponed                     nothing happened: sent again (outcome/tracked-request.ts)
+ *   no answer, failed, uncertain  a read is sent again; of a tracked write the outcome is found out (outcome/); else uncertain
  * ```
  *
  * The payload is the caller's business; this file knows only the first byte of an answer: `NOT_NOW` says that the
  * change was not begun.
  *
  * Invariants:
- * - A change is sent to a second node only when it is certain that the first one has not begun it.
+ * - A change is sent to a second node only when it is certain that the first one has not made it, and never will.
  * - A forwarded change ends once, at the latest a phase and a bit after its deadline; and soon after its node was
  *   found unhealthy, so that a hanging node does not hold up clients.
  * - Forwarded changes under way are bounded.
- * - A change with a learner reply has begun, and is never sent again.
  */
 
 import { pooledCopy } from '../../bytes.ts';
@@ -30,7 +30,16 @@ import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { CoordinatorBus, CoordinatorView, RowJournals } from './coordinator-world.ts';
-import { decodeLearnerReply, encodeQuestion, type LearnerNotice, isLearnerReply, LEARNER } from './learner-reply.ts';
+import {
+  decodeLearnerReply,
+  encodeQuestion,
+  type LearnerNotice,
+  isLearnerReply,
+  LEARNER,
+  UNCERTAIN,
+} from './learner-reply.ts';
+import type { Outcomes, Tracking, WriteKind } from '../outcome/outcomes.ts';
+import { decodePostponed, encodeTracked } from '../outcome/tracked-request.ts';
 import { slotOfRow, type RowName } from '../register/owner-message.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Version } from '../register/version.ts';
@@ -59,14 +68,23 @@ const DOUBT_MS = 1_000;
 /** Added to the deadline for the round trip. */
 const WAY_MS = 100;
 
+/** The pause before a read without an answer is sent again. */
+const READ_AGAIN_MS = 10;
+
+/** Nothing has happened, unless it is `uncertain`. */
+export type ForwardFailure = 'uncertain' | 'overloaded' | 'no-quorum';
+
 /** A change on its way to the coordinator of its row. Exactly one of the methods is called, once. */
 export interface ForwardTask {
+  /** What the request is, if the forwarder is to deal with a lost answer. Without it the task fails as `uncertain` then. */
+  readonly recovery?: WriteKind | 'read' | undefined;
+  /** Of a transaction: the first row in the request. */
+  readonly firstRow?: RowName;
   /** The node's answer is payload[start, end), valid only during the call. Its first byte is not `NOT_NOW`. */
   answered(payload: Uint8Array, start: number, end: number): void;
   /** This node is the one to run it. */
   runHere(): void;
-  /** `uncertain`: it may have happened; `overloaded`: nothing happened. */
-  failed(reason: 'uncertain' | 'overloaded'): void;
+  failed(reason: ForwardFailure): void;
 }
 
 /** What it needs of this node's owner; `Owner` has it. */
@@ -92,7 +110,13 @@ class Underway implements Outgoing {
   /** For the bus: includes the round trip and one phase. */
   readonly deadlineMs: number;
   epoch = 0;
-  readonly payload: Uint8Array;
+  /** As it is sent: the request, in an envelope if it is tracked. */
+  payload: Uint8Array;
+  readonly request: Uint8Array;
+  readonly clientDeadlineMs: number;
+  tracking: Tracking | undefined = undefined;
+  /** How often the request has been postponed. */
+  postponed = 0;
   readonly row: RowName;
   readonly task: ForwardTask;
   target: MemberId;
@@ -106,7 +130,8 @@ class Underway implements Outgoing {
 
   constructor(row: RowName, payload: Uint8Array, task: ForwardTask, deadlineMs: number, target: MemberId) {
     this.row = row;
-    this.payload = payload;
+    this.payload = this.request = payload;
+    this.clientDeadlineMs = deadlineMs;
     this.task = task;
     this.deadlineMs = deadlineMs + PHASE_TIMEOUT_MS + WAY_MS;
     this.target = target;
@@ -125,6 +150,10 @@ export class Forwarder implements Asker<Underway> {
   private doubtsUntilMs = 0;
   private readonly underway: Underway[] = [];
   private timer: Timer | undefined = undefined;
+  /** Changes that are not under way, and whose outcome is being found out. */
+  private inDoubt = 0;
+  private isClosed = false;
+  readonly outcomes: Outcomes | undefined;
   /** For INFO, since the start. */
   readonly counts = { forwarded: 0, forwardedAgain: 0, forwardsForetold: 0, forwardsAsked: 0, forwardsUncertain: 0 };
 
@@ -135,7 +164,9 @@ export class Forwarder implements Asker<Underway> {
     bus: CoordinatorBus;
     owner: ForwarderOwner;
     mayCoordinate(slot: number): boolean;
+    outcomes?: Outcomes;
   }) {
+    this.outcomes = options.outcomes;
     this.env = options.env;
     this.view = options.view;
     this.bus = options.bus;
@@ -144,7 +175,7 @@ export class Forwarder implements Asker<Underway> {
   }
 
   get pending(): number {
-    return this.underway.length;
+    return this.underway.length + this.inDoubt;
   }
 
   /**
@@ -173,7 +204,7 @@ export class Forwarder implements Asker<Underway> {
 
   /** Sends a change to `target`, another node. The deadline is on the monotonic clock. */
   forward(target: MemberId, row: RowName, payload: Uint8Array, task: ForwardTask, deadlineMs: number): void {
-    if (this.underway.length >= MAX_FORWARDED) {
+    if (this.pending >= MAX_FORWARDED) {
       task.failed('overloaded');
       return;
     }
@@ -182,6 +213,8 @@ export class Forwarder implements Asker<Underway> {
   }
 
   close(): void {
+    this.isClosed = true;
+    this.outcomes?.close();
     this.timer?.cancel();
     this.timer = undefined;
     for (const each of this.underway) each.isOver = true;
@@ -194,6 +227,16 @@ export class Forwarder implements Asker<Underway> {
 
   private send(change: Underway): void {
     change.place = this.underway.push(change) - 1;
+    const { task, request } = change;
+    if (task.recovery === 'row' || task.recovery === 'transaction') {
+      change.tracking = this.outcomes?.track(
+        change.target,
+        task.firstRow ?? change.row,
+        task.recovery,
+        change.postponed,
+      );
+      change.payload = change.tracking === undefined ? request : encodeTracked(change.tracking, request);
+    }
     change.sentMs = this.nowMs();
     change.epoch = this.view.topology?.epoch ?? 0;
     this.timer ??= this.env.timers.after(LOOK_MS, this.onTimer);
@@ -208,6 +251,7 @@ export class Forwarder implements Asker<Underway> {
       last.place = change.place;
     }
     change.place = -1;
+    if (change.tracking !== undefined) this.outcomes?.release(change.tracking);
   }
 
   /** For the bus. */
@@ -220,7 +264,7 @@ export class Forwarder implements Asker<Underway> {
         return;
       }
       if (method === METHOD_ANSWERED && payload.length > 0 && payload[0] !== NOT_NOW) {
-        this.handAnswer(change, payload);
+        this.answered(change, payload);
         return;
       }
       this.remove(change);
@@ -230,6 +274,17 @@ export class Forwarder implements Asker<Underway> {
       this.remove(change);
       this.declined(change);
     } else this.giveUp(change);
+  }
+
+  private answered(change: Underway, payload: Uint8Array): void {
+    const stamp = decodePostponed(payload);
+    if (stamp !== undefined) {
+      this.remove(change);
+      this.outcomes?.postponed(change.target, stamp);
+      change.postponed++;
+      this.sendAgain(change, change.target);
+    } else if (payload[0] === UNCERTAIN[0] && change.task.recovery !== undefined) this.giveUp(change);
+    else this.handAnswer(change, payload);
   }
 
   private handAnswer(change: Underway, payload: Uint8Array, start = 0): void {
@@ -303,8 +358,43 @@ export class Forwarder implements Asker<Underway> {
   private giveUp(change: Underway): void {
     change.isOver = true;
     if (change.place >= 0) this.remove(change);
+    const { task, tracking } = change;
+    if (task.recovery === 'read') {
+      this.env.timers.after(READ_AGAIN_MS, () => {
+        if (!this.isClosed) this.sendAgain(change);
+      });
+    } else if (tracking !== undefined && this.outcomes !== undefined)
+      void this.findOutcome(change, tracking, this.outcomes);
+    else this.failAsUncertain(task);
+  }
+
+  private async findOutcome(change: Underway, tracking: Tracking, outcomes: Outcomes): Promise<void> {
+    this.inDoubt++;
+    const outcome = await outcomes.ofForwarded(tracking, change.clientDeadlineMs);
+    this.inDoubt--;
+    if (this.isClosed) return;
+    if (outcome === 'unknown') this.failAsUncertain(change.task);
+    else if (outcome === 'not-applied') this.sendAgain(change);
+    else change.task.answered(outcome.result, 0, outcome.result.length);
+  }
+
+  private failAsUncertain(task: ForwardTask): void {
     this.counts.forwardsUncertain++;
-    change.task.failed('uncertain');
+    task.failed('uncertain');
+  }
+
+  /** Sends a request that has had no effect once more. It becomes a new change, so a late answer to the old one is ignored. */
+  private sendAgain(old: Underway, target = this.coordinatorOf(slotOfRow(old.row))): void {
+    const { row, request, task, clientDeadlineMs } = old;
+    old.isOver = true;
+    if (this.nowMs() >= clientDeadlineMs) task.failed('no-quorum');
+    else if (target === this.view.self) task.runHere();
+    else {
+      const change = new Underway(row, request, task, clientDeadlineMs, target);
+      change.postponed = old.postponed;
+      this.counts.forwardedAgain++;
+      this.send(change);
+    }
   }
 
   private readonly onTimer = (): void => {

@@ -1,6 +1,6 @@
 /**
- * The ledger of discarded writes: overwrites at levels below quorum that lost to a newer version, so that nothing is
- * lost without a trace. In memory, the newest few; the counter counts them all.
+ * The ledger of discarded writes: overwrites at levels below quorum that lost to a newer version, and writes that lost to one of
+ * them after a partition (lost-writes.ts). In memory, the newest few; the counter counts them all.
  */
 
 import type { RowName } from '../register/owner-message.ts';
@@ -10,7 +10,7 @@ import { equalVersions, type Version } from '../register/version.ts';
 export const MAX_LEDGER_ENTRIES = 1_024;
 
 /** Bytes of a row's state kept with an entry, from the beginning. */
-const MAX_LEDGER_BYTES = 1_024;
+export const MAX_LEDGER_BYTES = 1_024;
 
 export interface Discarded {
   readonly row: RowName;

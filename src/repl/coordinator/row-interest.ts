@@ -21,6 +21,7 @@ import type { Owners } from '../../cluster/owners.ts';
 import type { RowTask, Whole } from './row-tasks.ts';
 import { rowType, type RowType } from '../rows/head.ts';
 import { isRowName, type RowName, slotOfRow } from '../register/owner-message.ts';
+import type { RunReceipt } from '../outcome/link-recorder.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
 import { decodeRowState } from '../owner/row-state.ts';
 import type { Version } from '../register/version.ts';
@@ -181,6 +182,10 @@ class WatchedTask implements RowTask {
     this.hasChanged = after !== state;
     if (this.hasChanged) this.type = after === undefined ? rowType.DELETED : decodeRowState(after).type;
     return after;
+  }
+
+  receipts(): readonly RunReceipt[] {
+    return this.task.receipts?.() ?? [];
   }
 
   done(outcome: ChangeOutcome<undefined>): void {

@@ -9,7 +9,10 @@
  *         the slot decide if those are short, and otherwise the highest number
  * ```
  *
- * Every row that was acknowledged at a quorum before the call, and still exists, is listed. There is no single
+ * Owners also name their locked rows (owner/client-lists.ts). If one of these transactions is over, its locks are ended, which
+ * writes what it has committed, and the owners are asked once more.
+ *
+ * Every row that was committed at a quorum before the call, and still exists, is listed. There is no single
  * snapshot: each slot and owner is read at its own moment, as SCAN and DBSIZE do not promise more.
  *
  * Invariants: one call asks each member at most once per round; rounds, rows and slots of a call are bounded.
@@ -34,9 +37,13 @@ import {
   slotRanges,
   type SlotRange,
 } from '../owner/slot-list.ts';
+import { decodeClientList, encodeClientListRequest } from '../owner/client-lists.ts';
 import { marksOf } from '../owner/flush-core.ts';
 import { EVERY_DATABASE } from '../owner/slot-marks.ts';
-import { compareVersions } from '../register/version.ts';
+import { compareVersions, versionText } from '../register/version.ts';
+import type { Locks } from '../rows/locked-rows.ts';
+import type { RowLock } from '../transactions/row-lock.ts';
+import type { Resolution } from '../transactions/row-locking.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { ReadOutcome } from './row-tasks.ts';
 
@@ -51,6 +58,28 @@ const RETRY_MS = 20;
 
 /** How long one member may take: it may have to read from disk. */
 const ROUND_TIMEOUT_MS = 5_000;
+
+/** Locks that are ended at a time. */
+const LOCKS_AT_ONCE = 256;
+
+const NO_LOCKS: Locks = new Map();
+
+/** What one member has answered for some slots. */
+interface SlotsAnswer {
+  readonly ranges: readonly SlotRange[];
+  readonly payload: Uint8Array;
+  readonly locks: Locks;
+}
+
+type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array };
+
+/** What lists need to include committed transactions. */
+export interface ListedLocks {
+  /** Whether the member knows the method CLIENT_LIST. */
+  tellsLocks(member: MemberId): Promise<boolean>;
+  /** Ends the lock, unless its transaction is still undecided. */
+  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
+}
 
 export interface AskRequest {
   readonly method: number;
@@ -87,6 +116,8 @@ export class RowLists {
   private readonly ask: AskMember;
   private readonly coordinator: Pick<Coordinator, 'read' | 'nowMs'>;
   private readonly timers: Pick<Timers, 'after'>;
+  /** Set by the layer that runs transactions. */
+  locks: ListedLocks | undefined = undefined;
 
   constructor(options: {
     view: ClusterView;
@@ -201,11 +232,50 @@ export class RowLists {
     return { highest, disputed: wanted.filter((_, i) => lowest[i] !== highest[i]) };
   }
 
+  /** The answers of a quorum for each slot, which include every transaction that was committed before the call. */
+  private async ofQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
+    const answers = await this.askQuorums(slots, requestOf);
+    if (answers === undefined) return undefined;
+    const resolution = await this.endLocks(answers);
+    if (resolution === 'failed') return undefined;
+    // Locks in the second answers belong to transactions that were undecided when the call began.
+    return resolution === 'standing' ? answers : await this.askQuorums(slots, requestOf);
+  }
+
+  /** `gone`: at least one lock was ended. `standing`: all their transactions are undecided. */
+  private async endLocks(answers: readonly SlotsAnswer[]): Promise<Resolution> {
+    const byTransaction = new Map<string, Map<RowName, RowLock>>();
+    for (const { locks } of answers) {
+      for (const [row, lock] of locks) {
+        const id = versionText(lock.id);
+        byTransaction.set(id, (byTransaction.get(id) ?? new Map<RowName, RowLock>()).set(row, lock));
+      }
+    }
+    return combined(await Promise.all([...byTransaction.values()].map((locks) => this.endLocksOfOne([...locks]))));
+  }
+
+  /** The first lock shows whether the transaction is decided. */
+  private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
+    let resolution: Resolution = 'gone';
+    for (let at = 0, count = 1; at < locks.length && resolution === 'gone'; at += count, count = LOCKS_AT_ONCE) {
+      const deadlineMs = this.coordinator.nowMs() + ROUND_TIMEOUT_MS;
+      const ending = locks.slice(at, at + count).map(([row, lock]) => this.resolve(row, lock, deadlineMs));
+      resolution = combined(await Promise.all(ending));
+    }
+    return resolution;
+  }
+
+  /** Ending a lock may be repeated, and fails for a moment when a node dies. */
+  private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+    for (;;) {
+      const resolution = (await this.locks?.resolveLock(row, lock, deadlineMs)) ?? 'standing';
+      if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
+      await this.rest(RETRY_MS);
+    }
+  }
+
   /** Asks a quorum of the owners of each slot; members that do not answer are replaced if possible. */
-  private async ofQuorums(
-    slots: readonly number[],
-    requestOf: (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array },
-  ): Promise<{ readonly ranges: readonly SlotRange[]; readonly payload: Uint8Array }[] | undefined> {
+  private async askQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
     const failed = new Set<MemberId>();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       if (round > 0) await this.rest(RETRY_MS * 2 ** (round - 1));
@@ -219,12 +289,12 @@ export class RowLists {
         [...byMember].map(async ([member, of]) => {
           const ranges = slotRanges(of);
           const request = { ...requestOf(ranges), epoch, timeoutMs: ROUND_TIMEOUT_MS };
-          const payload = await this.askOne(member, request);
-          if (payload === undefined) failed.add(member);
-          return { ranges, payload };
+          const answer = await this.askWithLocks(member, request);
+          if (answer === undefined) failed.add(member);
+          return answer && { ranges, payload: answer.payload, locks: answer.locks };
         }),
       );
-      const given = answers.flatMap(({ ranges, payload }) => (payload === undefined ? [] : [{ ranges, payload }]));
+      const given = answers.filter((answer) => answer !== undefined);
       if (given.length === answers.length) return given;
     }
     return undefined;
@@ -232,6 +302,16 @@ export class RowLists {
 
   private rest(ms: number): Promise<void> {
     return sleep(this.timers, ms);
+  }
+
+  private async askWithLocks(to: MemberId, request: AskRequest): Promise<Omit<SlotsAnswer, 'ranges'> | undefined> {
+    if ((await this.locks?.tellsLocks(to)) !== true) {
+      const payload = await this.askOne(to, request);
+      return payload && { payload, locks: NO_LOCKS };
+    }
+    const payload = encodeClientListRequest(request.method, request.payload);
+    const answer = await this.askOne(to, { ...request, method: busMethod.CLIENT_LIST, payload });
+    return answer && decodeClientList(answer);
   }
 
   private askOne(to: MemberId, request: AskRequest): Promise<Uint8Array | undefined> {
@@ -270,6 +350,11 @@ export class RowLists {
     }
     return undefined;
   }
+}
+
+function combined(resolutions: readonly Resolution[]): Resolution {
+  if (resolutions.includes('failed')) return 'failed';
+  return resolutions.includes('gone') ? 'gone' : 'standing';
 }
 
 function slotsIn({ from, end }: SlotRange): number[] {

@@ -1,6 +1,7 @@
 /** What a coordinator does with a row: changes and reads, and how several changes become one. */
 
 import type { MemberId } from '../../cluster/member.ts';
+import type { Receipted } from '../outcome/link-recorder.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
 import { isDelta } from '../owner/row-state.ts';
 import type { Version } from '../register/version.ts';
@@ -26,7 +27,7 @@ export type ElementsSent = Exclude<ElementsNeeded, 'here'>;
  * A change of one row. `nextState` may be called several times, on whatever state is found; the task keeps its reply
  * itself. `ballot` is the version of this change: that of the result, or a later one if its ballot is old.
  */
-export interface RowTask {
+export interface RowTask extends Receipted {
   readonly elements: ElementsNeeded;
   /**
    * It changes nothing and wants the state that belongs to the outcome's version, so it runs after all others in its

@@ -42,8 +42,9 @@ import { isInSystem, type OwnerAnswer, type RowName, slotOfRow } from '../regist
 import { tallyOf } from '../register/quorum.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
-import { equalVersions } from '../register/version.ts';
-import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
+import { equalVersions, type Version } from '../register/version.ts';
+import type { CoordinatorBus, CoordinatorOptions, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
+import { modifiedOf } from './given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';
 import { type DirectTask, learnersOf, type RowTask, RunOnce, type Whole } from './row-tasks.ts';
@@ -61,6 +62,7 @@ export interface TurnsOptions {
   readonly ballots: BallotCache;
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   readonly missed: Pick<MissedWrites, 'refused'>;
+  readonly links: CoordinatorOptions['links'];
   /** Nobody knows what the target has of a row of this slot. */
   readonly giveUp: (target: MemberId, slot: number) => void;
   /** For INFO. */
@@ -119,6 +121,7 @@ export class Turns implements TurnListener {
     const sent = new Sent(row, ballot, change, deadlineMs, route);
     sent.value = change.nextState(held.value, ballot, this.options.wholeOf(row));
     if (!sent.isShort || !register.reserve()) return false;
+    if (task.receipts !== undefined) this.recordLink(sent, ballot, held.value);
     sent.direct = task;
     sent.builtOn = held.version;
     owner.proposals.promise(row, ballot);
@@ -182,7 +185,8 @@ export class Turns implements TurnListener {
     if (held === undefined || !equalVersions(held.version, cached.version)) return false;
     const { ballot } = cached;
     // As in the core.
-    const modified = isOld(cached, nowMs) ? register.newBallot() : ballot;
+    const isOutdated = this.options.links?.needsNewStamp(row, ballot, held.value) === true || isOld(cached, nowMs);
+    const modified = isOutdated ? register.newBallot() : ballot;
     const next = isDelta(held.value) ? undefined : register.newBallot();
     if (modified === undefined || next === undefined || !register.reserve()) {
       ballots.put(row, cached);
@@ -191,6 +195,7 @@ export class Turns implements TurnListener {
     const sent = new Sent(row, ballot, change, deadlineMs, route);
     sent.next = next;
     sent.value = change.nextState(held.value, modified, this.options.wholeOf(row));
+    this.recordLink(sent, modified, held.value);
     const { turn, tally } = route;
     const { isShort } = sent;
     if (isShort) turn.writeRequest(sent);
@@ -202,6 +207,10 @@ export class Turns implements TurnListener {
       this.options.ask(sent, tally.members);
     }
     return true;
+  }
+
+  private recordLink({ row, value, change }: Sent, ballot: Version, before: Uint8Array | undefined): void {
+    this.options.links?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
   }
 
   /** Whether this node's own owner takes the change at once; it says so when `group` is durable. */

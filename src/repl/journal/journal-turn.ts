@@ -10,6 +10,7 @@
 import type { MemberId } from '../../cluster/member.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
 import { learnersOf, type RowTask } from '../coordinator/row-tasks.ts';
+import type { ProposedRun, RunReceipt } from '../outcome/link-recorder.ts';
 import type { RowName } from '../register/owner-message.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
 import { type Version, ZERO_VERSION } from '../register/version.ts';
@@ -79,6 +80,8 @@ export class JournalTurn implements RowTask {
   /** Of the entry that is to be in the rows when the turn is over; zero: none is. */
   version: Version = ZERO_VERSION;
   writes: Writes = NO_WRITES;
+  /** What the last run has done to each row, for the rows' lineages (outcome/link.ts). */
+  rowRuns = new Map<RowName, ProposedRun>();
   /** What a transaction that ran by itself wants to have loaded, or has thrown. */
   load: (() => Promise<void>) | undefined = undefined;
   thrown: { readonly thrown: unknown } | undefined = undefined;
@@ -110,6 +113,27 @@ export class JournalTurn implements RowTask {
     this.writer.done(this, outcome);
   }
 
+  // --- lineage -----------------------------------------------------------------------------------------------------
+
+  /** Transactions are found in the lineage of the journal's register. */
+  receipts(): readonly RunReceipt[] {
+    const receipts: RunReceipt[] = [];
+    if (!this.isProposed) return receipts;
+    for (const { run } of this.transactions) {
+      const receipt = this.isMade(run) ? run.proposedIn?.(this.writer.world.home, this.version) : undefined;
+      if (receipt !== undefined) receipts.push(receipt);
+    }
+    return receipts;
+  }
+
+  includedRuns(): readonly ProposedRun[] {
+    return this.isProposed ? [...this.rowRuns.values()] : [];
+  }
+
+  private get isProposed(): boolean {
+    return this.standing === 'ours' && !this.isTooLarge;
+  }
+
   // --- learners ----------------------------------------------------------------------------------------------------
 
   get learners(): readonly MemberId[] {
@@ -121,7 +145,7 @@ export class JournalTurn implements RowTask {
   }
 
   tellLearner(version: Version, learner: MemberId): void {
-    if (this.standing !== 'ours' || this.isTooLarge) return;
+    if (!this.isProposed) return;
     const { home } = this.writer.world;
     this.told = version;
     for (const { run } of this.transactions) {

@@ -23,6 +23,7 @@ import type { NotChosen } from '../coordinator/learner-reply.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { runTasks } from '../coordinator/row-tasks.ts';
 import { modifiedOf } from '../coordinator/given-rows.ts';
+import type { ProposedRun } from '../outcome/link-recorder.ts';
 import { isDelta, isLockedState, modifiedOfState, modifiedState } from '../owner/row-state.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
 import type { ChangeOutcome, Held } from '../register/register-world.ts';
@@ -98,6 +99,7 @@ export interface WriterWorld extends NoticeWorld {
 }
 
 const NO_CHANGES: readonly JournaledChange[] = [];
+const NO_TASKS: readonly RowTask[] = [];
 
 export class JournalWriter {
   readonly world: WriterWorld;
@@ -287,10 +289,13 @@ export class JournalWriter {
   private collect(turn: JournalTurn, ballot: Version): Writes {
     const { world } = this;
     const writes = new Map<RowName, Uint8Array | undefined>();
+    turn.rowRuns = new Map();
     for (const [row, state] of this.transactAll(turn)) {
       const before = world.held(row)?.value;
       assert(!isLockedState(before), 'a transaction in a journal changes no row that another one has locked');
-      writes.set(row, state === undefined ? undefined : stamped(state, before, ballot));
+      const after = state === undefined ? undefined : stamped(state, before, ballot);
+      writes.set(row, after);
+      turn.rowRuns.set(row, { row, ballot, parent: modifiedOf(before), after, tasks: NO_TASKS });
     }
     const byRow = new Map<RowName, JournaledChange[]>();
     for (const change of turn.changes) {
@@ -298,7 +303,7 @@ export class JournalWriter {
       if (changes === undefined) byRow.set(change.row, [change]);
       else changes.push(change);
     }
-    for (const [row, changes] of byRow) this.changeRow(row, changes, writes, ballot);
+    for (const [row, changes] of byRow) turn.rowRuns.set(row, this.changeRow(row, changes, writes, ballot));
     return writes;
   }
 
@@ -307,7 +312,7 @@ export class JournalWriter {
     changes: readonly JournaledChange[],
     writes: Map<RowName, Uint8Array | undefined>,
     ballot: Version,
-  ): void {
+  ): ProposedRun {
     const { world } = this;
     const held = world.held(row);
     if (held === undefined) throw new Miss(() => world.load(row));
@@ -321,6 +326,7 @@ export class JournalWriter {
     if (after !== before || isSettling) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
     for (const change of changes) change.version = version;
+    return { row, ballot, parent: modifiedOf(held.value), after, tasks };
   }
 
   private transactAll(turn: JournalTurn): Writes {

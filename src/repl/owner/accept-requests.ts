@@ -171,7 +171,7 @@ export class AcceptRequests {
       ? journals.prepare(slot, journal, (each) => this.options.votesOn(each, epoch))
       : journals.load(slot);
     if (hindrance === 'lacking') {
-      if (journal !== undefined) journals.refused(slot, journal, !equalVersions(state.modified, ballot));
+      if (journal !== undefined) journals.refused(slot, journal, compareVersions(state.modified, ballot) < 0);
       answer(NEED);
     } else if (hindrance === undefined) {
       if (rows.lookUp(row) !== lookup.MISS) return true;

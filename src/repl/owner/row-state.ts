@@ -232,6 +232,10 @@ export function isPlainString(bytes: Uint8Array, start: number, end: number): bo
   );
 }
 
+export function isDeletedState(state: Uint8Array): boolean {
+  return state[1] === rowType.DELETED;
+}
+
 /** Whether the row is locked by a transaction. */
 export function isLockedState(state: Uint8Array | undefined): state is Uint8Array {
   return state !== undefined && ((state[2] as number) & LOCKED) !== 0;

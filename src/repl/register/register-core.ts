@@ -414,8 +414,9 @@ export class RegisterCore<V, C, R> {
     held: Held<V>,
     nowMs: number,
   ): void {
+    const isOutdated = this.world.needsNewStamp?.(work.row, ballot, held.value) === true || isOld({ sinceMs }, nowMs);
     // Not that of the next ballot, under which the next change may be made.
-    const modified = isOld({ sinceMs }, nowMs) ? this.newBallot() : ballot;
+    const modified = isOutdated ? this.newBallot() : ballot;
     const next = this.newBallot();
     if (next === undefined || modified === undefined) {
       this.rest(work, nowMs);

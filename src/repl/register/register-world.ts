@@ -40,6 +40,8 @@ export interface RegisterWorld<V, C, R> {
    * Whether a change only reads, and wants the state of the outcome's version (`RowTask.looks`); default: none does.
    */
   looks?(change: C): boolean;
+  /** Whether a change of this state needs a newer modification version than its ballot, however young that is. */
+  needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
   /** How much longer than others a phase may take that sends this state to owners; not at all where this is left out. */
   transferMs?(value: V | undefined): number;
   /**

@@ -9,6 +9,7 @@
  * "databases"  256 × u8: physical database of each logical one
  * "counts"     see row-counts.ts
  * "expiring"   see expiring-counts.ts
+ * "locks"      see locked-rows.ts
  * "mark…"      flush marks of a slot: see slot-marks.ts
  * "cells…"     cells that no head names any more: see cell-garbage.ts
  * "fields…"    hashes whose fields have deadlines: see deadline-index.ts
@@ -23,6 +24,7 @@ import { Found, lookup, type Batch, type Store, type StoreHooks } from '../../en
 import { type FirstDue, rowDeadlines } from './deadline-index.ts';
 import { countExpiring } from './expiring-counts.ts';
 import { Head, headFlag, readHead, rowType } from './head.ts';
+import { LockedRows, LOCKS_KEY } from './locked-rows.ts';
 import { readNow } from './read-now.ts';
 import {
   databaseOfHead,
@@ -74,6 +76,7 @@ export interface RowListener {
 /** What the keyspace learns while the store replays its WALs; pass `hooks` to the store before it opens. */
 export class KeyspaceState {
   readonly counts = new RowCounts();
+  readonly locked = new LockedRows();
   readonly flushMarks = new Float64Array(256);
   /** Flush marks of slots, used in a cluster. */
   readonly slotMarks = new SlotMarks();
@@ -130,6 +133,7 @@ export class KeyspaceState {
     if (oldDeadline !== after.expiresAtMs) {
       this.counts.expiring.note(key[start + 2] as number, oldDeadline, after.expiresAtMs);
     }
+    this.locked.note(key, start, end, after);
     const { listeners } = this;
     for (let i = 0; i < listeners.length; i++) {
       const listener = listeners[i] as RowListener;
@@ -157,6 +161,7 @@ export class KeyspaceState {
   putCounts(batch: Batch): void {
     batch.put(COUNTS_KEY, this.counts.encode());
     batch.put(EXPIRING_KEY, this.counts.expiring.encode());
+    this.locked.put(batch);
   }
 
   /** Everything that is known, as the local rows from which the next start reads it. */
@@ -190,6 +195,8 @@ export class KeyspaceState {
     const databases = await readNow(store, DATABASES_KEY);
     if (databases !== undefined) this.databases.set(databases);
     await this.loadSlotMarks(store);
+    const locks = await readNow(store, LOCKS_KEY);
+    if (locks !== undefined) this.locked.load(locks);
     if (!mayTrustCounts) {
       this.counts.reset();
       return;
@@ -263,6 +270,7 @@ export class KeyspaceState {
       if (headEnd(key) !== key.length) return;
       readHead(this.head, value, 0, value.length);
       this.counts.note(databaseOfHead(key), prefix, this.head.flags);
+      this.locked.note(key, 0, key.length, this.head);
       this.replayed = copyOf(key);
     } else if (prefix === LOCAL_PREFIX) {
       if (sameKey(key, COUNTS_KEY)) this.counts.replayCounts(value);

@@ -24,6 +24,7 @@ import type { RowName } from '../register/owner-message.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
 import { isRowChanged, type RowMark } from '../rows/row.ts';
 import type { Guess } from './row-guesses.ts';
+import type { RowLock } from './row-lock.ts';
 import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
@@ -64,7 +65,25 @@ export class TransactionBatch {
       locked: (row, version) => this.versions.set(row, version),
       // Each of them can ask for it by itself.
       lacked: members.some((member) => member.lacked !== undefined) ? () => undefined : undefined,
+      mayCommit: members.some(({ mayCommit }) => mayCommit !== undefined)
+        ? (lock) => this.mayAllCommit(lock)
+        : undefined,
     };
+  }
+
+  private async mayAllCommit(lock: RowLock): Promise<boolean> {
+    const answers: Promise<boolean>[] = [];
+    for (const [i, member] of this.members.entries()) {
+      const part = this.parts[i] ?? 'next';
+      if (typeof part === 'string' || member.mayCommit === undefined) continue;
+      this.tellVersions(member, part);
+      answers.push(member.mayCommit(lock));
+    }
+    return (await Promise.all(answers)).every(Boolean);
+  }
+
+  private tellVersions(member: TransactionRun, writes: Writes): void {
+    for (const row of writes.keys()) member.locked?.(row, this.versions.get(row) ?? ZERO_VERSION);
   }
 
   private runAll(states: States, guess: Guess): Writes {
@@ -123,7 +142,7 @@ export class TransactionBatch {
     switch (outcome) {
       case 'committed':
         if (!hasRun) return part;
-        for (const row of part.keys()) member.locked?.(row, this.versions.get(row) ?? ZERO_VERSION);
+        this.tellVersions(member, part);
         return outcome;
       case 'uncertain':
         // What has written nothing may run again: it will wait for the rows.

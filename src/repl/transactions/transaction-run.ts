@@ -1,10 +1,12 @@
 /** One transaction as its client asks for it, and how it may end. */
 
 import type { MemberId } from '../../cluster/member.ts';
+import type { RunReceipt } from '../outcome/link-recorder.ts';
 import type { RowName } from '../register/owner-message.ts';
 import type { Version } from '../register/version.ts';
 import type { RowMark } from '../rows/row.ts';
 import type { Guess } from './row-guesses.ts';
+import type { RowLock } from './row-lock.ts';
 import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 
@@ -34,6 +36,15 @@ export interface TransactionRun {
    * the body has done, and `written` is the version of the rows. May be called again.
    */
   tellLearner?(version: Version, home: number, written: Version): void;
+  /**
+   * The last run of the body is proposed in the journal of the slot `home`, where its rows get the version `written`. Returns
+   * its receipt if it was forwarded (outcome/link.ts).
+   */
+  proposedIn?(home: number, written: Version): RunReceipt | undefined;
+  /** From now on it runs with locks, not in a journal. */
+  takesLocks?(): void;
+  /** Is asked before the last run of the body is committed under this lock. If it says no, the body runs again. */
+  readonly mayCommit?: ((lock: RowLock) => Promise<boolean>) | undefined;
 }
 
 /** What a body lacks: rows, or data on disk of this node's copies; `load` never rejects. */

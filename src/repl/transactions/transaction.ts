@@ -28,8 +28,8 @@
  * - What is decided was computed on states that all rows had while all were locked. Rows that were only found absent are
  *   locked too: one that appeared before the decision would have been overlooked, though its writer already had its reply.
  * - COMMITTED is proposed once for a transaction, when all its rows are locked. (A read-only one is decided too: only
- *   that proves that all were locked at one moment.) If the outcome is uncertain the client is told so, and the lane
- *   stays taken until its content is known.
+ *   that proves that all were locked at one moment.) If its outcome is uncertain, the lane is read. If that takes too
+ *   long the client is told so, and the lane stays taken until its content is known.
  * - Transactions of one node on the same rows run one after another (`row-queue.ts`). The locks of one follow the writes of
  *   the last to the rows' coordinators, so they hardly ever meet. Those that have to wait run together, as one
  *   (transaction-batch.ts); those of several nodes come to one of them (meeting-places.ts).
@@ -41,11 +41,12 @@
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../register/owner-message.ts';
+import type { ChangeOutcome } from '../register/register-world.ts';
 import { decisionRow, isSameLock, type RowLock } from './row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
 import { type LockingWorld, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
 import type { Turn } from './row-queue.ts';
-import { ABORTED, decisionAt, type Decision, type Writes } from './row-op.ts';
+import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
 import { isLockedState, lockOfState, unlockedState } from '../owner/row-state.ts';
 import { compareVersions, type Version } from '../register/version.ts';
 import { TransactionGathering } from './transaction-gathering.ts';
@@ -167,7 +168,9 @@ export class Transactions {
     this.counts.transactions++;
     const journaled = this.world.inJournal?.(transaction);
     const outcome = journaled === undefined ? 'elsewhere' : await journaled;
-    return outcome === 'elsewhere' ? await this.gathering.run(transaction) : outcome;
+    if (outcome !== 'elsewhere') return outcome;
+    transaction.takesLocks?.();
+    return await this.gathering.run(transaction);
   }
 
   /** `entered`: its turn at its rows, if it has waited for that. */
@@ -307,7 +310,10 @@ export class Transactions {
       }
       const missed = [...needed].filter((row) => !rows.has(row));
       const isWhole = !('missed' in result);
-      if (isWhole && missed.length === 0) return this.decide({ names: locked, lock, lane, leave }, result, deadlineMs);
+      if (isWhole && missed.length === 0) {
+        if (known.mayCommit !== undefined && !(await known.mayCommit(lock))) return again('aborted');
+        return this.decide({ names: locked, lock, lane, leave }, result, deadlineMs);
+      }
       if (!isWhole) ran = undefined;
       if (++rounds > MAX_ROUNDS) return giveUp('rows');
       if (rows.size + missed.length > MAX_ROWS) return giveUp('too-many');
@@ -334,18 +340,19 @@ export class Transactions {
     writes: Writes,
     deadlineMs: number,
   ): Promise<TransactionOutcome | 'aborted'> {
-    const outcome = await this.world.change(
+    const proposed = await this.world.change(
       decisionRow(lock),
       { kind: 'decide', lock, decision: { kind: 'committed', writes } },
       deadlineMs,
     );
+    const outcome = proposed.kind === 'uncertain' ? await this.decidedBy(lock, deadlineMs) : proposed;
     if (outcome.kind === 'done') {
       const result = outcome.reply;
       if (result.kind === 'decided' && result.decision.kind === 'committed') {
         const written = this.finish(names, lock, lane, result.decision);
         // The locks of the next transaction follow the writes to the rows' coordinators, and may go into the same ACCEPT.
         leave();
-        // It is committed; but lists, counts, and reads at level `one` do not look behind locks.
+        // It is committed; but reads at level `one` do not look behind locks.
         await this.awhile(written);
         return 'committed';
       }
@@ -359,6 +366,17 @@ export class Transactions {
     }
     this.inBackground(this.learn(names, lock, lane), leave);
     return 'uncertain';
+  }
+
+  /** What the lane says, after aborting the transaction if it is undecided; `uncertain` if that is not known by the deadline. */
+  async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
+    const { world } = this;
+    while (!this.isClosed && world.nowMs() < deadlineMs) {
+      const outcome = await world.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
+      if (outcome.kind === 'done') return outcome;
+      await world.sleep(FIRST_RETRY_MS);
+    }
+    return { kind: 'uncertain' };
   }
 
   /** Finds out the uncertain decision of a transaction from its lane, and ends the transaction accordingly. */

@@ -23,6 +23,7 @@ import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun, WriteTask } from '../../repl/coordinator/level-run.ts';
 import type { SessionToken } from '../../repl/coordinator/session-token.ts';
+import { type OwnRun, withRun } from '../../repl/outcome/own-runs.ts';
 import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import { deletedRowState, isDelta, isLockedState } from '../../repl/owner/row-state.ts';
@@ -41,8 +42,9 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { readInSlices } from './long-read.ts';
+import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import type { Order, OrderedCommand } from './pipeline-order.ts';
-import { DamagedCopy, errorOf, plainState, type RowHandler } from './row-handler.ts';
+import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
 const MAX_TRIES = 3;
@@ -64,6 +66,8 @@ export interface RunHost {
   deadlineMs(): number;
   /** Whether a majority of the row's owners is healthy. */
   hasMajority(row: RowName): boolean;
+  /** Whether the command is known not to write, as a script with the flag `no-writes` is. */
+  onlyReads(call: RowCommand): boolean;
   /** Counts the rows that the handler, or a long read, has looked up as hits or misses. */
   countHits(view?: View): void;
   /** A change of the client was acknowledged with this version. `isWeak`: perhaps by fewer owners than a majority. */
@@ -109,6 +113,8 @@ export class ClientCommand
   private notes: readonly Note[] = NO_NOTES;
   /** The row as the last run of the change found it, if it was locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
+  /** The runs at this node that have changed the row. */
+  private runs: OwnRun<RowResult> | undefined = undefined;
   /** How often another version was found than that of this node's copy. */
   private tries = 0;
 
@@ -345,9 +351,16 @@ export class ClientCommand
   // --- DirectTask --------------------------------------------------------------------------------------------------
 
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-    const { handler } = this.host;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
+    const after = this.runOn(state, ballot);
+    const result = { reply: this.result, notes: this.notes };
+    this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after, result });
+    return after;
+  }
+
+  private runOn(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+    const { handler } = this.host;
     if (this.isBlind) {
       this.result = OK;
       this.modified = ballot;
@@ -380,7 +393,8 @@ export class ClientCommand
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { locked } = this;
-    if (outcome.kind !== 'done') this.failed(outcome.kind);
+    if (outcome.kind === 'uncertain' && !this.isRead) void this.findOutcome();
+    else if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
       this.host.handler.publish(this.notes);
       this.acknowledge(this.modified, this.own(this.result));
@@ -391,6 +405,17 @@ export class ClientCommand
     } else {
       const again = (): void => this.change();
       this.host.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
+    }
+  }
+
+  private async findOutcome(): Promise<void> {
+    const outcome = await findOwnOutcome(this.host, this.runs, this.deadlineMs);
+    this.runs = undefined;
+    if (outcome === 'again') this.collided();
+    else if (typeof outcome === 'string') this.failed(outcome);
+    else {
+      this.host.handler.publish(outcome.result.notes);
+      this.acknowledge(outcome.modified, ownBytes(outcome.result.reply));
     }
   }
 
@@ -425,6 +450,12 @@ export class ClientCommand
   }
 
   // --- ForwardTask -------------------------------------------------------------------------------------------------
+
+  get recovery(): ForwardTask['recovery'] {
+    // A read is not sent again as a change: `failed` begins it anew.
+    if (this.isRead) return undefined;
+    return this.host.onlyReads(this) ? 'read' : 'row';
+  }
 
   runHere(): void {
     this.host.coordinator.submit(this.row, this, this.deadlineMs);

@@ -82,12 +82,13 @@ export class ClusterKeyspace {
     const { keyspace, env, cluster } = this.server;
     const { lists, reader } = this;
     // Clients of Redis Cluster ask every node if the command says so.
-    const isOfShard = command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
+    const isOfShard =
+      command.slotAt !== undefined || command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
     const covers = (): SpeaksFor | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
     const wallMs = (): number => this.server.following.expiryMs(client, command, env.clock.wallMs());
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
-    const count = (): Promise<Uint32Array> => covered(lists.counts(ALL_SLOTS, database), covers);
+    const count = (): Promise<Uint32Array> => covered(this.counts(command, args, database), covers);
     const rows = new WholeRows({ lists, reader, database, covers, count, wallMs, deadlineMs });
     const view = new View(keyspace, keyspace.store, rows);
     view.waitsForHeld = false;
@@ -95,6 +96,17 @@ export class ClusterKeyspace {
     if (view.flushes.size === 0) return reply;
     const flushed = view.flushes.size === 1 ? database : EVERY_DATABASE;
     return await this.flush(flushed, () => flushCoverageOf(client, cluster));
+  }
+
+  /** The number of rows in each slot. A command on one slot has only that one counted, after its handler has checked the number. */
+  private async counts({ slotAt }: AnyCommand, args: Args, database: number): Promise<Uint32Array | undefined> {
+    if (slotAt === undefined) return await this.lists.counts(ALL_SLOTS, database);
+    const slot = Number(args.text(slotAt));
+    const counted = await this.lists.counts({ from: slot, end: slot + 1 }, database);
+    if (counted === undefined) return undefined;
+    const counts = new Uint32Array(SLOT_COUNT);
+    counts.set(counted, slot);
+    return counts;
   }
 
   /** Runs the command's handler, again from the start after each miss. */

@@ -5,7 +5,7 @@ import type { CommandRow } from '../../commands/command.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
 /**
- * `LOCAL`: no row, or only this node's data; `ROW`: one row; `READ`: reads of several rows; `EXEC`; `KEYSPACE`: whole
+ * `LOCAL`: no row; `ROW`: one row; `READ`: reads of several rows; `EXEC`; `KEYSPACE`: whole
  * databases; `ROWS`: changes of several rows.
  */
 export const plan = { LOCAL: 0, ROW: 1, READ: 2, EXEC: 3, KEYSPACE: 4, ROWS: 5 } as const;
@@ -59,7 +59,7 @@ export function isOnDatabases(command: CommandRow): boolean {
 
 function shapeOf(command: CommandRow): Shape {
   const { access, keys } = command;
-  if (access === 'none' || command.isOfNode === true) return { keyAt: 0, otherwise: plan.LOCAL };
+  if (access === 'none') return { keyAt: 0, otherwise: plan.LOCAL };
   if (command.runs === 'queue') return { keyAt: 0, otherwise: plan.EXEC };
   if (keys === undefined) return { keyAt: 0, otherwise: plan.KEYSPACE };
   const several = access === 'read' ? plan.READ : plan.ROWS;

@@ -54,7 +54,7 @@ import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
 import { type Order, orderOf } from './pipeline-order.ts';
 import { isPipelined, PipelinedScripts } from './pipelined-scripts.ts';
-import { RowHandler } from './row-handler.ts';
+import { type RowCommand, RowHandler } from './row-handler.ts';
 import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
 import type { Server } from '../server-state.ts';
@@ -123,6 +123,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const { forwarder } = options;
     const transactions = new ClusterTransactions({ env: server.env, coordinator, forwarder, view });
     this.transactions = transactions;
+    lists.locks = transactions;
     const reader = new RowReader({ view, coordinator, levelRun: runs, transactions: transactions.protocol });
     this.reader = reader;
     this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
@@ -245,6 +246,10 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   }
 
   // --- for runs ----------------------------------------------------------------------------------------------------
+
+  onlyReads({ command, args }: RowCommand): boolean {
+    return !isWrite(command) || this.server.scripts.isReadOnlyCall(command, args);
+  }
 
   countHits(view: View = this.handler.view): void {
     countHits(this.server, view);
@@ -395,6 +400,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     return {
       ...coordinator.counts,
       ...forwarder.counts,
+      ...forwarder.outcomes?.counts,
       ...levelRun.counts,
       ...coordinator.copies?.counts,
       rowsToCopy: coordinator.copies?.lacking ?? 0,

@@ -13,9 +13,14 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, turnEnd, type Env } from '../../env.ts';
 import type { Coordinator, ReadOutcome, RowTask, Whole } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
-import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
+import type { Forwarder, ForwardFailure, ForwardTask } from '../../repl/coordinator/forward.ts';
 import { type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
+import type { ListedLocks } from '../../repl/coordinator/row-lists.ts';
+import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
+import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import type { Fence } from '../../repl/outcome/outcome-finder.ts';
+import type { OutcomeRegisters } from '../../repl/outcome/outcomes.ts';
 import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import {
@@ -56,7 +61,7 @@ export interface ClusterTransactionsOptions {
   readonly view: ClusterView;
 }
 
-export class ClusterTransactions implements TransactionWorld {
+export class ClusterTransactions implements TransactionWorld, OutcomeRegisters, ListedLocks {
   readonly protocol: Transactions;
   readonly holders: LockHolders;
   private readonly waiters: LockWaiters;
@@ -77,6 +82,7 @@ export class ClusterTransactions implements TransactionWorld {
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
     options.coordinator.lookElsewhere = this.look;
+    if (options.forwarder.outcomes !== undefined) options.forwarder.outcomes.registers = this;
     options.coordinator.endLock = (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS);
   }
 
@@ -180,6 +186,36 @@ export class ClusterTransactions implements TransactionWorld {
       if (this.forwarder.coordinatorOf(slot) === this.view.self) return slot;
     }
     return first;
+  }
+
+  get outcomes(): Forwarder['outcomes'] {
+    return this.forwarder.outcomes;
+  }
+
+  // --- OutcomeRegisters --------------------------------------------------------------------------------------------
+
+  async writeNothing(row: RowName, deadlineMs: number): Promise<Fence | undefined> {
+    const outcome = await this.change(row, LOOK_BY_REFERENCE, deadlineMs);
+    if (outcome.kind !== 'done' || outcome.reply.kind !== 'locked') return undefined;
+    return { version: outcome.version, modified: modifiedOf(outcome.reply.state) };
+  }
+
+  async decisionOf(lock: RowLock, deadlineMs: number): Promise<'committed' | 'aborted' | 'unknown'> {
+    const outcome = await this.protocol.decidedBy(lock, deadlineMs);
+    // A later transaction in the lane shows that this one is over, but not how it ended.
+    return outcome.kind === 'done' && outcome.reply.kind === 'decided' ? outcome.reply.decision.kind : 'unknown';
+  }
+
+  // --- ListedLocks -------------------------------------------------------------------------------------------------
+
+  /** The methods CLIENT_LIST and OUTCOME came with the same release, so one greeting serves for both. */
+  tellsLocks(member: MemberId): Promise<boolean> {
+    const { outcomes } = this;
+    return new Promise((told) => (outcomes === undefined ? told(false) : outcomes.members.whenKnown(member, told)));
+  }
+
+  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+    return this.protocol.resolveLock(row, lock, deadlineMs);
   }
 
   // --- for the bus -------------------------------------------------------------------------------------------------
@@ -389,7 +425,7 @@ class OpTask implements RowTask, ForwardTask {
     }
   }
 
-  failed(reason: 'uncertain' | 'overloaded'): void {
+  failed(reason: ForwardFailure): void {
     this.ended({ kind: reason });
   }
 }

@@ -8,6 +8,7 @@
 import type { RowTask } from '../../repl/coordinator/coordinator.ts';
 import type { ForwardTask } from '../../repl/coordinator/forward.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import { type OwnRun, withRun } from '../../repl/outcome/own-runs.ts';
 import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import { isDelta, isLockedState } from '../../repl/owner/row-state.ts';
@@ -23,6 +24,7 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { RunHost } from './client-command.ts';
+import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
 /**
@@ -105,6 +107,7 @@ function databaseAfter(args: QueuedCommand['args'], before: number, databases: n
 /** The change of one EXEC under way. `ended` is called once, with the replies of `calls` or an error. */
 export class ExecRun implements RowTask, ForwardTask {
   readonly elements = 'here';
+  readonly recovery: 'row' | 'read';
   private readonly host: RunHost;
   private readonly client: Client;
   private readonly plan: ExecPart;
@@ -118,12 +121,14 @@ export class ExecRun implements RowTask, ForwardTask {
   private modified: Version = ZERO_VERSION;
   /** Events of the last run. */
   private notes: readonly Note[] = NO_NOTES;
+  private runs: OwnRun<RowResult> | undefined = undefined;
 
   constructor(options: {
     host: RunHost;
     client: Client;
     plan: ExecPart;
     row: RowName;
+    onlyReads: boolean;
     deadlineMs: number;
     ended(reply: Reply): void;
   }) {
@@ -131,6 +136,7 @@ export class ExecRun implements RowTask, ForwardTask {
     this.client = options.client;
     this.plan = options.plan;
     this.row = options.row;
+    this.recovery = options.onlyReads ? 'read' : 'row';
     this.marks = this.plan.rows.get(this.row) ?? [];
     this.deadlineMs = options.deadlineMs;
     this.ended = (reply) => options.ended(reply);
@@ -165,6 +171,8 @@ export class ExecRun implements RowTask, ForwardTask {
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
     this.modified = modifiedOf(handler.state);
     this.notes = handler.notes;
+    const result = { reply: this.reply, notes: this.notes };
+    this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after: handler.state, result });
     return handler.state;
   }
 
@@ -174,13 +182,25 @@ export class ExecRun implements RowTask, ForwardTask {
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { locked } = this;
-    if (outcome.kind !== 'done') this.failed(outcome.kind);
+    if (outcome.kind === 'uncertain') void this.findOutcome();
+    else if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
       this.host.handler.publish(this.notes);
       this.succeed(this.modified, ownBytes(this.reply));
     } else {
       const again = (): void => this.start();
       this.host.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
+    }
+  }
+
+  private async findOutcome(): Promise<void> {
+    const outcome = await findOwnOutcome(this.host, this.runs, this.deadlineMs);
+    this.runs = undefined;
+    if (outcome === 'again') this.start();
+    else if (typeof outcome === 'string') this.failed(outcome);
+    else {
+      this.host.handler.publish(outcome.result.notes);
+      this.succeed(outcome.modified, ownBytes(outcome.result.reply));
     }
   }
 

@@ -7,6 +7,7 @@
  * 3  a whole transaction                       forward-several.ts
  * 4  what became of a version                  repl/coordinator/learner-reply.ts
  * 5  a read of a collection that is here       forwarded-reads.ts
+ * 6  an envelope around 1 or 3                 repl/outcome/tracked-request.ts
  * ```
  *
  * Requests that another node forwarded in one turn come as a batch, and the memory of their rows is fetched in
@@ -23,6 +24,7 @@ import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { decodeQuestion, QUESTION_FORMAT, type NotChosen, UNCERTAIN } from '../../repl/coordinator/learner-reply.ts';
+import { encodePostponed, ENVELOPE_BYTES, isTracked, readTracked } from '../../repl/outcome/tracked-request.ts';
 import { slotOfRow } from '../../repl/register/owner-message.ts';
 import { PHASE_TIMEOUT_MS } from '../../repl/register/register-limits.ts';
 import { ROW_OP_FORMAT } from '../../repl/transactions/row-op.ts';
@@ -105,7 +107,8 @@ export class ForwardServer implements ServedHost {
     const { coordinator } = this.options;
     const payload = pooledCopy(arrival.message.payload);
     for (let place = 0; place < batch.count; place++) {
-      const start = batch.start(place);
+      const first = batch.start(place);
+      const start = isTracked(payload, first, batch.end(place)) ? first + ENVELOPE_BYTES : first;
       const nameEnd = forwardedNameEnd(payload, start);
       if (nameEnd <= batch.end(place)) coordinator.expect(payload, forwardedNameStart(start), nameEnd);
     }
@@ -147,6 +150,10 @@ export class ForwardServer implements ServedHost {
     return true;
   }
 
+  postponement(): Uint8Array {
+    return encodePostponed(this.options.coordinator.newestStamp);
+  }
+
   submit(run: ForwardedChange): void {
     this.options.coordinator.submit(run.row, run, run.deadlineMs);
   }
@@ -157,17 +164,24 @@ export class ForwardServer implements ServedHost {
     if (this.free.length < MAX_FREE_RUNS && run.args.capacity <= MAX_KEPT_WORDS) this.free.push(run);
   }
 
-  /** Handles the request in payload[start, end), which does not change. */
-  private serveRequest(payload: Uint8Array, start: number, end: number, answer: Answer): void {
+  /** Handles the request in payload[first, end), which does not change. */
+  private serveRequest(payload: Uint8Array, first: number, end: number, answer: Answer): void {
     const { coordinator, isMember, levels } = this.options;
+    const tracked = isTracked(payload, first, end) ? readTracked(payload, first) : undefined;
+    const start = tracked === undefined ? first : first + ENVELOPE_BYTES;
     if (!coordinator.isReady || !isMember()) {
       answer(NOT_BEGUN);
       return;
     }
     if (this.isTooLate(payload[start] as number, answer)) return;
+    if (tracked !== undefined && this.transactions.outcomes?.links.admit(tracked.id) !== true) {
+      answer(this.postponement());
+      return;
+    }
     const run = this.free.pop() ?? new ForwardedChange(this);
     this.underway++;
     run.asked.answer = answer;
+    run.tracked = tracked;
     if (!this.decodeInto(payload, start, end, run)) {
       this.release(run);
       return;
@@ -220,7 +234,7 @@ export class ForwardServer implements ServedHost {
       return false;
     }
     if (payload[0] === SEVERAL_FORMAT) {
-      this.options.several.serve(payload, resolve, answer);
+      this.options.several.serve(payload, resolve, answer, run.tracked);
       return false;
     }
     const { isResp3, isExec, leftMs, learner, row, marks, commands } = decodeForward(payload);

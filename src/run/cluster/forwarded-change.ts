@@ -1,7 +1,10 @@
 /**
  * A change forwarded by another node, while it is under way here.
  *
- * Invariant: a run ends once, with its answer; it is then reused, so nobody may keep a reference to it.
+ * Invariants:
+ * - A run ends once, with its answer; it is then reused, so nobody may keep a reference to it.
+ * - A tracked request (repl/outcome/) changes its row only under a modification version that its envelope allows, and then
+ *   gives the row that version.
  */
 
 import { EMPTY } from '../../bytes.ts';
@@ -9,10 +12,12 @@ import type { MemberId } from '../../cluster/member.ts';
 import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
 import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import type { RunReceipt } from '../../repl/outcome/link-recorder.ts';
+import { mayRunAt, type TrackedRequest } from '../../repl/outcome/tracked-request.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
-import { isDelta, isLockedState } from '../../repl/owner/row-state.ts';
+import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../repl/owner/row-state.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
-import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../repl/register/version.ts';
 import type { RowMark } from '../../repl/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
@@ -24,6 +29,8 @@ import { areTraces } from '../scripts/script-trace.ts';
 import { ownBytes, type Reply } from '../../commands/reply.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 
+const NO_RECEIPTS: readonly RunReceipt[] = [];
+
 /** What all runs share. */
 export interface ServedHost {
   readonly handler: RowHandler;
@@ -32,6 +39,8 @@ export interface ServedHost {
   readonly standIn: Client;
   /** Versions that learners were told of and that were not chosen. */
   readonly notChosen: NotChosen;
+  /** The answer that has the origin send a tracked request again. */
+  postponement(): Uint8Array;
   /** Starts the change, or restarts it. */
   submit(run: ForwardedChange): void;
   release(run: ForwardedChange): void;
@@ -56,6 +65,7 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
   readonly args = new Args(EMPTY, 8);
   database = 0;
   exec: ServedExec | undefined = undefined;
+  tracked: TrackedRequest | undefined = undefined;
   /** The reply to the node that asked. */
   readonly asked: LearnerReply;
   private readonly host: ServedHost;
@@ -68,6 +78,12 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
   /** The reply in the making, if the last run was a long read (long-read.ts); undefined in it: it has failed. */
   private long: Promise<LongRead | undefined> | undefined = undefined;
   private mayTakeTurns = true;
+  /** The last run came after the expiry of the tracked request, and has changed nothing. */
+  private isExpired = false;
+  /** Whether any run has changed the row. */
+  private hasChanged = false;
+  /** The answer of the last run, once it was needed. */
+  private answer: Uint8Array | undefined = undefined;
 
   constructor(host: ServedHost) {
     this.host = host;
@@ -82,6 +98,9 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
     const { host, row, exec } = this;
     const { handler, standIn } = host;
     this.asked.noteRun();
+    this.answer = undefined;
+    this.isExpired = this.tracked !== undefined && !mayRunAt(this.tracked, ballot.stamp);
+    if (this.isExpired) return state;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
     standIn.protocol = this.isResp3 ? 3 : 2;
@@ -93,9 +112,25 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
         : handler.runAll(exec.calls, exec.marks, standIn, row, state, ballot);
     // Elements of a large collection belong to the engine and are valid until the turn ends.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
-    this.modified = modifiedOf(handler.state);
+    const after =
+      this.tracked === undefined || handler.state === state ? handler.state : traceable(handler.state, ballot);
+    this.hasChanged ||= after !== state;
+    this.modified = modifiedOf(after);
     this.notes = handler.notes;
-    return handler.state;
+    return after;
+  }
+
+  receipts(): readonly RunReceipt[] {
+    const { tracked } = this;
+    if (tracked === undefined || !this.hasReply) return NO_RECEIPTS;
+    return [
+      { origin: tracked.origin, id: tracked.id, answer: this.encodedAnswer(), publishes: !areTraces(this.notes) },
+    ];
+  }
+
+  /** Whether the last run has produced the reply. */
+  private get hasReply(): boolean {
+    return !this.isExpired && this.locked === undefined && this.long === undefined;
   }
 
   /** Begins a long read; undefined: it is none. Throws `Miss`. */
@@ -125,16 +160,18 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
 
   /** Publishes events now: the client gets its reply as soon as its node has the version. */
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
-    if (this.locked === undefined && this.long === undefined && areTraces(this.notes))
-      this.asked.tellLearner(version, this.encodedAnswer, home);
+    if (this.hasReply && areTraces(this.notes)) this.asked.tellLearner(version, this.encodedAnswer, home);
   }
 
   private readonly encodedAnswer = (): Uint8Array =>
-    encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply });
+    (this.answer ??= encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply }));
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { host, locked, long } = this;
-    if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
+    // A request that has changed nothing in any run can be made again.
+    if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
+    else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
+    else if (this.isExpired) this.end(host.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);
     else if (this.asked.isTold) {
       // Unless the change had to run again, its events were published when the learner was told.
@@ -174,5 +211,18 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
     this.locked = undefined;
     this.long = undefined;
     this.mayTakeTurns = true;
+    this.tracked = undefined;
+    this.isExpired = false;
+    this.hasChanged = false;
+    this.answer = undefined;
   }
+}
+
+/**
+ * Commands of consumer groups keep a stream's modification version, so that WATCH does not notice them. The lineage would not
+ * show them either, and they could be made twice.
+ */
+function traceable(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  if (state === undefined || isDeletedState(state) || equalVersions(modifiedOf(state), ballot)) return state;
+  return modifiedState(state, ballot);
 }

@@ -16,6 +16,7 @@
 import type { Answer } from '../../cluster/bus.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
+import type { ForwardFailure } from '../../repl/coordinator/forward.ts';
 import { ONE, QUORUM } from '../../repl/coordinator/level.ts';
 import { isRowName, type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
 import { readFailureText, TOO_LONG_TO_SEND } from '../../commands/errors-cluster.ts';
@@ -99,7 +100,7 @@ export class ForwardedReads {
         const task = {
           answered: (bytes: Uint8Array, start: number, end: number) => resolve(outcomeOf(bytes, start, end)),
           runHere: () => resolve(undefined),
-          failed: (kind: 'uncertain' | 'overloaded') => resolve({ kind }),
+          failed: (kind: ForwardFailure) => resolve({ kind }),
         };
         forwarder.forward(target, row, payload, task, deadlineMs);
       });

@@ -7,16 +7,14 @@
 import type { Answer } from '../../cluster/bus.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import { type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
+import type { TrackedRequest } from '../../repl/outcome/tracked-request.ts';
 import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
-import type { Writes } from '../../repl/transactions/row-op.ts';
 import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
 import type { TransactionOutcome, TransactionRun } from '../../repl/transactions/transaction-run.ts';
-import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import type { Version } from '../../repl/register/version.ts';
 import type { RowMark } from '../../repl/rows/row.ts';
 import { Args } from '../../commands/args.ts';
-import { isWrite } from '../../commands/command.ts';
 import type { AnyCommand as Command, Client, QueuedCommand } from '../client.ts';
 import type { ClusterKeyspace } from './cluster-keyspace.ts';
 import { type Beyond, NOTHING_BEYOND } from './cluster-levels.ts';
@@ -37,14 +35,12 @@ import {
   UNCERTAIN,
 } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, type ExecPart, ExecRun } from './exec-run.ts';
-import { encodeForwardAnswer, type ForwardedCommand, outcomeOf } from './forward-codec.ts';
+import { type ForwardedCommand, outcomeOf } from './forward-codec.ts';
 import {
   decodeTransaction,
   encodeTransaction,
-  encodeTransactionReply,
   isForwardable,
   isOneSlot,
-  isTellable,
   type MarkedRows,
   readTransactionReply,
   type TransactionReply,
@@ -52,14 +48,14 @@ import {
 import { isFaultText } from '../handler-faults.ts';
 import { isStandIn, standInFor } from '../no-connection.ts';
 import { TOLD } from '../observe/observer.ts';
-import { NO_NOTES } from '../pubsub/notify-events.ts';
 import { ForwardedReads } from './forwarded-reads.ts';
+import { isScript, LocalTransaction } from './local-transaction.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
 import { type Bringing, SeveralReads } from './several-reads.ts';
-import { areTraces } from '../scripts/script-trace.ts';
 import { RoamingScripts } from '../scripts/roaming-scripts.ts';
+import { ServedTransaction } from './served-transaction.ts';
 import { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../server-state.ts';
 import { keyIndexes } from '../../commands/table.ts';
@@ -81,15 +77,6 @@ type Resolve = (commands: readonly ForwardedCommand[]) => readonly RowCommand[] 
 const MAX_ROUNDS = 64;
 
 type Lacked = TransactionRun['lacked'];
-
-/** A transaction whose reply is sent to another node. */
-interface Told {
-  /** As in `ForwardedTransaction`. */
-  readonly learner: MemberId;
-  readonly asked: LearnerReply;
-  isTooLong: boolean;
-  isCommitted: boolean;
-}
 
 /** The node that runs a transaction, and one of its rows: if that node has not begun, the row's owners are tried. */
 interface Place {
@@ -229,10 +216,6 @@ export class SeveralRows {
     return Array.isArray(replies) ? (replies[0] as Reply) : replies;
   }
 
-  private noteRoaming(calls: readonly RowCommand[]): void {
-    for (const call of calls) if (isScript(call.command)) this.roaming.note(call);
-  }
-
   /** Runs a script that names one row as a change of that row; it may still turn out to need more. */
   private changeOneRow(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
     const known = this.sent.whole({ command, args, database: client.database });
@@ -289,10 +272,7 @@ export class SeveralRows {
   ): Promise<TransactionReply> {
     const { writes } = this.runs;
     // A pause of writes lets those go on that only read.
-    const { scripts } = this.server;
-    if (!calls.some(({ command, args }) => isWrite(command) && !scripts.isReadOnlyCall(command, args))) {
-      return this.transactWhereFit(client, rows, calls, deadlineMs);
-    }
+    if (this.onlyReads(calls)) return this.transactWhereFit(client, rows, calls, deadlineMs);
     writes.transactions++;
     writes.underWay++;
     try {
@@ -300,6 +280,10 @@ export class SeveralRows {
     } finally {
       writes.underWay--;
     }
+  }
+
+  private onlyReads(calls: readonly RowCommand[]): boolean {
+    return calls.every((call) => this.runs.onlyReads(call));
   }
 
   private async transactWhereFit(
@@ -357,7 +341,7 @@ export class SeveralRows {
   }
 
   private placeOf(rows: MarkedRows): Place | undefined {
-    const [row] = rows.keys() as Iterable<RowName> as [RowName];
+    const row = firstRowOf(rows);
     if (isOneSlot(rows)) return this.coordinated(row);
     const target = this.runs.transactions.placeFor(rows.keys());
     return target === undefined ? undefined : { row, target };
@@ -383,6 +367,7 @@ export class SeveralRows {
     const leftMs = deadlineMs - coordinator.nowMs();
     const learner = coordinator.journals?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
     const payload = encodeTransaction({ isResp3: client.protocol === 3, leftMs, learner, rows, commands });
+    const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
     return new Promise((resolve, reject) => {
       const failed = (reason: Failure): void =>
         resolve({ reply: new ErrorReply(failureText(reason)), written: NOTHING });
@@ -395,7 +380,13 @@ export class SeveralRows {
         try {
           const done = readTransactionReply(outcome.reply);
           const isMissing = done.written.size === 0 && this.sent.isMissing(target, done.reply);
-          if (isMissing) {
+          // A node of an earlier release calls a transaction uncertain even if it only reads.
+          const isUnread = recovery === 'read' && done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
+          if (isUnread && coordinator.nowMs() >= deadlineMs) {
+            failed('no-quorum');
+            return;
+          }
+          if (isMissing || isUnread) {
             resolve(this.transactFor(place, client, { rows, calls, deadlineMs }, lacked));
             return;
           }
@@ -409,27 +400,29 @@ export class SeveralRows {
       const runHere = (): void => {
         this.transactHere(client, rows, calls, deadlineMs).then(resolve, reject);
       };
-      forwarder.forward(target, row, payload, { answered, runHere, failed }, deadlineMs);
+      const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
+      forwarder.forward(target, row, payload, task, deadlineMs);
     });
   }
 
   /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
-  serve(payload: Uint8Array, resolve: Resolve, answer: Answer): void {
+  serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
     const { isResp3, leftMs, learner, rows, commands } = decodeTransaction(payload);
     const calls = resolve(commands);
     if (calls === undefined) throw new DamagedError('a command that this node does not know');
     const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
-    const { coordinator } = this.runs;
+    const { coordinator, forwarder } = this.runs;
+    const { outcomes } = forwarder;
     const deadlineMs = coordinator.nowMs() + leftMs;
-    const asked = new LearnerReply(coordinator.notChosen);
-    asked.answer = answer;
-    const told = { learner, asked, isTooLong: false, isCommitted: false };
+    const told = new ServedTransaction({ coordinator, outcomes, tracked, firstRow: firstRowOf(rows), learner, answer });
+    if (!told.mayRun()) {
+      told.postpone();
+      return;
+    }
     const run = async (): Promise<void> => {
       // Whoever sent only the name of a script has it.
       await this.server.scripts.exchange.bring(calls);
-      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told });
-      if (told.isTooLong) asked.end(encodeForwardAnswer(undefined));
-      else if (!asked.isTold || !told.isCommitted) asked.end(encodeTransactionReply(done));
+      told.end(await this.transactHere(standIn, rows, calls, deadlineMs, { told }));
     };
     void run();
   }
@@ -443,61 +436,24 @@ export class SeveralRows {
     rows: MarkedRows,
     calls: readonly RowCommand[],
     deadlineMs: number,
-    { told, lacked }: { told?: Told; lacked?: Lacked } = {},
+    { told, lacked }: { told?: ServedTransaction; lacked?: Lacked } = {},
   ): Promise<TransactionReply> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
-    const { handler, transactions } = this.runs;
-    let replies: readonly Reply[] = [];
-    let changed: Writes = new Map();
-    let notes = handler.notes;
-    const versions = new Map<RowName, Version>();
-    const done = (at?: Version): TransactionReply => {
-      const written = new Map<RowName, Version>();
-      for (const row of changed.keys()) written.set(row, at ?? versions.get(row) ?? ZERO_VERSION);
-      return { reply: replies, written };
-    };
-    const runOn = (wanted: typeof rows): Promise<TransactionOutcome> =>
-      transactions.protocol.run({
-        rows: wanted,
-        locked: (row, version) => versions.set(row, version),
-        deadlineMs,
-        lacked,
-        learner: told?.learner,
-        tellLearner: (version, home, written) => {
-          if (told?.isTooLong === false && areTraces(notes))
-            told.asked.tellLearner(version, () => encodeTransactionReply(done(written)), home);
-        },
-        scouts: calls.some((call) => isScript(call.command) && this.roaming.has(call)),
-        body: (states, guess) => {
-          this.runs.levels.tellPolicies(handler);
-          const ran = handler.runRows(calls, client, states, ZERO_VERSION, guess);
-          const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
-          if (isOfOthers && states.size > 0) this.noteRoaming(calls);
-          if (!('writes' in ran)) return ran;
-          ({ replies, writes: changed } = ran);
-          notes = handler.notes;
-          if (told === undefined) return changed;
-          told.isTooLong = !isTellable(replies, changed.keys());
-          if (told.isTooLong) {
-            changed = new Map();
-            notes = NO_NOTES;
-          }
-          return changed;
-        },
-      });
+    const { roaming } = this;
+    const local = new LocalTransaction({ host: this.runs, roaming, client, calls, deadlineMs, told, lacked });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
-      const ended = await runOn(rows);
+      const ended = await local.run(rows);
       // A script that walks through a list of keys would ask for one after the other.
-      return ended === 'rows' && likely.length > 0 ? runOn(new Map([...likely.map(unmarked), ...rows])) : ended;
+      return ended === 'rows' && likely.length > 0 ? local.run(new Map([...likely.map(unmarked), ...rows])) : ended;
     });
     client.wholeAnswers = undefined;
-    this.server.keyspace.changes += outcome === 'committed' ? changed.size : 0;
     switch (outcome) {
       case 'committed':
         if (told !== undefined) told.isCommitted = true;
-        this.server.notify.publish(notes);
-        return done();
+        this.server.keyspace.changes += local.last.changed.size;
+        this.server.notify.publish(local.last.notes);
+        return local.reply();
       case 'stale':
         return { reply: NULL_ARRAY, written: NOTHING };
       case 'rows':
@@ -530,7 +486,8 @@ export class SeveralRows {
         } else if (isWritten && Array.isArray(reply)) ended(this.confirmed(reply, rows.keys(), beyond, deadlineMs));
         else ended(reply);
       };
-      new ExecRun({ host: this.runs, client, plan, row: row as RowName, deadlineMs, ended: done }).start();
+      const onlyReads = this.onlyReads(calls);
+      new ExecRun({ host: this.runs, client, plan, row: row as RowName, onlyReads, deadlineMs, ended: done }).start();
     });
   }
 
@@ -562,12 +519,12 @@ export class SeveralRows {
   }
 }
 
-function unmarked(row: RowName): [RowName, readonly RowMark[]] {
-  return [row, NO_MARKS];
+function firstRowOf(rows: MarkedRows): RowName {
+  return rows.keys().next().value as RowName;
 }
 
-function isScript({ runs }: Command): boolean {
-  return runs !== undefined && runs !== 'queue';
+function unmarked(row: RowName): [RowName, readonly RowMark[]] {
+  return [row, NO_MARKS];
 }
 
 /** FCALL and FCALL_RO: only this node is known to have the functions. */

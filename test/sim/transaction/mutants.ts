@@ -152,7 +152,7 @@ export const transactionMutants = {
   runsUncertainHere: {
     why: 'a forwarded transaction whose outcome is unknown is run by the node of the client',
     file: 'run/cluster/several-rows.js',
-    find: 'forwarder.forward(target, row, payload, { answered, runHere, failed }, deadlineMs);',
+    find: 'forwarder.forward(target, row, payload, task, deadlineMs);',
     replace: 'forwarder.forward(target, row, payload, { answered, runHere, failed: runHere }, deadlineMs);',
     seed: 8,
   },

@@ -1,0 +1,44 @@
+/** Connects a node's `Outcomes` (repl/outcome/) to the bus and to its rows. */
+
+import { copyOf } from '../bytes.ts';
+import type { Bus } from '../cluster/bus.ts';
+import { busMethod } from '../cluster/bus-method.ts';
+import type { Env } from '../env.ts';
+import { Outcomes } from '../repl/outcome/outcomes.ts';
+import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
+import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
+import type { MemberCalls } from './cluster-calls.ts';
+import type { Identity } from './identity.ts';
+
+interface OutcomesParts {
+  readonly env: Env;
+  readonly bus: Bus;
+  readonly keeper: TopologyKeeper;
+  readonly calls: MemberCalls;
+  readonly identity: Identity;
+  readonly state: KeyspaceState;
+}
+
+export function newOutcomes({ env, bus, keeper, calls, identity, state }: OutcomesParts): Outcomes {
+  const method = busMethod.OUTCOME;
+  const outcomes = new Outcomes({
+    env,
+    view: keeper,
+    hlc: identity.hlc,
+    ask: (to, payload, timeoutMs) =>
+      new Promise((resolve) => {
+        calls.ask(keeper.nameOf(to), { method, payload }, (answer) => resolve(answer && copyOf(answer)), timeoutMs);
+      }),
+    tell: (to, payload) => calls.tell(keeper.nameOf(to), method, payload),
+  });
+  state.listen(outcomes.links);
+  bus.beforeEachFlush(() => outcomes.links.flush());
+  calls.serve(method, ({ message }, answer) => answer(outcomes.answer(message.payload)));
+  calls.hear(method, (payload) => outcomes.hear(payload));
+  // Members are greeted ahead of time, so that the first forwarded write is tracked too.
+  bus.onHealth((name, isHealthy) => outcomes.members.met(name, isHealthy));
+  keeper.onTopology(({ members }) => {
+    for (const { id } of members) if (keeper.isHealthy(id)) outcomes.members.knows(id);
+  });
+  return outcomes;
+}

@@ -1,0 +1,36 @@
+/**
+ * The runs of a write that this node proposes itself. If the register cannot tell what became of them, because another node
+ * has written in the meantime, their modification versions are looked for in the lineage (outcome-finder.ts).
+ */
+
+import type { RowName } from '../register/owner-message.ts';
+import { equalVersions, type Version } from '../register/version.ts';
+import { modifiedOf } from '../coordinator/given-rows.ts';
+
+/** A run that has changed something, and the runs before it. */
+export interface OwnRun<T> {
+  readonly register: RowName;
+  readonly modified: Version;
+  /** False if the run has kept the row's modification version, so that the lineage does not show it. */
+  readonly isTraceable: boolean;
+  readonly result: T;
+  readonly earlier: OwnRun<T> | undefined;
+}
+
+/** Adds a run that has made `after` of `before`. A run under the same ballot as the last one replaces it. */
+export function withRun<T>(
+  runs: OwnRun<T> | undefined,
+  run: { row: RowName; ballot: Version; before: Uint8Array | undefined; after: Uint8Array | undefined; result: T },
+): OwnRun<T> | undefined {
+  const { row, ballot, before, after, result } = run;
+  const earlier = runs !== undefined && equalVersions(runs.modified, ballot) ? runs.earlier : runs;
+  if (after === before) return earlier;
+  return { register: row, modified: ballot, isTraceable: equalVersions(modifiedOf(after), ballot), result, earlier };
+}
+
+/** The runs, the newest first. */
+export function listOfRuns<T>(runs: OwnRun<T> | undefined): OwnRun<T>[] {
+  const list: OwnRun<T>[] = [];
+  for (let run = runs; run !== undefined; run = run.earlier) list.push(run);
+  return list;
+}

@@ -1,0 +1,144 @@
+/** A transaction that runs at this node, for one of its clients or for another node: its body, and what its last run has produced. */
+
+import type { OwnRun } from '../../repl/outcome/own-runs.ts';
+import { journalRowOf, type RowName } from '../../repl/register/owner-message.ts';
+import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import type { Guess } from '../../repl/transactions/row-guesses.ts';
+import type { RowLock } from '../../repl/transactions/row-lock.ts';
+import type { States } from '../../repl/transactions/row-locking.ts';
+import type { Writes } from '../../repl/transactions/row-op.ts';
+import type { Lacking, TransactionOutcome, TransactionRun } from '../../repl/transactions/transaction-run.ts';
+import type { RunReceipt } from '../../repl/outcome/link-recorder.ts';
+import type { Reply } from '../../commands/reply.ts';
+import type { AnyCommand, Client } from '../client.ts';
+import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
+import type { RoamingScripts } from '../scripts/roaming-scripts.ts';
+import { areTraces } from '../scripts/script-trace.ts';
+import type { RunHost } from './client-command.ts';
+import { encodeTransactionReply, isTellable, type MarkedRows, type TransactionReply } from './forward-several.ts';
+import { findOwnOutcome } from './own-outcome.ts';
+import type { RowCommand } from './row-handler.ts';
+import type { ServedTransaction } from './served-transaction.ts';
+
+/** What a run of the body has produced. */
+interface Produced {
+  readonly replies: readonly Reply[];
+  readonly changed: Writes;
+  readonly notes: readonly Note[];
+}
+
+const NOTHING: Produced = { replies: [], changed: new Map(), notes: NO_NOTES };
+
+export interface LocalTransactionOptions {
+  readonly host: RunHost;
+  readonly roaming: RoamingScripts;
+  readonly client: Client;
+  readonly calls: readonly RowCommand[];
+  readonly deadlineMs: number;
+  /** Given if the reply is sent to another node. If it is too long for that, nothing is changed. */
+  readonly told: ServedTransaction | undefined;
+  readonly lacked: TransactionRun['lacked'];
+}
+
+export class LocalTransaction {
+  last = NOTHING;
+  private readonly options: LocalTransactionOptions;
+  private readonly versions = new Map<RowName, Version>();
+  /** The runs with writes that were proposed in a journal. */
+  private journaled: OwnRun<Produced> | undefined = undefined;
+  private usesLocks = false;
+  private hasWritten = false;
+
+  constructor(options: LocalTransactionOptions) {
+    this.options = options;
+  }
+
+  /** The outcome of the last run. `at`: the version of all its rows. */
+  reply(at?: Version): TransactionReply {
+    const { replies, changed } = this.last;
+    const written = new Map<RowName, Version>();
+    for (const row of changed.keys()) written.set(row, at ?? this.versions.get(row) ?? ZERO_VERSION);
+    return { reply: replies, written };
+  }
+
+  /** Runs it on these rows, and again if an uncertain attempt is found to have had no effect. */
+  async run(rows: MarkedRows): Promise<TransactionOutcome> {
+    const { host, told, deadlineMs } = this.options;
+    for (;;) {
+      const outcome = await this.attempt(rows);
+      if (outcome !== 'uncertain') return outcome;
+      // Locks have read their lane until the deadline, and the origin of a forwarded write finds the outcome itself.
+      if (this.hasWritten && (this.usesLocks || told !== undefined)) return outcome;
+      const found = await findOwnOutcome(host, this.journaled, deadlineMs);
+      if (typeof found === 'object') {
+        this.last = found.result;
+        for (const row of this.last.changed.keys()) this.versions.set(row, found.modified);
+        return 'committed';
+      }
+      if (found !== 'again') return found;
+      if (told?.asked.isTold === true) return outcome;
+    }
+  }
+
+  private attempt(rows: MarkedRows): Promise<TransactionOutcome> {
+    const { host, roaming, calls, deadlineMs, told, lacked } = this.options;
+    this.journaled = undefined;
+    this.setUsesLocks(false);
+    return host.transactions.protocol.run({
+      rows,
+      locked: (row, version) => this.versions.set(row, version),
+      deadlineMs,
+      lacked,
+      learner: told?.learner,
+      tellLearner: (version, home, written) => {
+        if (told?.hasRun === true && areTraces(this.last.notes))
+          told.asked.tellLearner(version, () => encodeTransactionReply(this.reply(written)), home);
+      },
+      proposedIn: (home, written) => this.proposedIn(home, written),
+      takesLocks: () => this.setUsesLocks(true),
+      mayCommit: told?.isTracked === true ? (lock) => this.mayCommit(told, lock) : undefined,
+      scouts: calls.some((call) => isScript(call.command) && roaming.has(call)),
+      body: (states, guess) => this.body(states, guess),
+    });
+  }
+
+  private setUsesLocks(usesLocks: boolean): void {
+    const { told } = this.options;
+    this.usesLocks = usesLocks;
+    if (told !== undefined) told.usesLocks = usesLocks;
+  }
+
+  private body(states: States, guess: Guess): Writes | Lacking {
+    const { host, roaming, client, calls, told } = this.options;
+    const { handler } = host;
+    this.last = NOTHING;
+    if (told?.mayRun() === false) return NOTHING.changed;
+    host.levels.tellPolicies(handler);
+    const ran = handler.runRows(calls, client, states, ZERO_VERSION, guess);
+    const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
+    if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
+    if (!('writes' in ran)) return ran;
+    if (told !== undefined) told.isTooLong = !isTellable(ran.replies, ran.writes.keys());
+    if (told?.isTooLong !== true) this.last = { replies: ran.replies, changed: ran.writes, notes: handler.notes };
+    this.hasWritten ||= this.last.changed.size > 0;
+    return this.last.changed;
+  }
+
+  private proposedIn(home: number, written: Version): RunReceipt | undefined {
+    const { last: result, journaled: earlier } = this;
+    if (result.changed.size > 0) {
+      this.journaled = { register: journalRowOf(home), modified: written, isTraceable: true, result, earlier };
+    }
+    return this.options.told?.receipt(() => this.reply(written));
+  }
+
+  /** A run without effects may be repeated, so its origin need not know of it. */
+  private async mayCommit(told: ServedTransaction, lock: RowLock): Promise<boolean> {
+    const { changed, notes } = this.last;
+    return (changed.size === 0 && areTraces(notes)) || (await told.mayCommit(lock, this.reply()));
+  }
+}
+
+export function isScript({ runs }: AnyCommand): boolean {
+  return runs !== undefined && runs !== 'queue';
+}

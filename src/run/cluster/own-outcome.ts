@@ -1,0 +1,28 @@
+/** What a command does when the outcome of a write that this node has proposed for it is uncertain (repl/outcome/own-runs.ts). */
+
+import type { Reply } from '../../commands/reply.ts';
+import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
+import type { Forwarder } from '../../repl/coordinator/forward.ts';
+import type { OwnRun } from '../../repl/outcome/own-runs.ts';
+import type { Note } from '../pubsub/notify-events.ts';
+
+/** What a run on one row has produced. */
+export interface RowResult {
+  readonly reply: Reply;
+  readonly notes: readonly Note[];
+}
+
+/**
+ * Returns the run that took effect. `again`: none did, and there is time for another one. `runs` is undefined if no run has
+ * changed anything, as with a command that only reads: that is never uncertain.
+ */
+export async function findOwnOutcome<T>(
+  { coordinator, forwarder }: { readonly coordinator: Coordinator; readonly forwarder: Forwarder },
+  runs: OwnRun<T> | undefined,
+  deadlineMs: number,
+): Promise<OwnRun<T> | 'again' | 'no-quorum' | 'uncertain'> {
+  const outcome = runs === undefined ? 'not-applied' : await forwarder.outcomes?.ofOwn(runs, deadlineMs);
+  if (typeof outcome === 'object') return outcome.result;
+  if (outcome !== 'not-applied') return 'uncertain';
+  return coordinator.nowMs() < deadlineMs ? 'again' : 'no-quorum';
+}

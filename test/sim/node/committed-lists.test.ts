@@ -1,0 +1,105 @@
+/** Lists and counts include a transaction that is committed, while its writes are still behind locks or in a journal's entry. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { must } from '../../../src/assert.ts';
+import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { deletedRowState, encodeRowState } from '../../../src/repl/owner/row-state.ts';
+import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
+import { rowType } from '../../../src/repl/rows/head.ts';
+import { decisionRow } from '../../../src/repl/transactions/row-lock.ts';
+import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
+import { clusterOf } from './inside-repair.ts';
+import { rowOf, transactionsOf } from './inside.ts';
+import { Stage } from './stage.ts';
+
+const NODES = [0, 1, 2] as const;
+const READY_MS = 400;
+
+const slotOf = (key: string): string => String(slotOfRow(rowOf(key)));
+
+/** Does what a transaction does up to its commit: it deletes `old`, and creates `new` and `{new}2`. Nothing applies it. */
+async function lockAndDecide(stage: Stage, isCommitted: boolean): Promise<void> {
+  assert.equal(await stage.ask(0, 'SET', 'old', 'v'), '+OK');
+  const world = transactionsOf(must(stage.machines[0]?.node, 'it serves'));
+  const lock = { id: world.newId(), slot: 7, lane: 900, deadlineMs: Math.ceil(world.wallMs() + 60_000) };
+  const change = async (row: string, op: RowOp): Promise<void> => {
+    assert.equal((await stage.loop.settle(world.change(row, op, world.nowMs() + 1_000))).kind, 'done');
+  };
+  const value = encodeRowState({
+    type: rowType.STRING,
+    expiresAtMs: 0,
+    modified: ZERO_VERSION,
+    value: Buffer.from('v'),
+  });
+  const writes = new Map([
+    [rowOf('old'), deletedRowState(ZERO_VERSION)],
+    [rowOf('new'), value],
+    [rowOf('{new}2'), value],
+  ]);
+  for (const row of writes.keys()) await change(row, { kind: 'lock', lock, marks: [], waits: false });
+  if (isCommitted) await change(decisionRow(lock), { kind: 'decide', lock, decision: { kind: 'committed', writes } });
+}
+
+const questions: readonly (readonly [readonly string[], RegExp])[] = [
+  [['DBSIZE'], /^:2$/],
+  [['KEYS', '*'], /^(?!.*old).*\$new.*\{new\}2/],
+  [['SCAN', '0', 'COUNT', '100000'], /^(?!.*old).*\$new.*\{new\}2/],
+  [['RANDOMKEY'], /new/],
+  [['KV.RANGE', '-', '+'], /^(?!.*old).*\$new.*\{new\}2/],
+  [['CLUSTER', 'COUNTKEYSINSLOT', slotOf('new')], /^:2$/],
+  [['CLUSTER', 'GETKEYSINSLOT', slotOf('new'), '10'], /\$new.*\{new\}2/],
+  [['EVAL', "return redis.call('DBSIZE')", '0'], /^:2$/],
+  [['EVAL', "return #redis.call('KEYS', '*')", '0'], /^:2$/],
+];
+
+void test('every list and count shows a committed transaction that still holds its locks', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 81 });
+  await stage.loop.advance(READY_MS);
+  for (const [i, [words, expected]] of questions.entries()) {
+    await lockAndDecide(stage, true);
+    assert.match((await stage.ask(i % NODES.length, ...words)) ?? '', expected, words.join(' '));
+    assert.equal(await stage.ask(0, 'DEL', 'old', 'new', '{new}2'), ':2');
+  }
+  assert.deepEqual(stage.violations, []);
+});
+
+void test('a count neither shows nor waits for a transaction that is undecided', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 82 });
+  await stage.loop.advance(READY_MS);
+  await lockAndDecide(stage, false);
+  for (const index of NODES) assert.equal(await stage.ask(index, 'DBSIZE'), ':1');
+});
+
+for (const ending of ['killed', 'stopped'] as const) {
+  void test(`replicas that were ${ending} still know their locks`, async () => {
+    const stage = await Stage.open({ nodes: 3, seed: 83 });
+    await stage.loop.advance(READY_MS);
+    await lockAndDecide(stage, true);
+    for (const machine of stage.machines) {
+      if (ending === 'killed') machine.end('killed');
+      else machine.stop();
+    }
+    await stage.until(() => stage.machines.every(({ isUp }) => !isUp), 'all have ended', 10);
+    for (const machine of stage.machines) machine.start();
+    await stage.settled(NODES, NODES.length);
+    await stage.loop.advance(6_000);
+    assert.equal(await stage.ask(1, 'DBSIZE'), ':2');
+  });
+}
+
+void test('DBSIZE at any node counts the last entry of a journal', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 84 });
+  await stage.loop.advance(READY_MS);
+  const journaled = (): number =>
+    clusterOf(must(stage.machines[0], 'a machine')).coordinator.journals?.metrics['journalTransactions'] ?? 0;
+  let keys = 0;
+  const write = (): Promise<unknown> => stage.ask(0, 'MSET', `k${keys++}`, 'v', `k${keys++}`, 'v');
+  for (let i = 0; i < 500 && journaled() === 0; i++) await write();
+  const before = journaled();
+  for (let i = 0; i < 10; i++) {
+    await write();
+    assert.equal(await stage.ask(1 + (i % 2), 'DBSIZE'), `:${keys}`);
+  }
+  assert.ok(journaled() >= before + 10, 'the transactions ran in a journal');
+});

@@ -1,0 +1,36 @@
+/** Wrong ways to find the outcome of a forwarded write, each with a seed of outcome-scene.ts that catches it. */
+
+import type { Patch } from './mutant-loader.ts';
+
+export const outcomeMutants = {
+  retriesWhatWasApplied: {
+    why: 'the origin sends a write again although the lineage has its receipt',
+    file: 'repl/outcome/outcome-finder.js',
+    find: 'return { result: walked.found };',
+    replace: "return 'not-applied';",
+    seed: 1,
+  },
+  believesAnyReceipt: {
+    why: 'a receipt counts although its proposal was never chosen',
+    file: 'repl/outcome/link.js',
+    find: 'for (let at = newest; at.stamp > since;) {',
+    replace:
+      'for (const { modified, receipts } of this.links.values()) { const found = match(modified, receipts); if (found !== undefined) return { found }; }\n' +
+      'for (let at = newest; at.stamp > since;) {',
+    seed: 1,
+  },
+  runsExpiredRequests: {
+    why: 'a coordinator that returns runs a write that its origin has made elsewhere in the meantime',
+    file: 'repl/outcome/tracked-request.js',
+    find: 'return id < stamp && stamp <= expiry;',
+    replace: 'return id < stamp;',
+    seed: 1,
+  },
+  commitsUnannounced: {
+    why: 'a forwarded transaction commits with locks, and its origin does not know the lane',
+    file: 'repl/transactions/transaction.js',
+    find: 'known.mayCommit !== undefined &&',
+    replace: 'false &&',
+    seed: 1,
+  },
+} as const satisfies Readonly<Record<string, Patch & { readonly why: string; readonly seed: number }>>;
