@@ -446,6 +446,10 @@ export class Engine implements Store {
     }
   }
 
+  setValueNow(name: string, value: Uint8Array): boolean {
+    return this.#closing === undefined && this.#manifest.setValueNow(name, value);
+  }
+
   async flush(): Promise<void> {
     if (this.#memtable.arena.recordCount > 0) this.#freeze(0);
     this.flushGroup();

@@ -75,7 +75,7 @@ async function beginManifest({ disk, directory }: EngineOpen, manifest: Manifest
 /** Opens manifests with a second copy (manifest/copy.ts). */
 export function openManifestOf(env: EngineOpen): (directory: string) => Promise<ManifestStore> {
   const open = env.openManifest ?? ((directory) => FileManifest.open(env.disk, directory));
-  return async (directory) => CopiedManifest.open(env.disk, directory, await open(directory));
+  return async (directory) => CopiedManifest.open(env.disk, directory, await open(directory), env.frequentValues);
 }
 
 function takeOver(

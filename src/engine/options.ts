@@ -77,6 +77,8 @@ export type EngineOpen = {
   readonly rules?: ThreadRules;
   /** Names of the values that belong to the data and so go along with a checkpoint; the others stay behind. */
   readonly copiedValues?: readonly string[];
+  /** Names of values that change often, and that a repair can do without: see manifest/copy.ts. */
+  readonly frequentValues?: readonly string[];
   /** Opens the manifest in a directory; without it, the one in plain files (manifest/file.ts). */
   readonly openManifest?: (directory: string) => ManifestStore | Promise<ManifestStore>;
   /** Called once when the disk has failed for good: nothing is acknowledged any more, the process should end. */

@@ -3,6 +3,7 @@
  */
 
 import type { DurableValues } from '../cluster/durable-values.ts';
+import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env.ts';
 import { CLOCK_CEILING, Hlc } from '../repl/register/hlc.ts';
 import { actorOf } from '../repl/register/version.ts';
@@ -23,7 +24,7 @@ export interface Identity {
 const NODE_ID_BYTES = 20;
 
 /** Loads the identity of this node, or creates it in a new directory. */
-export async function identify(env: Env, values: DurableValues): Promise<Identity> {
+export async function identify(env: Env, values: DurableValues & Pick<Engine, 'setValueNow'>): Promise<Identity> {
   const known = values.getValue('node-id');
   const id = known?.length === NODE_ID_BYTES ? known : env.random.bytes(NODE_ID_BYTES);
   if (known === undefined) await values.setValue('node-id', id);
@@ -33,6 +34,7 @@ export async function identify(env: Env, values: DurableValues): Promise<Identit
     wallMs: () => env.clock.wallMs(),
     ceiling: ceilingBefore,
     persist: (stamp) => values.setValue(CLOCK_CEILING, Buffer.from(String(stamp), 'latin1')),
+    persistNow: (stamp) => values.setValueNow(CLOCK_CEILING, Buffer.from(String(stamp), 'latin1')),
   });
   await hlc.ready;
   const nodeId = Buffer.from(id).toString('hex');

@@ -82,6 +82,7 @@ export class Node {
       directory,
       hooks: state.hooks,
       copiedValues: [CLOCK_CEILING],
+      frequentValues: [CLOCK_CEILING],
       rules: { moduleUrl: ROW_THREAD, filterState: () => rowFilterState(state, !purge.isAllowed()) },
       options: engineSettings(config),
       ...(options.openManifest === undefined ? {} : { openManifest: options.openManifest }),

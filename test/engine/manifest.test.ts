@@ -268,3 +268,23 @@ test('the shape of an LMDB file of several levels and with large values is sound
   await again.close();
   rmSync(directory, { recursive: true });
 });
+
+test('a frequent value is durable at once in LMDB, and reaches the copy when the manifest is closed', async () => {
+  const directory = temporaryDirectory();
+  const main = LmdbManifest.open(disk, directory);
+  const manifest = await CopiedManifest.open(disk, directory, main, ['clock']);
+  await manifest.commit({ added: [], removed: [], oldestWal: 1 });
+  await manifest.setValue('clock', utf8('1'));
+  const running = main.setValue('other', utf8('x'));
+  assert.equal(manifest.setValueNow('clock', utf8('2')), false, 'another change is running');
+  await running;
+  assert.equal(manifest.setValueNow('other', utf8('y')), false, 'it would be missing in the copy');
+  assert.equal(manifest.setValueNow('clock', utf8('3')), true);
+  assert.equal(readCopy(disk, directory).values.get('clock'), undefined);
+  await manifest.close();
+  assert.equal(Buffer.from(readCopy(disk, directory).values.get('clock') ?? '').toString(), '3');
+  const again = LmdbManifest.open(disk, directory);
+  assert.equal(Buffer.from(again.getValue('clock') ?? '').toString(), '3');
+  await again.close();
+  rmSync(directory, { recursive: true });
+});

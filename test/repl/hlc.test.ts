@@ -5,6 +5,7 @@ import { EngineError } from '../../src/engine/engine-error.ts';
 import {
   CEILING_STEP_MS,
   Hlc,
+  IDLE_MS,
   MAX_AHEAD_MS,
   msOfStamp,
   SHORT_STEP_MS,
@@ -279,4 +280,33 @@ test('a loop of crashes does not put the clock further and further ahead, and it
   for (let i = 0; i < (SHORT_STEP_MS / 4) * STAMPS_PER_MS; i++) clock.next();
   clock.keepAhead();
   assert.ok(persisted - short > (CEILING_STEP_MS / 2) * STAMPS_PER_MS, 'a whole step, long before they are used up');
+});
+
+test('an idle clock persists nothing, and its next stamp is on time and below a durable ceiling', () => {
+  let wall = 1_000_000;
+  let durable = 0;
+  let writes = 0;
+  const persist = (ceiling: number): void => {
+    durable = ceiling;
+    writes++;
+  };
+  const persistNow = (ceiling: number): boolean => {
+    persist(ceiling);
+    return true;
+  };
+  const clock = new Hlc({ wallMs: () => wall, ceiling: 0, persist, persistNow });
+  const pass = (ms: number): void => {
+    for (const until = wall + ms; wall < until; wall += 100) clock.keepAhead();
+  };
+  for (const use of [() => clock.next(), () => assert.ok(clock.observe(wall * STAMPS_PER_MS))]) {
+    pass(IDLE_MS + CEILING_STEP_MS);
+    const before = writes;
+    pass(10 * IDLE_MS);
+    assert.equal(writes, before);
+    use();
+    assert.equal(msOfStamp(clock.newest), wall);
+    assert.ok(clock.newest <= durable);
+    pass(2 * CEILING_STEP_MS);
+    assert.ok(durable > wall * STAMPS_PER_MS, 'it is kept ahead again');
+  }
 });

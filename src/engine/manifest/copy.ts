@@ -13,6 +13,9 @@
  * name files which are gone again; the other file of the pair is still right, and the next change overwrites the
  * wrong one.
  *
+ * The exception are *frequent* values, which a repair can do without. They reach the copy with the next other value, or when the
+ * store is closed: the copy is written as a whole, and in a cluster it holds hundreds of kilobytes.
+ *
  * When a store is opened the copy is made equal to the manifest before anything is removed; except if the manifest is
  * empty, since it may have lost its contents.
  */
@@ -32,17 +35,24 @@ export class CopiedManifest implements ManifestStore {
   readonly #main: ManifestStore;
   readonly #tables: SlotFile;
   readonly #values: SlotFile;
-  #known: Map<string, Uint8Array>;
+  readonly #frequent: readonly string[];
+  /** The copy lacks the last change of a frequent value. */
+  #isBehind = false;
   /** The change that is being made; the next one waits for it. */
   #running: Promise<void> = Promise.resolve();
   #failure: unknown;
 
   /** Takes over `main`, which is closed when this rejects. */
-  static async open(disk: Disk, directory: string, main: ManifestStore): Promise<ManifestStore> {
+  static async open(
+    disk: Disk,
+    directory: string,
+    main: ManifestStore,
+    frequent: readonly string[] = [],
+  ): Promise<ManifestStore> {
     try {
       const tables = SlotFile.open(disk, `${directory}/${TABLES.name}`, TABLES.magic);
       const values = SlotFile.open(disk, `${directory}/${VALUES.name}`, VALUES.magic);
-      const manifest = new CopiedManifest(main, tables, values);
+      const manifest = new CopiedManifest(main, { tables, values }, frequent);
       if (main.state.oldestWal !== 0) await manifest.#renew(disk, directory);
       return manifest;
     } catch (error) {
@@ -51,11 +61,15 @@ export class CopiedManifest implements ManifestStore {
     }
   }
 
-  private constructor(main: ManifestStore, tables: SlotFile, values: SlotFile) {
+  private constructor(
+    main: ManifestStore,
+    { tables, values }: Record<'tables' | 'values', SlotFile>,
+    frequent: readonly string[],
+  ) {
     this.#main = main;
     this.#tables = tables;
     this.#values = values;
-    this.#known = new Map(main.values);
+    this.#frequent = frequent;
   }
 
   get state(): ManifestState {
@@ -81,17 +95,32 @@ export class CopiedManifest implements ManifestStore {
   setValue(name: string, value: Uint8Array): Promise<void> {
     const own = value.slice();
     return this.#change(async () => {
-      const values = new Map(this.#known).set(name, own);
-      await this.#values.write(encodeValues(values));
+      const isCopied = !this.#frequent.includes(name);
+      if (isCopied) await this.#values.write(encodeValues(new Map(this.values).set(name, own)));
       await this.#main.setValue(name, own);
-      this.#values.keep();
-      this.#known = values;
+      if (isCopied) this.#values.keep();
+      this.#isBehind = !isCopied;
     });
+  }
+
+  /** Only frequent values can be set this way. */
+  setValueNow(name: string, value: Uint8Array): boolean {
+    const isSet = this.#frequent.includes(name) && this.#failure === undefined && this.#main.setValueNow(name, value);
+    this.#isBehind ||= isSet;
+    return isSet;
   }
 
   async close(): Promise<void> {
     await this.#running;
-    await this.#main.close();
+    try {
+      if (this.#isBehind && this.#failure === undefined) await this.#values.write(encodeValues(this.values));
+    } catch (error) {
+      // The next start renews the copy.
+      if (!(error instanceof DiskError)) throw error;
+    } finally {
+      this.#isBehind = false;
+      await this.#main.close();
+    }
   }
 
   /** Makes the copy equal to the manifest. */

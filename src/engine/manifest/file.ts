@@ -16,7 +16,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../../assert.ts';
 import { copyOf, utf8 } from '../../bytes.ts';
-import { DiskError, type Disk } from '../../env.ts';
+import { DiskError, type Disk, type DiskFile } from '../../env.ts';
 import {
   applyEdit,
   emptyManifestState,
@@ -48,6 +48,7 @@ export class FileManifest implements ManifestStore {
   #content: Content;
   /** The change that is being written; the next one waits for it. */
   #running: Promise<void> = Promise.resolve();
+  #pending = 0;
   #failure: unknown;
 
   static open(disk: Disk, directory: string): FileManifest {
@@ -98,49 +99,84 @@ export class FileManifest implements ManifestStore {
     return this.#change(({ state, values }) => ({ state, values: new Map(values).set(name, own) }));
   }
 
+  setValueNow(name: string, value: Uint8Array): boolean {
+    if (this.#pending > 0 || this.#failure !== undefined) return false;
+    const content = { ...this.#content, values: new Map(this.values).set(name, copyOf(value)) };
+    try {
+      const file = this.#openTemporary();
+      try {
+        file.writeSync(encodeContent(content), 0);
+        file.syncSync();
+      } finally {
+        file.close();
+      }
+      this.#publish(content);
+      return true;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      if (error.code !== 'ENOSPC') this.#failure = error;
+      return false;
+    }
+  }
+
   async close(): Promise<void> {
     await this.#running.catch(() => {});
   }
 
   #change(change: (content: Content) => Content): Promise<void> {
-    const run = this.#running.then(() => this.#write(change(this.#content)));
+    this.#pending++;
+    const run = this.#running.then(async () => {
+      try {
+        await this.#write(change(this.#content));
+      } finally {
+        this.#pending--;
+      }
+    });
     this.#running = run.catch(() => {});
     return run;
   }
 
   async #write(content: Content): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
+    try {
+      const file = this.#openTemporary();
+      try {
+        await file.write(encodeContent(content), 0);
+        await file.sync();
+      } finally {
+        file.close();
+      }
+    } catch (error) {
+      // A file that found no room and has no name yet has changed nothing.
+      if (!(error instanceof DiskError && error.code === 'ENOSPC')) this.#failure = error;
+      throw error;
+    }
+    this.#publish(content);
+  }
+
+  #openTemporary(): DiskFile {
+    const path = `${pathOf(this.#directory, this.#generation + 1)}.tmp`;
+    // One that found no room before.
+    if (this.#disk.exists(path)) this.#disk.unlink(path);
+    return this.#disk.open(path, 'create');
+  }
+
+  /** Makes the temporary file, which has this content, the next generation. */
+  #publish(content: Content): void {
     const generation = this.#generation + 1;
     const path = pathOf(this.#directory, generation);
-    let isNamed = false;
     try {
-      await this.#writeTemporary(`${path}.tmp`, encodeContent(content));
-      isNamed = true;
       this.#disk.rename(`${path}.tmp`, path);
       this.#disk.syncDirectory(this.#directory);
     } catch (error) {
-      // What is on the disk now is unknown; a later change must not be built on it. But a file that found no room and has
-      // no name yet has changed nothing.
-      const isFull = error instanceof DiskError && error.code === 'ENOSPC' && !isNamed;
-      if (!isFull) this.#failure = error;
+      // What is on the disk now is unknown; a later change must not be built on it.
+      this.#failure = error;
       throw error;
     }
     this.#generation = generation;
     this.#content = content;
     const old = pathOf(this.#directory, generation - KEPT_GENERATIONS);
     if (this.#disk.exists(old)) this.#disk.unlink(old);
-  }
-
-  async #writeTemporary(path: string, bytes: Uint8Array): Promise<void> {
-    // One that found no room before.
-    if (this.#disk.exists(path)) this.#disk.unlink(path);
-    const file = this.#disk.open(path, 'create');
-    try {
-      await file.write(bytes, 0);
-      await file.sync();
-    } finally {
-      file.close();
-    }
   }
 }
 

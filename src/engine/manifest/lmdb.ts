@@ -68,6 +68,7 @@ export class LmdbManifest implements ManifestStore {
   readonly #values: Map<string, Uint8Array>;
   /** The change that is being made; the next one waits for it. */
   #running: Promise<void> = Promise.resolve();
+  #pending = 0;
   #failure: unknown;
 
   /** Opens the manifest in `directory`, which must be there. `disk` must be the real one: LMDB goes to it by itself. */
@@ -143,6 +144,19 @@ export class LmdbManifest implements ManifestStore {
     });
   }
 
+  setValueNow(name: string, value: Uint8Array): boolean {
+    if (this.#pending > 0 || this.#failure !== undefined) return false;
+    const key = `${VALUE}${name}`;
+    try {
+      this.#database.transactionSync(() => void this.#database.putSync(key, recordOf(key, value)));
+    } catch {
+      // `setValue` tells a full disk from a failed one.
+      return false;
+    }
+    this.#values.set(name, copyOf(value));
+    return true;
+  }
+
   async close(): Promise<void> {
     await this.#running;
     await this.#database.close();
@@ -150,7 +164,8 @@ export class LmdbManifest implements ManifestStore {
 
   /** Runs one change after the other. */
   #next(change: () => Promise<void>): Promise<void> {
-    const run = this.#running.then(change);
+    this.#pending++;
+    const run = this.#running.then(change).finally(() => this.#pending--);
     this.#running = run.catch(() => {});
     return run;
   }
@@ -190,10 +205,15 @@ export class LmdbManifest implements ManifestStore {
   }
 
   #put(key: string, value: Uint8Array): Promise<boolean> {
-    const sum = new Uint8Array(4);
-    new DataView(sum.buffer).setUint32(0, checksumOf(key, value), true);
-    return this.#database.put(key, Buffer.from(concatBytes(value, sum)));
+    return this.#database.put(key, recordOf(key, value));
   }
+}
+
+/** The value with its checksum. */
+function recordOf(key: string, value: Uint8Array): Buffer {
+  const sum = new Uint8Array(4);
+  new DataView(sum.buffer).setUint32(0, checksumOf(key, value), true);
+  return Buffer.from(concatBytes(value, sum));
 }
 
 /** ENOSPC, and EDQUOT of Linux and of macOS: LMDB tells the bare number. */

@@ -58,6 +58,11 @@ export interface ManifestStore {
   getValue(name: string): Uint8Array | undefined;
   /** Sets a named value, durable once resolved; rejects as `commit` does. Requires: at most 1 MiB. */
   setValue(name: string, value: Uint8Array): Promise<void>;
+  /**
+   * Sets a named value and blocks until it is durable. Returns false if another change is running or the disk has failed; `setValue`
+   * then waits, or reports the failure.
+   */
+  setValueNow(name: string, value: Uint8Array): boolean;
   /** Waits for what is running. */
   close(): Promise<void>;
 }

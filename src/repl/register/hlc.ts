@@ -28,6 +28,12 @@ export const SHORT_STEP_MS = 250;
 const CEILING_MARGIN_MS = 1_000;
 
 /**
+ * After this long without a stamp the ceiling is no longer kept ahead, so that an idle node writes nothing. The next stamp then
+ * blocks until a ceiling is durable: without that it would lag behind the wall clock, and foreign ones would be refused.
+ */
+export const IDLE_MS = 30_000;
+
+/**
  * A foreign stamp further ahead of the wall clock than this is refused: one far-future value would win over every
  * later write of its row (the default maximum clock offset of CockroachDB and YugabyteDB).
  */
@@ -43,6 +49,11 @@ export class Hlc {
   private raising: Promise<void> | undefined = undefined;
   /** A short step is enough until stamps pass this one, or the wall clock comes near. */
   private shortUpTo = 0;
+  /** The ceiling has fallen behind since no stamps were needed. */
+  private isIdle = false;
+  /** The stamp of the wall clock when it last ceased to be idle. */
+  private woken = 0;
+  private readonly persistNow: ((ceiling: number) => boolean) | undefined;
   private readonly wallMs: () => number;
   private readonly persist: (ceiling: number) => void | Promise<void>;
   private readonly ceilingStepMs: number;
@@ -53,18 +64,21 @@ export class Hlc {
 
   /**
    * `ceiling` is the persisted one (0 on a fresh disk). `persist` makes a new ceiling durable before it returns or
-   * its promise is fulfilled; after a failure it is called again later.
+   * its promise is fulfilled; after a failure it is called again later. `persistNow` does the same at once, or returns
+   * false; without it the ceiling is kept ahead on an idle node too.
    */
   constructor(options: {
     wallMs(): number;
     ceiling: number;
     persist(ceiling: number): void | Promise<void>;
+    persistNow?: (ceiling: number) => boolean;
     ceilingStepMs?: number;
     ceilingMarginMs?: number;
     maxAheadMs?: number;
   }) {
     this.wallMs = () => options.wallMs();
     this.persist = (ceiling) => options.persist(ceiling);
+    this.persistNow = options.persistNow;
     this.ceilingStepMs = options.ceilingStepMs ?? CEILING_STEP_MS;
     this.ceilingMarginMs = options.ceilingMarginMs ?? CEILING_MARGIN_MS;
     this.maxAheadMs = options.maxAheadMs ?? MAX_AHEAD_MS;
@@ -85,6 +99,7 @@ export class Hlc {
    * nothing has changed. `wallMs`: the wall clock, if the caller has just read it.
    */
   next(wallMs = this.wallMs()): number {
+    if (this.isIdle) this.wake();
     const wall = wallMs * STAMPS_PER_MS;
     if (wall > this.ceiling) this.tryToRaise();
     const stamp = Math.max(Math.min(wall, this.ceiling - this.reserved), this.last + 1);
@@ -101,6 +116,7 @@ export class Hlc {
    * which write is the newest, one that lags behind would lose to others that were made before it.
    */
   isOnTime(): boolean {
+    if (this.isIdle) this.wake();
     const isOnTime = this.wallMs() * STAMPS_PER_MS <= Math.max(this.ceiling - this.reserved, this.last);
     if (!isOnTime) this.tryToRaise();
     return isOnTime;
@@ -115,6 +131,7 @@ export class Hlc {
     if (stamp <= this.last) return true;
     if (stamp > this.nearEnough) this.nearEnough = (this.wallMs() + this.maxAheadMs) * STAMPS_PER_MS;
     if (stamp > this.nearEnough) return false;
+    if (this.isIdle) this.wake();
     // Foreign stamps do not use up all that is reserved for this node's.
     if (stamp > this.ceiling - this.reserved / 4) this.tryToRaise(stamp);
     if (stamp > this.ceiling - this.reserved / 4) return false;
@@ -146,7 +163,19 @@ export class Hlc {
     // The wall clock may have been set back.
     this.nearEnough = 0;
     const wall = Math.max(this.last < this.shortUpTo ? 0 : this.last, this.wallMs() * STAMPS_PER_MS);
-    if (wall + this.ceilingMarginMs * STAMPS_PER_MS > this.ceiling) this.tryToRaise();
+    if (wall + this.ceilingMarginMs * STAMPS_PER_MS <= this.ceiling || this.raising !== undefined) return;
+    this.isIdle = this.persistNow !== undefined && wall - Math.max(this.last, this.woken) > IDLE_MS * STAMPS_PER_MS;
+    if (!this.isIdle) this.tryToRaise();
+  }
+
+  /** If the ceiling cannot be persisted at once, the callers go on as they do when the disk is slow. */
+  private wake(): void {
+    this.isIdle = false;
+    this.woken = Math.max(this.last, this.wallMs() * STAMPS_PER_MS);
+    const ceiling = this.woken + this.ceilingStepMs * STAMPS_PER_MS;
+    if (ceiling <= this.ceiling) return;
+    if (this.persistNow?.(ceiling) === true) this.ceiling = ceiling;
+    else this.tryToRaise();
   }
 
   private tryToRaise(above = 0): void {

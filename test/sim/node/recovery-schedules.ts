@@ -30,11 +30,11 @@ function upTo(random: Prng, ms: number): number {
   return random.below(ms * 8) / 8;
 }
 
-function machineAt(stage: Stage, index: number): Machine {
+export function machineAt(stage: Stage, index: number): Machine {
   return must(stage.machines[index], 'a machine');
 }
 
-async function restart(stage: Stage, indices: readonly number[]): Promise<void> {
+export async function restart(stage: Stage, indices: readonly number[]): Promise<void> {
   for (const index of indices) machineAt(stage, index).start();
   await stage.until(() => indices.every((index) => machineAt(stage, index).node !== undefined), 'they serve', 1);
 }
@@ -48,7 +48,7 @@ function cutPower(stage: Stage, index: number, keepsAll: boolean): void {
 }
 
 /** Repeats a command until the reply is no error. Returns the last reply. */
-async function insist(stage: Stage, index: number, ...words: string[]): Promise<string> {
+export async function insist(stage: Stage, index: number, ...words: string[]): Promise<string> {
   const untilUs = stage.loop.nowUs + SERVES_WITHIN_MS * 1000;
   for (;;) {
     const reply = (await stage.ask(index, ...words)) ?? '-no answer';
