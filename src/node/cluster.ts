@@ -14,6 +14,7 @@ import type { ExpectedRows } from '../repl/rows/expected-rows.ts';
 import type { ClusterHost } from '../run/cluster/cluster-host.ts';
 import { ClusterFacade } from '../run/cluster/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
+import { SharedFollowing } from '../run/cluster/shared-following.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { ForwardServer } from '../run/cluster/forward-server.ts';
 import { answerCursor, askForCursor } from '../run/cluster/scan-cursors.ts';
@@ -77,6 +78,7 @@ export class NodeCluster {
   private readonly options: NodeClusterOptions;
   private readonly calls: MemberCalls;
   private readonly news: ChangeNews;
+  private readonly following: SharedFollowing;
   private readonly forwardServer: ForwardServer;
   private readonly log: ClusterLog;
   private readonly seeds: readonly string[];
@@ -199,6 +201,13 @@ export class NodeCluster {
     this.forwardServer = run.forwardServer;
     this.transactions = run.transactions;
     this.log = new ClusterLog({ env, membership, keeper, rowsToCopy: () => this.rows.repair.rowsToCopy });
+    server.following.claims = this.following = new SharedFollowing({
+      run,
+      view: keeper,
+      values: engine,
+      ask: (name, payload, answered, timeoutMs) =>
+        this.calls.ask(name, { method: busMethod.REREAD, payload }, answered, timeoutMs),
+    });
     this.connect(run);
     this.listenTo(run);
   }
@@ -318,6 +327,7 @@ export class NodeCluster {
     this.rows.recovery.close();
     this.rows.rollCall.close();
     this.reach.close();
+    this.following.close();
     this.topology.joining.close();
     this.log.close();
     this.membership.close();
@@ -396,7 +406,10 @@ export class NodeCluster {
     this.calls.serve(busMethod.CURSOR, ({ message }, answer) => {
       answer(answerCursor(this.options.server.scanTokens, message.payload));
     });
-    this.calls.serve(busMethod.REREAD, (_arrival, answer) => void systemRows.reread().then(() => answer(EMPTY)));
+    this.calls.serve(busMethod.REREAD, ({ message }, answer) => {
+      if (message.payload.length > 0) this.following.serve(message.payload, answer);
+      else void systemRows.reread().then(() => answer(EMPTY));
+    });
     this.calls.serve(busMethod.REACH, this.reach.serve);
     this.calls.hear(busMethod.PUBLISH, (payload) => this.options.server.pubsub.arrived(payload));
     this.endpoint.serve(bus);

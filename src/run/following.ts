@@ -14,11 +14,35 @@ export const READ_ONLY = "READONLY You can't write against a read only replica."
 /** An expiry clock at which no deadline has passed. */
 const NEVER = 0;
 
+/** The member of a cluster that follows a source. */
+export interface FollowingMember {
+  /** Its identity. */
+  readonly name: string;
+  /** Where clients reach it. */
+  readonly address: string;
+  /** It is loading a copy, so the cluster has only a part of the data. */
+  readonly isPartial: boolean;
+}
+
+/** Records for the whole cluster which member follows (cluster/shared-following.ts). All reject without a quorum. */
+export interface FollowClaims {
+  /** Names this node. Rejects if another reachable member follows or, with `needsAll`, if some member was not told. */
+  claim(needsAll: boolean): Promise<void>;
+  /** Records whether the copy is partial. Returns false if this node is no longer named. */
+  renew(copy: { readonly isPartial: boolean }): Promise<boolean>;
+  /** Names this node in place of a member that is down. Returns whether that member was loading a copy. */
+  takeOver(): Promise<boolean>;
+  /** Names no member, if this node is named. */
+  release(): Promise<void>;
+}
+
 export class Following {
   /** The data follows a source, through any node. */
   isOn = false;
-  /** The client address of the other member that follows a source; undefined if there is none. */
-  otherNode: string | undefined = undefined;
+  /** In a cluster, the member that follows; it may be this node. */
+  member: FollowingMember | undefined = undefined;
+  /** Set if a cluster is configured. */
+  claims: FollowClaims | undefined = undefined;
   private isHere = false;
   private readonly onBegin: () => void;
 
@@ -31,8 +55,8 @@ export class Following {
     this.update();
   }
 
-  setOtherNode(address: string | undefined): void {
-    this.otherNode = address;
+  setMember(member: FollowingMember | undefined): void {
+    this.member = member;
     this.update();
   }
 
@@ -47,7 +71,7 @@ export class Following {
 
   private update(): void {
     const wasOn = this.isOn;
-    this.isOn = this.isHere || this.otherNode !== undefined;
+    this.isOn = this.isHere || this.member !== undefined;
     if (this.isOn && !wasOn) this.onBegin();
   }
 }

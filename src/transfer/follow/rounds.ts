@@ -1,137 +1,100 @@
 /**
- * Follows a server that does not let itself be replicated, as managed services do: in rounds its keys are read by SCAN
- * and DUMP, what differs is written here, and what is gone there is deleted here. So this node is behind by up to a
- * round, and shows no single moment.
+ * Follows a source that refuses PSYNC, as managed services do. Each round lists the keys of every master with SCAN, reads
+ * them with DUMP, writes what differs, and deletes what is gone. So this node lags by up to a round, and does not show a
+ * single moment of the source.
  */
 
-import { sleep, messageOf } from '../../env.ts';
-import { COMMON } from '../../rdb/format.ts';
-import { restoreValue } from '../../rdb/payload.ts';
-import { valueText } from '../../rdb/value-text.ts';
-import { outcomeOf, wordsOf } from '../command-stream.ts';
-import { EVERYTHING } from '../file-import.ts';
-import { LocalStream } from '../local-stream.ts';
-import { databasesOf, forEachKey, keysOf, readKeys, remoteLibraries, type RemoteKey } from '../remote-keys.ts';
-import { RemoteServer, type ServerAddress } from '../remote-server.ts';
-import { RowCommands } from '../row-commands.ts';
-import { rowsOf } from '../row-parts.ts';
-import type { FollowWorld } from './follow-world.ts';
+import { equalBytes } from '../../bytes.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { formatHostPort } from '../../config/cluster-options.ts';
+import { RemoteError, type RemoteReply } from '../remote-server.ts';
+import type { FollowDeps, LocalCopy } from './follow-deps.ts';
+import { KeyCopier } from './key-copier.ts';
+import type { Endpoint, SourceConnections } from './source-connections.ts';
+import type { ClusterShard } from './source-shards.ts';
 
-const PAUSE_MS = 1_000;
+const KEYS_AT_ONCE = 500;
 
 export class RoundsFollower {
-  readonly address: ServerAddress;
-  /** Complete rounds, and how long the last one took. */
+  /** The number of complete rounds, and how long the last one took. */
   rounds = 0;
   lastSeconds = 0;
+  /** Keys that the present round has read, or the last one. */
   keys = 0;
-  failure: string | undefined = undefined;
-  private readonly world: FollowWorld;
-  private isStopped = false;
-  private running: Promise<void> = Promise.resolve();
+  /** The servers that the last round read. */
+  sources: readonly Endpoint[] = [];
+  private readonly deps: FollowDeps;
+  private readonly connections: SourceConnections;
+  private readonly copy: LocalCopy;
+  private readonly copier: KeyCopier;
+  private isCleared = false;
+  /** The payload of FUNCTION DUMP that was restored last. */
+  private functions: Uint8Array | undefined = undefined;
 
-  constructor(world: FollowWorld, address: ServerAddress) {
-    this.world = world;
-    this.address = address;
+  constructor(deps: FollowDeps, connections: SourceConnections, copy: LocalCopy) {
+    this.deps = deps;
+    this.connections = connections;
+    this.copy = copy;
+    this.copier = new KeyCopier(deps, connections);
   }
 
-  start(): void {
-    this.running = this.run();
-  }
-
-  /** Ends with the round that is under way. */
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await this.running;
-  }
-
-  private async run(): Promise<void> {
-    const { env } = this.world.server;
-    while (!this.isStopped) {
-      const startMs = this.world.nowMs();
-      try {
-        const source = await RemoteServer.connect(env.network, this.address);
-        try {
-          await this.round(source);
-        } finally {
-          source.close();
-        }
-        this.rounds++;
-        this.lastSeconds = (this.world.nowMs() - startMs) / 1000;
-        this.failure = undefined;
-      } catch (error) {
-        const reason = messageOf(error);
-        if (reason !== this.failure)
-          env.log.warn('a round over the keys of the source has failed; the next one begins', { reason });
-        this.failure = reason;
-      }
-      await sleep(env.timers, PAUSE_MS);
-    }
-  }
-
-  private async round(source: RemoteServer): Promise<void> {
-    const { server, dispatcher } = this.world;
-    const { env } = server;
-    const stream = new LocalStream(server, dispatcher);
-    stream.client.isSource = true;
-    const options = { replaces: true, isOfSource: true, tell: (what: string) => env.log.warn(what) };
-    const sink = new RowCommands({ stream, env, options, format: () => COMMON });
-    for (const code of await remoteLibraries(source)) await sink.library(code);
-    const databases = new Set(await databasesOf(source));
+  /** Runs one round. Rejects if it fails. */
+  async round(): Promise<void> {
+    const { connections, copier } = this;
+    const startMs = this.deps.nowMs();
+    const masters = await connections.masters(this.sources);
+    const sources = (this.sources = masters.length === 0 ? [connections.seed] : masters);
+    copier.source.setMasters(masters);
+    const databases: number[][] = [];
+    for (const source of sources) databases.push(await this.databasesOf(source));
+    if (!this.copy.isComplete && !this.isCleared) await this.copy.clear();
+    this.isCleared = true;
+    await this.copyFunctions(sources[0] as Endpoint);
     this.keys = 0;
-    for (let database = 0; database < server.config.get('databases'); database++) {
-      if (databases.has(database)) {
-        await source.call('SELECT', String(database));
-        for await (const keys of keysOf(source, EVERYTHING)) await this.copy(source, stream, sink, database, keys);
-      } else if (server.keyspace.size(server.keyspace.physicalDatabase(database)) === 0) continue;
-      await this.deleteOthers(source, stream, database, databases.has(database));
+    for (const [i, source] of sources.entries()) {
+      for (const database of databases[i] ?? []) await this.copyDatabase(source, database);
     }
-    await sink.drain();
+    for await (const { database, keys } of copier.localKeys()) await copier.removeMissing(database, keys);
+    // A key that moved to a master which had been listed already was missed, so such a round does not count.
+    if (masters.length > 0 && !isSameLayout(masters, await connections.masters(sources))) return;
+    await this.copy.complete();
+    this.rounds++;
+    this.lastSeconds = (this.deps.nowMs() - startMs) / 1000;
   }
 
-  private async copy(
-    source: RemoteServer,
-    stream: LocalStream,
-    sink: RowCommands,
-    database: number,
-    keys: readonly Uint8Array[],
-  ): Promise<void> {
-    const theirs = await readKeys(source, keys, () => this.world.server.env.clock.wallMs());
-    this.keys += keys.length;
-    for (const row of theirs) {
-      const { key, payload, expiresAtMs } = row;
-      if (payload === null || (await this.isSame(stream, database, row))) continue;
-      const value = restoreValue(payload);
-      if (value === undefined)
-        throw new Error(`the payload of ${JSON.stringify(Buffer.from(key).toString())} cannot be read`);
-      for (const part of rowsOf({ database, key, expiresAtMs, value })) await sink.row(part);
-    }
-    await sink.drain();
+  private async databasesOf(source: Endpoint): Promise<number[]> {
+    const text = String(await this.connections.call(source, 0, ['INFO', 'keyspace']));
+    // Database 0 is always listed, since a proxy may leave this section empty.
+    return [...new Set([0, ...[...text.matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number))])];
   }
 
-  private async isSame(
-    stream: LocalStream,
-    database: number,
-    { key, payload, expiresAtMs }: RemoteKey,
-  ): Promise<boolean> {
-    const ours = await stream.ask(database, [Buffer.from('DUMP'), key]);
-    if (!(ours instanceof Uint8Array) || payload === null) return false;
-    const deadline = Number(await stream.ask(database, [Buffer.from('PEXPIRETIME'), key]));
-    const [a, b] = [restoreValue(ours), restoreValue(payload)];
-    if (a === undefined || b === undefined || valueText(a) !== valueText(b)) return false;
-    return Math.abs(Math.max(deadline, 0) - expiresAtMs) < PAUSE_MS;
+  private async copyFunctions(source: Endpoint): Promise<void> {
+    const [payload] = await this.connections.pipeline(source, 0, [['FUNCTION', 'DUMP']]);
+    // Servers before Redis 7 have no functions, and some services hide them.
+    if (payload instanceof RemoteError || !(payload instanceof Buffer)) return;
+    if (this.functions !== undefined && equalBytes(payload, this.functions)) return;
+    await this.copier.run(0, ['FUNCTION', 'RESTORE', payload, 'FLUSH']);
+    this.functions = payload;
   }
 
-  private async deleteOthers(
-    source: RemoteServer,
-    stream: LocalStream,
-    database: number,
-    exists: boolean,
-  ): Promise<void> {
-    for await (const keys of stream.keys(database)) {
-      const known = exists ? await forEachKey(source, keys, (key) => ['EXISTS', key]) : keys.map(() => 0);
-      const gone = keys.filter((_, i) => known[i] === 0);
-      if (gone.length > 0) await outcomeOf(stream, database, wordsOf(['UNLINK', ...gone]));
-    }
+  private async copyDatabase(source: Endpoint, database: number): Promise<void> {
+    let cursor = '0';
+    do {
+      const reply = await this.connections.call(source, database, ['SCAN', cursor, 'COUNT', KEYS_AT_ONCE]);
+      const [next, keys] = Array.isArray(reply) ? (reply as readonly RemoteReply[]) : [];
+      if (!Array.isArray(keys)) throw new Error(`${formatHostPort(source)} did not answer SCAN with keys`);
+      cursor = String(next);
+      if (keys.length > 0) await this.copier.copy(database, keys as Buffer[], this.copy.isComplete);
+      this.keys += keys.length;
+    } while (cursor !== '0');
   }
+}
+
+function isSameLayout(before: readonly ClusterShard[], after: readonly ClusterShard[]): boolean {
+  if (before.length !== after.length) return false;
+  return before.every((master) => {
+    const now = after.find(({ host, port }) => host === master.host && port === master.port);
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (now?.has(slot) !== master.has(slot)) return false;
+    return true;
+  });
 }

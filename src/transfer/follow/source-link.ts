@@ -14,7 +14,8 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { concatBytes, copyOf, latin1 } from '../../bytes.ts';
 import type { Connection, ConnectionEvents, DiskFile, Network } from '../../env.ts';
 import { MAGIC_BYTES, formatOf, formatOfMagic } from '../../rdb/format.ts';
-import { type ServerAddress } from '../remote-server.ts';
+import type { ServerAddress } from '../remote-server.ts';
+import { NoReplication } from './follow-deps.ts';
 
 const CONNECT_MS = 10_000;
 const MARK_BYTES = 40;
@@ -28,6 +29,8 @@ export interface StreamPlace {
 }
 
 export interface LinkEvents {
+  /** Any bytes have arrived, be it only the empty lines with which a busy source shows that it is alive. */
+  heard(): void;
   /** A full synchronization begins: what was received before is worthless. Returns the file for the RDB file. */
   begins(place: StreamPlace): DiskFile;
   /** The RDB file is complete. */
@@ -37,8 +40,9 @@ export interface LinkEvents {
   stream(bytes: Uint8Array): void;
 }
 
-/** The source does not speak this protocol: a managed service, or a proxy. */
-export class NoReplication extends Error {}
+/** Refusals of PSYNC that pass by themselves. */
+const PASSING =
+  /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN|NOAUTH|WRONGPASS|MISCONF|OOM|CLUSTERDOWN)|max number of clients|BGSAVE failed|background save|failing over/i;
 
 type Mode = 'handshake' | 'length' | 'file' | 'stream';
 
@@ -48,7 +52,8 @@ export interface LinkOptions {
   readonly listeningPort: number;
   /** Accepts an RDB file of unknown length, from a source that does not write to its disk. */
   readonly takesDiskless: boolean;
-  readonly events: LinkEvents;
+  /** Undefined: the link only finds out whether the source accepts PSYNC. */
+  readonly events: LinkEvents | undefined;
 }
 
 export class SourceLink {
@@ -80,41 +85,42 @@ export class SourceLink {
   /** Connects and asks for the stream from `place` on; undefined: from the beginning. */
   async open(place: StreamPlace | undefined): Promise<void> {
     const { address, listeningPort, takesDiskless } = this.options;
-    await this.connect();
+    await Promise.race([this.connect(), this.ended]);
     const { user, password } = address;
-    if (password !== '') await this.ask('AUTH', ...(user === '' ? [password] : [user, password]));
-    await this.ask('PING');
-    await this.ask('REPLCONF', 'listening-port', String(listeningPort));
-    await this.ask('REPLCONF', ...(takesDiskless ? ['capa', 'eof'] : []), 'capa', 'psync2');
-    // Valkey chooses the format of its file by it; a Redis does not know the word.
-    await this.ask('REPLCONF', 'version', NEWEST_VALKEY).catch((error: unknown) => {
-      if (!(error instanceof NoReplication)) throw error;
-    });
-    const reply = await this.ask('PSYNC', place?.id ?? '?', String(place === undefined ? -1 : place.offset + 1));
+    if (password !== '') await this.require(user === '' ? ['AUTH', password] : ['AUTH', user, password]);
+    await this.require(['PING']);
+    // A source may not know these. Whether it can be replicated shows in its reply to PSYNC.
+    await this.ask(['REPLCONF', 'listening-port', String(listeningPort)]);
+    const capabilities = takesDiskless ? ['capa', 'eof', 'capa', 'psync2'] : ['capa', 'psync2'];
+    await this.ask(['REPLCONF', ...capabilities]);
+    // Valkey chooses the format of its file by it.
+    await this.ask(['REPLCONF', 'version', NEWEST_VALKEY]);
+    const reply = await this.require(['PSYNC', place?.id ?? '?', String(place === undefined ? -1 : place.offset + 1)]);
+    if (this.failure !== undefined) throw this.failure;
     this.begin(reply);
   }
 
   /** Tells the source how far this node has come. */
   acknowledge(offset: number): void {
-    if (this.mode === 'stream') this.send('REPLCONF', 'ACK', String(offset));
+    if (this.mode === 'stream') this.send(['REPLCONF', 'ACK', String(offset)]);
   }
 
-  close(): void {
-    this.fail(new Error('the link was closed'));
+  close(reason = 'the link was closed'): void {
+    this.fail(new Error(reason));
   }
 
   private begin(reply: string): void {
     const [word = '', id = '', offset] = reply.split(' ');
     if (word === '+FULLRESYNC') {
       this.mode = 'length';
-      this.file = this.options.events.begins({ id, offset: Number(offset) });
+      this.file = this.options.events?.begins({ id, offset: Number(offset) });
     } else if (word === '+CONTINUE') {
       this.mode = 'stream';
-      this.options.events.continues(id === '' ? undefined : id);
+      this.options.events?.continues(id === '' ? undefined : id);
     } else throw new Error(`an unknown reply to PSYNC: ${reply}`);
     const rest = this.held;
     this.held = new Uint8Array(0);
-    if (rest.length > 0) this.take(rest);
+    if (rest.length > 0 && this.options.events !== undefined) this.take(rest);
   }
 
   private connect(): Promise<void> {
@@ -127,6 +133,7 @@ export class SourceLink {
         ...(address.tls === undefined ? {} : { tls: address.tls }),
         onOpen: (connection) => {
           this.connection = connection;
+          if (this.failure !== undefined) queueMicrotask(() => connection.destroy());
           resolve();
           return this.events();
         },
@@ -135,27 +142,32 @@ export class SourceLink {
     });
   }
 
-  private send(...words: readonly string[]): void {
+  private send(words: readonly string[]): void {
     const text = words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('');
     this.connection?.write(Buffer.from(`*${words.length}\r\n${text}`));
   }
 
-  /** The line with which the source replies. Rejects if it is an error. */
-  private async ask(...words: readonly string[]): Promise<string> {
-    if (this.failure !== undefined) throw this.failure;
-    const line = await new Promise<string>((resolve, reject) => {
+  /** The line with which the source replies. */
+  private ask(words: readonly string[]): Promise<string> {
+    if (this.failure !== undefined) return Promise.reject(this.failure);
+    return new Promise((resolve, reject) => {
       this.line = { resolve, reject };
-      this.send(...words);
+      this.send(words);
+      // A source that has too many clients sends its error before it is asked.
+      this.takeLine(new Uint8Array(0));
     });
+  }
+
+  /** The line with which the source replies. Rejects if it is an error. */
+  private async require(words: readonly string[]): Promise<string> {
+    const line = await this.ask(words);
     if (!line.startsWith('-')) return line;
     const what = `${formatHostPort(this.options.address)} refuses ${words[0]}: ${line.slice(1)}`;
-    // It will be ready later; whatever else is refused will be refused again.
-    const isLater = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)/.test(line) || words[0] === 'AUTH';
-    throw isLater || /^-(?:NOAUTH|WRONGPASS)/.test(line) ? new Error(what) : new NoReplication(what);
+    throw words[0] === 'PSYNC' && !PASSING.test(line) ? new NoReplication(what) : new Error(what);
   }
 
   private take(bytes: Uint8Array): void {
-    if (this.mode === 'stream') this.options.events.stream(bytes);
+    if (this.mode === 'stream') this.options.events?.stream(bytes);
     else if (this.mode === 'file') this.takeFile(bytes);
     else this.takeLine(bytes);
   }
@@ -219,13 +231,19 @@ export class SourceLink {
   private finishFile(bytes: number): void {
     this.mode = 'stream';
     this.fileBytes = bytes;
+    this.closeFile();
+    this.options.events?.received(bytes);
+  }
+
+  private closeFile(): void {
+    this.file?.close();
     this.file = undefined;
-    this.options.events.received(bytes);
   }
 
   private fail(error: Error): void {
     if (this.failure !== undefined) return;
     this.failure = error;
+    this.closeFile();
     this.line?.reject(error);
     this.connection?.destroy();
     this.end?.(error);
@@ -235,6 +253,7 @@ export class SourceLink {
     return {
       onData: (bytes, end) => {
         if (this.failure !== undefined) return;
+        this.options.events?.heard();
         try {
           this.take(bytes.subarray(0, end));
         } catch (error) {

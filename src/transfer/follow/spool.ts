@@ -1,5 +1,5 @@
 /**
- * What a source has sent and nobody has applied yet, in files: a source drops a replica that reads too slowly.
+ * Keeps what a source has sent in files until it is applied: a source drops a replica that reads too slowly.
  *
  * Invariant: the files hold the bytes from `read` to `written`, without a gap.
  */
@@ -25,7 +25,6 @@ export class Spool {
   private readonly name: string;
   private segments: Segment[] = [];
   private count = 0;
-  private more: (() => void) | undefined = undefined;
 
   constructor(disk: Disk, directory: string, name: string) {
     this.disk = disk;
@@ -45,7 +44,6 @@ export class Spool {
     segment.file.writeSync(bytes, segment.bytes);
     segment.bytes += bytes.length;
     this.written += bytes.length;
-    this.more?.();
   }
 
   /** Fills `target` with what comes next, as far as it is there. */
@@ -62,23 +60,10 @@ export class Spool {
     return length;
   }
 
-  /** Resolves when there is something to take, or `wake` was called. */
-  async whenMore(): Promise<void> {
-    if (this.read < this.written) return;
-    await new Promise<void>((resolve) => {
-      this.more = resolve;
-    });
-    this.more = undefined;
-  }
-
-  wake(): void {
-    this.more?.();
-  }
-
   close(): void {
     for (const segment of this.segments) this.drop(segment);
     this.segments = [];
-    this.wake();
+    this.read = this.written;
   }
 
   private drop({ file }: Segment): void {

@@ -1,53 +1,30 @@
-/**
- * REPLICAOF: makes this node, and in a cluster all of it, follow a Redis, a Valkey, or the masters of a Redis Cluster.
- *
- * Who is followed stands in `DIR/replicaof.json`, so it outlives a restart; after a clean stop also up to where
- * everything is applied, so that the stream is taken up there. After a crash nobody knows that, and it begins anew.
- */
+/** REPLICAOF: makes this node, and in a cluster all of it, follow a Redis, a Valkey, or the masters of a Redis Cluster. */
 
-import { localSink } from '../local-sink.ts';
-import { formatHostPort } from '../../config/cluster-options.ts';
 import { join, resolve } from 'node:path';
-import { slotOf } from '../../cluster/slot.ts';
 import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
-import { monotonicMs, type TlsIdentity, messageOf, sleep } from '../../env.ts';
-import { COMMON } from '../../rdb/format.ts';
+import { formatHostPort } from '../../config/cluster-options.ts';
+import { messageOf, monotonicMs, type Timer, type TlsIdentity, turnEnd } from '../../env.ts';
 import type { Client } from '../../run/client.ts';
 import type { Dispatcher } from '../../run/dispatch.ts';
-import { isWrite } from '../../commands/command.ts';
+import type { FollowClaims } from '../../run/following.ts';
 import type { Server } from '../../run/server-state.ts';
 import type { MigrateRequest, TransferControl } from '../../run/transfer-control.ts';
-import { outcomeOf, wordsOf } from '../command-stream.ts';
-import { EVERYTHING, FileImport } from '../file-import.ts';
-import { LocalStream } from '../local-stream.ts';
 import { migrateKeys } from '../migrate.ts';
-import { type ServerAddress } from '../remote-server.ts';
-import type { RowOptions } from '../row-sink.ts';
-import { followFields } from './follow-fields.ts';
-import type { FollowWorld } from './follow-world.ts';
-import { RoundsFollower } from './rounds.ts';
-import { ShardFollower } from './shard-follower.ts';
-import type { StreamPlace } from './source-link.ts';
-import { type ClusterShard, mastersOf } from './source-shards.ts';
+import type { ServerAddress } from '../remote-server.ts';
+import type { FollowDeps } from './follow-deps.ts';
+import { appliedOffset, followFields } from './follow-fields.ts';
+import { type FollowState, StateFile } from './follow-state.ts';
+import { clearData, Follower } from './follower.ts';
+import { type Endpoint, SourceConnections } from './source-connections.ts';
 
-const STATE_FILE = 'replicaof.json';
-
-/** Between two tries to reach a source after a restart. */
-const RETRY_MS = 1_000;
-
-/** What the file has. */
-interface Saved {
-  readonly host: string;
-  readonly port: number;
-  /** A copy was being loaded: what is here is a part of it. */
-  readonly isPartial?: boolean;
-  readonly places?: readonly { readonly host: string; readonly port: number; readonly place: StreamPlace }[];
-}
-
-const READ_ONLY = "READONLY You can't write against a read only replica.";
 const LOADING = 'LOADING Kvorum is loading the dataset in memory';
+
+/** REPLICAOF waits at most this long for a silent source. */
+const FIRST_CONTACT_SECONDS = 10;
+
+const TICK_MS = 1_000;
 
 export interface TransferParts {
   readonly server: Server;
@@ -58,98 +35,117 @@ export interface TransferParts {
 
 export class Transfer implements TransferControl {
   private readonly parts: TransferParts;
-  private readonly world: FollowWorld;
-  private source: ServerAddress | undefined = undefined;
-  private shards: ShardFollower[] = [];
-  /** The slots of each master of a Redis Cluster; empty: there is only one source. */
-  private slots = new Map<string, ClusterShard>();
-  private rounds: RoundsFollower | undefined = undefined;
-  /** Everything from before this node followed is gone. */
-  private isFlushed = false;
+  private readonly deps: FollowDeps;
+  private readonly file: StateFile;
+  private follower: Follower | undefined = undefined;
+  private isClaimed = false;
+  private isConfirming = false;
+  private ticker: Timer | undefined = undefined;
+  /** When the link was last seen up. */
+  private upAtMs = 0;
+  /** Changes of the role run one after another. */
+  private changing: Promise<unknown> = Promise.resolve();
 
+  /** If the last run followed a source, the node is a replica from here on: nothing may expire before `resume`. */
   constructor(parts: TransferParts) {
     this.parts = parts;
     const { server, dispatcher } = parts;
-    this.world = {
+    const directory = resolve(server.config.get('dir'));
+    this.deps = {
       server,
       dispatcher,
-      directory: join(resolve(server.config.get('dir')), 'replication'),
+      directory: join(directory, 'replication'),
       nowMs: () => monotonicMs(server.env.clock),
-      load: (options) => this.load(options),
+      timeoutSeconds: () => server.config.get('repl-timeout'),
     };
+    this.file = new StateFile(server.env.disk, join(directory, 'replicaof.json'));
+    try {
+      const state = this.file.read();
+      if (state !== undefined) this.become(state);
+    } catch (error) {
+      server.env.log.error('cannot read replicaof.json: this node follows no source', { reason: messageOf(error) });
+    }
   }
 
   /** Goes on following after a restart. */
   resume(): void {
-    const saved = this.readState();
-    if (saved === undefined) return;
-    const { log } = this.parts.server.env;
-    log.info('this node is a replica, and goes on following its source', { host: saved.host, port: saved.port });
-    // If this run ends in a crash, the places are worth nothing.
-    const { host, port, isPartial = false } = saved;
-    this.writeState({ host, port, isPartial });
-    this.begin(saved).catch((error: unknown) => log.error('the source cannot be followed', { reason: String(error) }));
+    const { follower } = this;
+    if (follower === undefined) return;
+    this.parts.server.env.log.info('this node is a replica, and goes on following its source', { ...follower.source });
+    this.start(follower);
   }
 
-  async follow(host: string, port: number): Promise<void> {
-    if (this.source?.host === host && this.source.port === port) return;
-    const address = this.addressOf(host, port);
-    // Whoever mistypes an address should hear of it before anything is given up.
-    const shards = await mastersOf(this.parts.server.env.network, address).catch((error: unknown) => {
-      throw new CommandError(`ERR ${messageOf(error)}`);
+  follow(host: string, port: number): Promise<void> {
+    return this.change(async () => {
+      const { follower: before } = this;
+      const isSame = before?.source.host === host && before.source.port === port;
+      if (isSame && !before.isHalted) return;
+      // A mistyped address must show before anything is given up.
+      await this.checkSource({ host, port });
+      const { claims } = this;
+      await claims?.claim(true);
+      await before?.abort();
+      const state = { host, port, isPartial: before?.isPartial === true, isClaimed: claims !== undefined };
+      this.start(this.become(state));
     });
-    await this.end(false);
-    this.writeState({ host, port });
-    this.isFlushed = false;
-    this.open(address, shards, []);
   }
 
-  async leave(): Promise<void> {
-    if (this.source === undefined) return;
-    const { log } = this.parts.server.env;
-    const isPartial = this.shards.some(({ phase }) => phase === 'loading') || (this.isFlushed && !this.isWhole);
-    await this.end(!isPartial);
-    this.removeState();
-    this.parts.server.following.setHere(false);
-    if (isPartial) {
-      log.warn('REPLICAOF NO ONE came before the data were complete: what had come is deleted');
-      await this.clear(undefined);
-    } else log.info('this node follows nobody any more, and takes writes');
+  leave(): Promise<void> {
+    return this.change(async () => {
+      const { follower } = this;
+      if (follower !== undefined) {
+        await this.promote(follower);
+        return;
+      }
+      // The member that follows may be gone for good.
+      if (this.parts.server.following.member === undefined) return;
+      const wasPartial = await this.claims?.takeOver();
+      if (wasPartial === true) await this.clearPartial();
+      await this.claims?.release();
+    });
   }
 
   /** The node stops. */
   async stop(): Promise<void> {
-    const { source } = this;
-    if (source === undefined) return;
-    const { shards, isWhole: wasWhole } = this;
-    const places = await this.end(true);
-    const known = shards.flatMap(({ address: { host, port } }, i) => {
-      const place = places[i];
-      return place === undefined ? [] : [{ host, port, place }];
-    });
-    const { host, port } = source;
-    const isWhole = known.length === shards.length && known.length > 0;
-    this.writeState(isWhole ? { host, port, places: known } : { host, port, isPartial: this.isFlushed && !wasWhole });
+    this.ticker?.cancel();
+    await this.changing;
+    this.ticker?.cancel();
+    const { follower } = this;
+    if (follower === undefined) return;
+    await follower.finish(false);
+    // The log is written at the end of the turn, and must have everything up to the places.
+    await turnEnd(this.parts.server.env.timers);
+    const { places } = follower;
+    if (places !== undefined) this.file.write({ ...this.stateOf(follower), streams: places });
   }
 
   fields(): ReturnType<TransferControl['fields']> {
-    if (this.source === undefined) return undefined;
-    return followFields({ source: this.source, shards: this.shards, rounds: this.rounds, nowMs: this.world.nowMs() });
+    const { follower } = this;
+    if (follower !== undefined) return followFields(follower, this.deps.nowMs(), this.upAtMs);
+    const { member } = this.parts.server.following;
+    if (member === undefined) return undefined;
+    return [
+      ['role', 'master'],
+      ['following_node', member.address],
+    ];
   }
 
   role(): Reply | undefined {
-    if (this.source === undefined) return undefined;
-    const state = this.isWhole ? 'connected' : this.shards.some(({ isLinked }) => isLinked) ? 'sync' : 'connect';
-    const offset = this.shards[0]?.appliedOffset ?? -1;
-    return ['slave', this.source.host, this.source.port, state, offset];
+    const { follower } = this;
+    if (follower === undefined) return undefined;
+    const feeds = follower.stream?.feeds ?? [];
+    const state = follower.isUp ? 'connected' : feeds.some(({ isLinked }) => isLinked) ? 'sync' : 'connect';
+    const [first] = feeds;
+    return ['slave', follower.source.host, follower.source.port, state, first ? appliedOffset(first) : -1];
   }
 
   refusal(args: Args): ErrorReply | undefined {
-    if (this.source === undefined) return undefined;
+    const { follower } = this;
+    if (!(follower === undefined ? this.parts.server.following.member?.isPartial : follower.isPartial))
+      return undefined;
     const command = this.parts.dispatcher.table.resolve(args);
-    if (command === undefined) return undefined;
-    if (this.isFlushed && !this.isWhole && !command.flags.includes('loading')) return new ErrorReply(LOADING);
-    return isWrite(command) && command.name !== 'exec' ? new ErrorReply(READ_ONLY) : undefined;
+    if (command === undefined || command.flags.includes('loading')) return undefined;
+    return command.name === 'replicaof' || command.name === 'slaveof' ? undefined : new ErrorReply(LOADING);
   }
 
   migrate(_client: Client, request: MigrateRequest): Promise<Reply> {
@@ -157,160 +153,138 @@ export class Transfer implements TransferControl {
     return migrateKeys(server, dispatcher, request, this.parts.tls());
   }
 
-  /** All that the source had when this node began to follow has come. */
-  private get isWhole(): boolean {
-    if (this.rounds !== undefined) return this.rounds.rounds > 0;
-    return this.shards.length > 0 && this.shards.every(({ phase }) => phase === 'following');
+  /** Undefined while this node has its data alone. */
+  private get claims(): FollowClaims | undefined {
+    const { following, rows } = this.parts.server;
+    return rows?.isShared === true ? following.claims : undefined;
   }
 
-  private addressOf(host: string, port: number): ServerAddress {
+  /** Runs `work` after the changes before it. Rejects with an error for the client. */
+  private change(work: () => Promise<void>): Promise<void> {
+    const done = this.changing.then(work).catch((error: unknown) => {
+      throw new CommandError(`ERR ${messageOf(error).replaceAll(/\s+/g, ' ')}`);
+    });
+    this.changing = done.catch(() => undefined);
+    return done;
+  }
+
+  private async checkSource(source: Endpoint): Promise<void> {
+    const { deps } = this;
+    const timeoutSeconds = (): number => Math.min(deps.timeoutSeconds(), FIRST_CONTACT_SECONDS);
+    const connections = new SourceConnections({ server: deps.server, timeoutSeconds }, this.addressOf(source));
+    try {
+      await connections.masters();
+    } finally {
+      connections.close();
+    }
+  }
+
+  private addressOf({ host, port }: Endpoint): ServerAddress {
     const { config } = this.parts.server;
     const tls = this.parts.tls();
     const user = config.get('masteruser');
     return { host, port, user, password: config.get('masterauth'), ...(tls === undefined ? {} : { tls }) };
   }
 
-  private async begin({ host, port, places = [], isPartial = false }: Saved): Promise<void> {
-    const address = this.addressOf(host, port);
-    // Writes of clients are refused from now on, whether the source answers or not.
-    this.source = address;
+  private become(state: FollowState): Follower {
+    const follower: Follower = new Follower({
+      deps: this.deps,
+      address: () => this.addressOf(state),
+      state,
+      changed: () => this.file.write(this.stateOf(follower)),
+      confirm: () => this.confirm(follower),
+    });
+    this.follower = follower;
+    this.isClaimed = state.isClaimed === true;
+    this.upAtMs = this.deps.nowMs();
     this.parts.server.following.setHere(true);
-    this.isFlushed = isPartial;
-    const { env } = this.parts.server;
-    for (;;) {
-      try {
-        const shards = await mastersOf(env.network, address);
-        if (this.source === address) this.open(address, shards, places);
-        return;
-      } catch {
-        await sleep(env.timers, RETRY_MS);
-        if (this.source !== address) return;
+    return follower;
+  }
+
+  private start(follower: Follower): void {
+    // Without the places: if this run ends in a crash, they are wrong.
+    this.file.write(this.stateOf(follower));
+    this.ticker ??= this.parts.server.env.timers.every(TICK_MS, () => this.tick());
+    follower.start();
+  }
+
+  private stateOf({ source, isPartial, isComplete }: Follower): FollowState {
+    return { host: source.host, port: source.port, isPartial, isComplete, isClaimed: this.isClaimed };
+  }
+
+  private tick(): void {
+    const { follower } = this;
+    if (follower === undefined) return;
+    if (follower.isUp) this.upAtMs = this.deps.nowMs();
+    if (this.claims === undefined || this.isConfirming) return;
+    this.isConfirming = true;
+    const done = (): void => {
+      this.isConfirming = false;
+    };
+    // A failure shows again when the follower itself asks.
+    this.change(() => this.confirm(follower)).then(done, done);
+  }
+
+  /** Rejects unless the cluster names this node as its follower. Also records there whether the data is partial. */
+  private async confirm(follower: Follower): Promise<void> {
+    const { claims } = this;
+    if (claims === undefined || this.follower !== follower) return;
+    if (!this.isClaimed) {
+      // It began to follow before it had other members, or under an earlier release.
+      await claims.claim(false);
+      this.isClaimed = true;
+      this.file.write(this.stateOf(follower));
+    }
+    if (await claims.renew(follower)) return;
+    void this.change(async () => {
+      if (this.follower !== follower) return;
+      await follower.abort();
+      this.resign();
+      this.parts.server.env.log.warn('another member has ended the following while this node was unreachable');
+    }).catch(() => undefined);
+    throw new Error('another member has ended the following');
+  }
+
+  private async promote(follower: Follower): Promise<void> {
+    const { log } = this.parts.server.env;
+    const source = formatHostPort(follower.source);
+    if (follower.isHalted) log.warn('this node is promoted without all data of its source', { source });
+    else await this.finish(follower);
+    try {
+      if (follower.isPartial) await this.clearPartial();
+      await this.claims?.release();
+    } catch (error) {
+      follower.halt(`REPLICAOF NO ONE has failed: ${messageOf(error)}`);
+      throw error;
+    }
+    this.resign();
+    log.info('this node no longer follows a source, and takes writes');
+  }
+
+  /** Applies everything that was received. Rejects if that fails, which the operator could not have seen before. */
+  private async finish(follower: Follower): Promise<void> {
+    const { stream } = follower;
+    if (stream?.isUp === true) {
+      await stream.watch();
+      if (stream.cluster !== undefined && !stream.isUp) {
+        throw new Error('the masters of the source have just changed; wait until master_link_status is up again');
       }
     }
+    await follower.finish(true);
+    if (!follower.isHalted) return;
+    throw new Error(`${follower.failure}. This node is still a replica; REPLICAOF NO ONE again promotes it as it is`);
   }
 
-  private open(address: ServerAddress, masters: readonly ClusterShard[], places: NonNullable<Saved['places']>): void {
-    this.source = address;
-    this.parts.server.following.setHere(true);
-    const { disk } = this.parts.server.env;
-    disk.makeDirectory(this.world.directory);
-    // Of a run that has crashed.
-    for (const name of disk.list(this.world.directory)) disk.unlink(join(this.world.directory, name));
-    this.slots = new Map(masters.map((master) => [formatHostPort(master), master]));
-    const all = masters.length === 0 ? [{ host: address.host, port: address.port }] : masters;
-    this.shards = all.map(({ host, port }, i) => {
-      const at = { ...address, host, port };
-      return new ShardFollower({
-        world: this.world,
-        address: at,
-        name: `source-${i + 1}`,
-        place: places.find((each) => each.host === host && each.port === port)?.place,
-        onRefused: (reason) => this.followByRounds(at, reason),
-      });
-    });
-    for (const shard of this.shards) shard.start();
+  private async clearPartial(): Promise<void> {
+    this.parts.server.env.log.warn('REPLICAOF NO ONE came before the copy was complete: the partial copy is deleted');
+    await clearData(this.deps);
   }
 
-  private followByRounds(address: ServerAddress, reason: string): void {
-    if (this.rounds !== undefined || this.source === undefined) return;
-    const { log } = this.parts.server.env;
-    log.warn('the source does not let itself be replicated: its keys are read in rounds, so this node lags behind', {
-      reason,
-    });
-    this.shards = [];
-    this.rounds = new RoundsFollower(this.world, address);
-    this.rounds.start();
-  }
-
-  private async end(drains: boolean): Promise<(StreamPlace | undefined)[]> {
-    const { shards, rounds } = this;
-    const places = await Promise.all(shards.map((shard) => shard.stop(drains)));
-    await rounds?.stop();
-    this.source = undefined;
-    this.shards = [];
-    this.rounds = undefined;
-    return places;
-  }
-
-  private async load({ path, bytes, source, advance }: Parameters<FollowWorld['load']>[0]): Promise<void> {
-    const { server } = this.parts;
-    const { disk, log, clock } = server.env;
-    const own = this.slots.get(formatHostPort(source.address));
-    const isFirst = !this.isFlushed;
-    this.isFlushed = true;
-    const { source: followed } = this;
-    if (followed !== undefined) this.writeState({ host: followed.host, port: followed.port, isPartial: true });
-    await this.clear(isFirst ? undefined : own);
-    const options: RowOptions = { replaces: true, isOfSource: true, tell: (what) => log.warn(what) };
-    const importing: { current?: FileImport } = {};
-    const sink = localSink(this.parts, options, { format: () => importing.current?.format ?? COMMON, isNew: false });
-    importing.current = new FileImport({ disk, sink, filter: EVERYTHING, tell: options.tell, advance });
-    const startMs = monotonicMs(clock);
-    await importing.current.run({ path, files: [{ path, bytes, kind: 'rdb' }], isAppendOnly: false });
-    const { written, expired, leftOut } = sink.counts;
-    const seconds = (monotonicMs(clock) - startMs) / 1000;
-    const isLast = this.shards.every(({ phase, address }) => phase === 'following' || address === source.address);
-    if (isLast && followed !== undefined) this.writeState({ host: followed.host, port: followed.port });
-    log.info('the data of the source are here; its stream follows', { keys: written, expired, leftOut, seconds });
-  }
-
-  /** Deletes everything, or what is in these slots. */
-  private async clear(own: ClusterShard | undefined): Promise<void> {
-    const { server, dispatcher } = this.parts;
-    const stream = new LocalStream(server, dispatcher);
-    stream.client.isSource = true;
-    const run = async (words: readonly (string | Uint8Array)[]): Promise<void> => {
-      const all = wordsOf(words);
-      const { error } = await outcomeOf(stream, 0, all);
-      if (error !== undefined) throw new Error(`${String(words[0])}: ${error}`);
-    };
-    if (own === undefined) {
-      await run(['FLUSHALL']);
-      await run(['FUNCTION', 'FLUSH']);
-      return;
-    }
-    for await (const all of stream.keys(0)) {
-      const keys = all.filter((key) => own.has(slotOf(key, 0, key.length)));
-      if (keys.length > 0) await run(['UNLINK', ...keys]);
-    }
-  }
-
-  private get statePath(): string {
-    return join(resolve(this.parts.server.config.get('dir')), STATE_FILE);
-  }
-
-  private readState(): Saved | undefined {
-    const { disk, log } = this.parts.server.env;
-    if (!disk.exists(this.statePath)) return undefined;
-    const file = disk.open(this.statePath, 'read');
-    try {
-      const bytes = new Uint8Array(file.size());
-      file.readSync(bytes, 0);
-      return JSON.parse(Buffer.from(bytes).toString('utf8')) as Saved;
-    } catch (error) {
-      log.error(`${STATE_FILE} cannot be read: this node follows nobody`, { reason: String(error) });
-      return undefined;
-    } finally {
-      file.close();
-    }
-  }
-
-  private writeState(saved: Saved): void {
-    const { disk } = this.parts.server.env;
-    const half = `${this.statePath}.tmp`;
-    if (disk.exists(half)) disk.unlink(half);
-    const file = disk.open(half, 'create');
-    try {
-      file.writeSync(Buffer.from(JSON.stringify(saved)), 0);
-      file.syncSync();
-    } finally {
-      file.close();
-    }
-    disk.rename(half, this.statePath);
-  }
-
-  private removeState(): void {
-    const { disk } = this.parts.server.env;
-    if (disk.exists(this.statePath)) disk.unlink(this.statePath);
+  private resign(): void {
+    this.file.remove();
+    this.follower = undefined;
+    this.ticker?.cancel();
+    this.ticker = undefined;
+    this.parts.server.following.setHere(false);
   }
 }

@@ -1,0 +1,233 @@
+/**
+ * Tells all members of a cluster that one of them follows a source (run/following.ts). Every member runs the source's
+ * commands, sweeps, and serves clients, so every member has to know.
+ *
+ * One register names the member that follows. Each node keeps a durable copy, so it knows from its start.
+ *
+ * ```
+ * REPLICAOF   every member answers a greeting ─▶ the register is set ─▶ every member reads it, stores it, and answers
+ * meanwhile   the follower tells all members to read it, every second; a member whose copy is set reads it every second
+ * NO ONE      the register is cleared ─▶ the reachable members read it
+ * ```
+ *
+ * Invariant: no data of the source is written before every member has stored that the cluster follows. A cluster that
+ * follows no source sends no message for it.
+ *
+ * Row "following" of the system database: a string with the JSON of a `FollowingMember`. No row, or an empty one: none.
+ */
+
+import { EMPTY, utf8 } from '../../bytes.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { DurableValues } from '../../cluster/durable-values.ts';
+import { formatHostPort } from '../../config/cluster-options.ts';
+import type { Timer } from '../../env.ts';
+import { QUORUM } from '../../repl/coordinator/level.ts';
+import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
+import type { RowChange } from '../../repl/coordinator/row-tasks.ts';
+import { decodeRowState, encodeRowState } from '../../repl/owner/row-state.ts';
+import { rowType } from '../../repl/rows/head.ts';
+import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
+import type { FollowClaims, FollowingMember } from '../following.ts';
+import type { ClusterRun } from './cluster-run.ts';
+
+const NAME = 'following';
+const KEY = utf8(NAME);
+const ROW = rowNameOf(SYSTEM_DATABASE, KEY, 0, KEY.length);
+
+const POLL_MS = 1_000;
+
+/** How long a member may take to read the register and store it. */
+const ANSWER_MS = 5_000;
+
+/** Payloads of the bus method REREAD. An earlier release ignores them, and its answer is empty instead of DONE. */
+const GREETING = Uint8Array.of(0);
+const READ = Uint8Array.of(1);
+const DONE = Uint8Array.of(1);
+
+export interface SharedFollowingOptions {
+  readonly run: Pick<ClusterRun, 'server' | 'coordinator' | 'reader' | 'deadlineMs'>;
+  readonly view: ClusterView;
+  readonly values: DurableValues;
+  /** Sends a request to a member. `answered` gets undefined if there was no answer. */
+  ask(name: string, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void, timeoutMs: number): void;
+}
+
+export class SharedFollowing implements FollowClaims {
+  private readonly options: SharedFollowingOptions;
+  private timer: Timer | undefined = undefined;
+  /** Reads that were begun, and the number of the newest one whose result is in use. */
+  private reads = 0;
+  private newestRead = 0;
+  private stored: Promise<void> = Promise.resolve();
+  private isClosed = false;
+
+  constructor(options: SharedFollowingOptions) {
+    this.options = options;
+    if (options.view.isShared) this.use(decodeMember(options.values.getValue(NAME)));
+    options.view.onTopology(() => {
+      const { member } = options.run.server.following;
+      if (member === undefined) return;
+      // A new member must know before it gets slots.
+      if (member.name === this.ownName) void this.askOthers(READ);
+      else void this.read().catch(() => undefined);
+    });
+  }
+
+  async claim(needsAll: boolean): Promise<void> {
+    if (needsAll) await this.askAll(GREETING);
+    const before = await this.change((member) => (this.isBusy(member) ? member : this.own(member?.isPartial === true)));
+    if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
+    try {
+      await this.read();
+      await (needsAll ? this.askAll(READ) : this.askOthers(READ));
+    } catch (error) {
+      if (before === undefined) await this.release().catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async renew(copy: { readonly isPartial: boolean }): Promise<boolean> {
+    const member = await this.read();
+    if (member?.name !== this.ownName) return false;
+    if (member.isPartial === copy.isPartial) {
+      void this.askOthers(READ);
+      return true;
+    }
+    const before = await this.change((found) => (found?.name === this.ownName ? this.own(copy.isPartial) : found));
+    await this.askOthers(READ);
+    return before?.name === this.ownName;
+  }
+
+  async takeOver(): Promise<boolean> {
+    const before = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
+    if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
+    return before?.isPartial === true;
+  }
+
+  async release(): Promise<void> {
+    await this.change((member) => (member?.name === this.ownName ? undefined : member));
+    await Promise.all([this.read(), this.askOthers(READ)]);
+  }
+
+  /** Answers the request of another member. */
+  serve(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
+    if (payload[0] === GREETING[0]) answer(DONE);
+    else {
+      this.read().then(
+        () => answer(DONE),
+        () => answer(EMPTY),
+      );
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.timer?.cancel();
+  }
+
+  private get ownName(): string {
+    const { view } = this.options;
+    return view.nameOf(view.self);
+  }
+
+  private own(isPartial: boolean): FollowingMember {
+    const { view } = this.options;
+    const entry = view.topology?.members.find(({ id }) => id === view.self);
+    return { name: this.ownName, address: entry === undefined ? '' : formatHostPort(entry), isPartial };
+  }
+
+  /** Whether it is another member, and reachable. */
+  private isBusy(member: FollowingMember | undefined): boolean {
+    const { view } = this.options;
+    const id = view.topology?.members.find(({ identity }) => identity === member?.name)?.id;
+    return id !== undefined && id !== view.self && view.isHealthy(id);
+  }
+
+  /** Rejects unless every other member has done what the request asks. */
+  private async askAll(payload: Uint8Array): Promise<void> {
+    const silent = await this.askOthers(payload, true);
+    if (silent.length === 0) return;
+    throw new Error(`REPLICAOF needs every member, but ${silent.join(', ')} is down or runs an earlier release`);
+  }
+
+  /** Returns the addresses of the members that have not done what the request asks. */
+  private async askOthers(payload: Uint8Array, includesUnhealthy = false): Promise<string[]> {
+    const { options } = this;
+    const { view } = options;
+    const members = view.topology?.members ?? [];
+    const others = members.filter(({ id }) => id !== view.self && (includesUnhealthy || view.isHealthy(id)));
+    const answers = others.map(
+      ({ identity }) =>
+        new Promise<boolean>((resolve) =>
+          options.ask(identity, payload, (answer) => resolve(answer?.[0] === DONE[0]), ANSWER_MS),
+        ),
+    );
+    const isDone = await Promise.all(answers);
+    return others.filter((_, i) => isDone[i] !== true).map((member) => formatHostPort(member));
+  }
+
+  /** Reads the register, uses what it says, and stores it. Rejects if there is no quorum. */
+  private async read(): Promise<FollowingMember | undefined> {
+    const { run, values } = this.options;
+    const number = ++this.reads;
+    const read = await run.reader.readLater(ROW, { level: QUORUM, elements: 'whole', deadlineMs: run.deadlineMs() });
+    if (read.kind !== 'done' || this.isClosed) throw new Error(NO_QUORUM);
+    const member = memberOfState(read.state);
+    if (number > this.newestRead) {
+      this.newestRead = number;
+      if (JSON.stringify(member) !== JSON.stringify(run.server.following.member)) {
+        this.use(member);
+        this.stored = values.setValue(NAME, encodeMember(member));
+      }
+    }
+    await this.stored;
+    return member;
+  }
+
+  private use(member: FollowingMember | undefined): void {
+    const { following, env } = this.options.run.server;
+    following.setMember(member);
+    this.timer?.cancel();
+    // The notice that following has ended may not reach this node.
+    this.timer = member && env.timers.every(POLL_MS, () => void this.read().catch(() => undefined));
+  }
+
+  /** Changes the register, and returns what it held before. Rejects if the outcome is not known. */
+  private change(
+    next: (member: FollowingMember | undefined) => FollowingMember | undefined,
+  ): Promise<FollowingMember | undefined> {
+    const { run } = this.options;
+    const change: RowChange<FollowingMember | undefined> = (found, modified) => {
+      const before = memberOfState(found);
+      const after = next(before);
+      if (after === before) return { state: found, reply: before };
+      const value = encodeMember(after);
+      return { state: encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value }), reply: before };
+    };
+    return new Promise((resolve, reject) => {
+      run.coordinator.change(ROW, change, run.deadlineMs(), (outcome) => {
+        if (outcome.kind === 'done') resolve(outcome.reply);
+        else reject(new Error(NO_QUORUM));
+      });
+    });
+  }
+}
+
+const NO_QUORUM = 'too few members are reachable to agree on which of them follows a source';
+
+function busyText({ address }: FollowingMember): string {
+  return `the cluster follows its source through the member at ${address}; send REPLICAOF there`;
+}
+
+function encodeMember(member: FollowingMember | undefined): Uint8Array {
+  return member === undefined ? EMPTY : utf8(JSON.stringify(member));
+}
+
+function decodeMember(bytes: Uint8Array | undefined): FollowingMember | undefined {
+  if (bytes === undefined || bytes.length === 0) return undefined;
+  return JSON.parse(Buffer.from(bytes).toString('utf8')) as FollowingMember;
+}
+
+function memberOfState(state: Uint8Array | undefined): FollowingMember | undefined {
+  return state === undefined ? undefined : decodeMember(decodeRowState(state).value);
+}

@@ -1,0 +1,189 @@
+/** Receives from one master, and reconnects when the link is lost. It applies nothing. */
+
+import { formatHostPort } from '../../config/cluster-options.ts';
+import { messageOf } from '../../env.ts';
+import type { ServerAddress } from '../remote-server.ts';
+import { type FollowDeps, NoReplication, Wakeup, watchSilence } from './follow-deps.ts';
+import { type AppliedPlace, ReceivedStream } from './received-stream.ts';
+import type { Endpoint } from './source-connections.ts';
+import { type LinkEvents, SourceLink, type StreamPlace } from './source-link.ts';
+
+const RETRY_MS = 1_000;
+const ACKNOWLEDGE_MS = 1_000;
+
+export interface FeedOptions {
+  readonly deps: FollowDeps;
+  readonly address: ServerAddress;
+  /** Begins the names of its files. */
+  readonly name: string;
+  /** Where an earlier run stopped. */
+  readonly place: AppliedPlace | undefined;
+  /** Called when there is something new to apply, or the state has changed. */
+  changed(): void;
+}
+
+export class SourceFeed {
+  address: ServerAddress;
+  /** Replaced by each full synchronization; undefined before the first one. */
+  stream: ReceivedStream | undefined = undefined;
+  link: SourceLink | undefined = undefined;
+  isLinked = false;
+  /** Why the link is down; undefined while it is up, and before the first attempt has failed. */
+  failure: string | undefined = undefined;
+  /** Set if the master refuses to be replicated. The feed has ended then. */
+  refusal: NoReplication | undefined = undefined;
+  /** When the last byte arrived, on the monotonic clock. */
+  lastReadMs: number;
+  private readonly options: FeedOptions;
+  private readonly retry = new Wakeup();
+  private streams = 0;
+  private isStopped = false;
+
+  constructor(options: FeedOptions) {
+    const { deps, address, place } = options;
+    this.options = options;
+    this.address = address;
+    this.lastReadMs = deps.nowMs();
+    if (place !== undefined) this.newStream(place).loaded(place.database);
+    void this.run();
+  }
+
+  /** Forgets what was received, and asks for a full synchronization. */
+  reset(): void {
+    this.stream?.close();
+    this.stream = undefined;
+    this.reconnect();
+  }
+
+  /** Continues at another server, which has taken the place of this master. */
+  moveTo({ host, port }: Endpoint): void {
+    this.address = { ...this.address, host, port };
+    this.reconnect();
+  }
+
+  acknowledge(): void {
+    const { stream } = this;
+    this.link?.acknowledge(stream?.isLoaded === true ? stream.applied : 0);
+  }
+
+  /** Stops receiving. What was received can still be applied. */
+  stop(): void {
+    this.isStopped = true;
+    this.reconnect();
+  }
+
+  close(): void {
+    this.stop();
+    this.stream?.close();
+  }
+
+  private reconnect(): void {
+    const { link } = this;
+    this.link = undefined;
+    this.isLinked = false;
+    link?.close();
+    this.retry.wake();
+  }
+
+  private async run(): Promise<void> {
+    const { timers } = this.options.deps.server.env;
+    for (let attempt = 0; !this.isStopped; attempt++) {
+      await this.receive(attempt % 2 === 1);
+      this.options.changed();
+      if (this.refusal !== undefined) return;
+      const timer = timers.after(RETRY_MS, this.retry.wake);
+      await this.retry.wait();
+      timer.cancel();
+    }
+  }
+
+  /** Runs one link until it ends. */
+  private async receive(takesDiskless: boolean): Promise<void> {
+    const { address, stream } = this;
+    const { deps } = this.options;
+    const { log, network, timers } = deps.server.env;
+    const source = formatHostPort(address);
+    const silence = watchSilence(deps, (seconds) => link.close(`${source} has sent nothing for ${seconds} seconds`));
+    const events = this.events(() => silence.heard());
+    const link = new SourceLink({ network, address, listeningPort: deps.server.port, takesDiskless, events });
+    this.link = link;
+    const beat = timers.every(ACKNOWLEDGE_MS, () => this.acknowledge());
+    try {
+      const canResume = stream !== undefined && (stream.isLoaded || stream.fileBytes !== undefined);
+      await link.open(canResume ? { id: stream.id, offset: stream.received } : undefined);
+      if (this.link !== link) return;
+      if (this.failure !== undefined) log.info('the link to the source is up again', { source });
+      this.isLinked = true;
+      this.failure = undefined;
+      await link.ended;
+    } catch (error) {
+      if (this.link !== link) return;
+      this.isLinked = false;
+      const reason = messageOf(error);
+      if (error instanceof NoReplication) this.refusal = error;
+      else if (reason !== this.failure) log.warn('the link to the source is down; reconnecting', { source, reason });
+      this.failure = reason;
+    } finally {
+      beat.cancel();
+      silence.cancel();
+      link.close();
+    }
+  }
+
+  private newStream(place: StreamPlace): ReceivedStream {
+    const { deps, name } = this.options;
+    this.stream?.close();
+    this.stream = new ReceivedStream(deps.server.env.disk, deps.directory, `${name}-${++this.streams}`, place);
+    return this.stream;
+  }
+
+  private events(heard: () => void): LinkEvents {
+    const { options } = this;
+    const { deps } = options;
+    return {
+      heard: () => {
+        heard();
+        this.lastReadMs = deps.nowMs();
+      },
+      begins: (place) => {
+        const source = formatHostPort(this.address);
+        deps.server.env.log.info('a full synchronization begins', { source, offset: place.offset });
+        const file = this.newStream(place).createFile();
+        options.changed();
+        return file;
+      },
+      received: (bytes) => {
+        if (this.stream !== undefined) this.stream.fileBytes = bytes;
+        options.changed();
+      },
+      continues: (id) => {
+        if (id !== undefined && this.stream !== undefined) this.stream.id = id;
+      },
+      stream: (bytes) => {
+        this.stream?.append(bytes);
+        options.changed();
+      },
+    };
+  }
+}
+
+/** Whether the server accepts PSYNC now. */
+export async function acceptsPsync(deps: FollowDeps, address: ServerAddress): Promise<boolean> {
+  const silence = watchSilence(deps, () => link.close());
+  const link = new SourceLink({
+    network: deps.server.env.network,
+    address,
+    listeningPort: deps.server.port,
+    takesDiskless: true,
+    events: undefined,
+  });
+  try {
+    await link.open(undefined);
+    return true;
+  } catch {
+    return false;
+  } finally {
+    silence.cancel();
+    link.close();
+  }
+}
