@@ -23,9 +23,6 @@ export function cautionsOf(config: Options, isSet: (name: OptionName) => boolean
       'protected-mode no without a password: whoever reaches the port reads and changes all data; see requirepass',
     );
   }
-  if (isSet('masterauth') && !get('cluster-enabled') && get('join').length === 0) {
-    cautions.push('masterauth: no effect here, since a node without a cluster has no copies');
-  }
   return cautions;
 }
 

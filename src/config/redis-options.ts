@@ -147,7 +147,6 @@ const replication = withoutEffect('copies are kept by the nodes of a cluster, wh
   'repl-diskless-sync-max-replicas': whole(0, 0, INT_MAX),
   'repl-mptcp': fixedNo,
   'repl-ping-replica-period': whole(10, 1, INT_MAX),
-  'repl-timeout': whole(60, 1, INT_MAX),
   'replica-announce-ip': text({ initial: '' }),
   'replica-announce-port': whole(0, 0, PORT_MAX),
   'replica-announced': yes,
