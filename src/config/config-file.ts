@@ -87,7 +87,7 @@ function readQuoted(line: string, start: number, quote: string): { text: string;
 }
 
 /** The words of a line, or undefined if its quotes are unbalanced. Characters are bytes, also in the words. */
-function splitWords(line: string): string[] | undefined {
+export function splitWords(line: string): string[] | undefined {
   const words: string[] = [];
   for (let at = 0; ;) {
     while (isBlank(line[at])) at++;

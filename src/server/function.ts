@@ -20,7 +20,7 @@ import { dumpFunctions, isIntact, restoreFunctions } from '../rdb/payload.ts';
 import { MapReply, OK, type Reply, SetReply, SimpleString } from '../commands/reply.ts';
 import { luaTexts } from '../run/scripts/lua-text.ts';
 import { COUNTED_KEYS, scriptDoc } from './script.ts';
-import { container } from './server-row.ts';
+import { container, wrongSubcommand } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
 import { SYNC, usage } from '../commands/syntax-words.ts';
 
@@ -204,7 +204,8 @@ function remove(view: View, args: Args, { server }: ServerContext): Reply {
 }
 
 function flush(view: View, args: Args, { server }: ServerContext): Reply {
-  if (args.count > 3 || (args.count === 3 && !['SYNC', 'ASYNC'].includes(args.upper(2)))) {
+  if (args.count > 3) throw wrongSubcommand(args);
+  if (args.count === 3 && !['SYNC', 'ASYNC'].includes(args.upper(2))) {
     throw new CommandError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   }
   replaceLibraries(view, [], server);
@@ -270,8 +271,9 @@ function stats(view: View, _args: Args, { server }: ServerContext): Reply {
 }
 
 function restore(view: View, args: Args, { server }: ServerContext): Reply {
+  if (args.count > 4) throw wrongSubcommand(args);
   const policy = args.count > 3 ? args.upper(3) : 'APPEND';
-  if (!['FLUSH', 'APPEND', 'REPLACE'].includes(policy) || args.count > 4) {
+  if (!['FLUSH', 'APPEND', 'REPLACE'].includes(policy)) {
     throw new CommandError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   }
   const payload = args.at(2);

@@ -6,7 +6,6 @@ import type { CommandDoc, CommandTip, KeyFinder } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, NOT_AN_INTEGER } from '../commands/errors.ts';
 import { parseInt64, parseSafeInteger } from '../commands/number.ts';
-import { syntaxError } from '../commands/options.ts';
 import { OK, type Reply, SimpleString } from '../commands/reply.ts';
 import { luaTexts, luaWord } from '../run/scripts/lua-text.ts';
 import type { CachedScript, ScriptCache } from '../run/scripts/script-cache.ts';
@@ -195,13 +194,13 @@ function exists(args: Args, { server }: ServerContext): Reply | Promise<Reply> {
 
 function load(args: Args, { server }: ServerContext): Reply | Promise<Reply> {
   const { scripts, rows } = server;
-  const { sha, body } = scripts.load(args.at(2));
+  const { sha, body } = scripts.keep(args.at(2));
   return rows?.isShared === true ? scripts.exchange.spread(body).then(() => sha) : sha;
 }
 
 function flush(args: Args, { server }: ServerContext): Reply | Promise<Reply> {
   if (args.count > 3 || (args.count === 3 && !['ASYNC', 'SYNC'].includes(args.upper(2)))) {
-    throw args.count > 3 ? syntaxError() : new CommandError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
+    throw new CommandError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
   }
   const { scripts, rows } = server;
   scripts.flush();

@@ -1,6 +1,7 @@
 /** Many scripts: only some stay compiled, and all can be run. */
 
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { after, before, test } from 'node:test';
 import { RawClient } from '../support/raw-client.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
@@ -33,4 +34,15 @@ test('a script runs by its digest, however many have been loaded since', async (
       `round ${round}`,
     );
   }
+});
+
+test('SCRIPT LOAD keeps a script, however many others EVAL sends, and those are evicted', async () => {
+  await client.call('SCRIPT', 'FLUSH');
+  await client.call('EVAL', "return 'first sent'", '0');
+  const loaded = await Promise.all(
+    ["return 'loaded'", "return 'first sent'"].map((text) => client.call('SCRIPT', 'LOAD', text)),
+  );
+  await Promise.all(Array.from({ length: 10_010 }, (_, i) => client.call('EVAL', `return ${i}`, '0')));
+  const oldest = createHash('sha1').update('return 0').digest('hex');
+  assert.deepEqual(await client.call('SCRIPT', 'EXISTS', ...loaded.map(String), oldest), [1, 1, 0]);
 });

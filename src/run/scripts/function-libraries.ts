@@ -19,6 +19,7 @@ import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
 import type { View } from '../../repl/rows/view.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { LibraryFunction, LuaHost } from './lua-host.ts';
+import { parseShebang } from './shebang.ts';
 
 /** The row's key in the system database. */
 export const FUNCTIONS_KEY: Uint8Array = utf8('functions');
@@ -58,16 +59,15 @@ export function decodeCodes(value: Uint8Array): Uint8Array[] {
 /** The name in a library's metadata. Throws `CommandError`. */
 export function libraryName(code: Uint8Array): string {
   const end = code.indexOf(0x0a);
-  const line = latin1(code, 0, end < 0 ? code.length : end);
-  if (!line.startsWith('#!')) throw new CommandError('ERR Missing library metadata');
-  const [engine = '', ...words] = line.slice(2).trim().split(/ +/);
-  if (engine.toLowerCase() !== 'lua') throw new CommandError(`ERR Engine '${engine}' not found`);
+  if (latin1(code.subarray(0, 2)) !== '#!') throw new CommandError('ERR Missing library metadata');
+  const shebang = end < 0 ? undefined : parseShebang(code, end);
+  if (shebang === undefined) throw new CommandError('ERR Invalid library metadata');
   let name: string | undefined;
-  for (const word of words) {
-    if (!word.startsWith('name=')) throw new CommandError(`ERR Invalid metadata value given: ${word}`);
+  for (const word of shebang.options) {
+    if (!/^name=/i.test(word)) throw new CommandError(`ERR Invalid metadata value given: ${word}`);
     if (name !== undefined)
       throw new CommandError('ERR Invalid metadata value, name argument was given multiple times');
-    name = word.slice('name='.length).replace(/^(["'])(.*)\1$/, '$2');
+    name = word.slice('name='.length);
   }
   if (name === undefined) throw new CommandError('ERR Library name was not given');
   if (!/^\w+$/.test(name)) {
@@ -75,6 +75,7 @@ export function libraryName(code: Uint8Array): string {
       'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long',
     );
   }
+  if (shebang.engine.toLowerCase() !== 'lua') throw new CommandError(`ERR Engine '${shebang.engine}' not found`);
   return name;
 }
 
@@ -157,7 +158,7 @@ export class FunctionLibraries {
   private compile(name: string, code: Uint8Array, isStored: boolean): Library {
     const end = code.indexOf(0x0a);
     // The metadata line is replaced by an empty one, so that line numbers in errors are right.
-    const functions = this.lua().loadLibrary(end < 0 ? new Uint8Array(0) : code.subarray(end), isStored);
+    const functions = this.lua().loadLibrary(code.subarray(end), isStored);
     if (functions.length === 0) throw new CommandError('ERR No functions registered');
     return { name, code: code.slice(), functions };
   }

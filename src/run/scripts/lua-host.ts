@@ -31,7 +31,7 @@ import { CommandFunctions, loadingGlobals, redisLibrary, type ScriptWorld, sha1,
 import { type LibraryFunction, registerFunction } from './lua-register.ts';
 import { DeepCall, LuaRunState, placeOf } from './lua-run.ts';
 import { errorText, replyOf } from './lua-values.ts';
-import { ScriptWatch, type WatchOptions } from './lua-watch.ts';
+import { SCRIPT_LIMIT_EXCEEDED, ScriptWatch, type WatchOptions } from './lua-watch.ts';
 import { WordWriter } from './lua-words.ts';
 
 export { type LibraryFunction, SCRIPT_FLAGS } from './lua-register.ts';
@@ -113,6 +113,9 @@ interface Habit {
   /** Of a run that was abandoned: the next one repeats it. */
   seed: number | undefined;
 }
+
+/** How long FUNCTION LOAD may run a library. Redis allows half of it; this process may also have to compile the code. */
+const LOAD_LIMIT_MS = 1000;
 
 export class LuaHost {
   private readonly version: string;
@@ -212,8 +215,13 @@ export class LuaHost {
   loadLibrary(code: Uint8Array, isStored = false): LibraryFunction[] {
     const chunk = this.chunkOf(code, true, 'ERR Error compiling function');
     const registered: LibraryFunction[] = [];
-    const register = registerFunction(registered, isStored);
-    const state = this.newState(undefined, 0);
+    let isLoading = true;
+    const register = registerFunction(registered, isStored, () => isLoading);
+    const state = this.newState(
+      undefined,
+      0,
+      isStored ? this.options : { ...this.options, limitMs: () => LOAD_LIMIT_MS },
+    );
     const loading = loadingGlobals(() => state, this.version, register, isStored ? this.globals : undefined);
     const loaded: LuaRun = {
       world: undefined,
@@ -237,16 +245,19 @@ export class LuaHost {
       }
       return registered;
     } catch (thrown) {
-      const reply = this.failed(loaded, thrown);
+      const cause = thrown instanceof Fatal ? thrown.thrown : undefined;
+      const isLate = cause instanceof CommandError && cause.message === SCRIPT_LIMIT_EXCEEDED;
+      const reply = isLate ? new ErrorReply('ERR FUNCTION LOAD timeout') : this.failed(loaded, thrown);
       const text = reply.message.replace(/ script: , on [^ ]*$/, '');
       throw new CommandError(`ERR Error registering functions: ${text}`);
     } finally {
+      isLoading = false;
       scheduled.by = undefined;
     }
   }
 
-  private newState(world: ScriptWorld | undefined, seed: number): LuaRunState {
-    const state = new LuaRunState(this.writer, new ScriptWatch(this.options));
+  private newState(world: ScriptWorld | undefined, seed: number, limits: WatchOptions = this.options): LuaRunState {
+    const state = new LuaRunState(this.writer, new ScriptWatch(limits));
     state.begin(world, seed);
     return state;
   }

@@ -26,10 +26,15 @@ const BAD_NAME =
 
 /**
  * `registered`: where the functions go. `isStored`: the library was accepted before, perhaps by a version that knew fewer
- * errors; it must load.
+ * errors; it must load. `isLoading`: a function may keep a reference to the result, and call it later.
  */
-export function registerFunction(registered: LibraryFunction[], isStored: boolean): LuaFunction {
+export function registerFunction(
+  registered: LibraryFunction[],
+  isStored: boolean,
+  isLoading: () => boolean,
+): LuaFunction {
   return new LuaFunction((...args) => {
+    if (!isLoading()) return raise('redis.register_function can only be called on FUNCTION LOAD command');
     if (args.length < 1 || args.length > 2) return raise('wrong number of arguments to redis.register_function');
     const made = args.length === 1 ? ofTable(args[0], isStored) : ofPair(args[0], args[1]);
     if (!/^\w+$/.test(made.name)) return raise(BAD_NAME);
@@ -61,7 +66,8 @@ function ofTable(given: LuaValue, isStored: boolean): LibraryFunction {
   let callee: LuaFunction | undefined;
   for (let at = given.after(0); at !== 0; at = given.after(at)) {
     const value = given.valueAt(at);
-    switch (given.keyAt(at)) {
+    const key = given.keyAt(at);
+    switch (typeof key === 'string' ? key.toLowerCase() : key) {
       case 'function_name':
         name = textOf(value) ?? raise('function_name argument given to redis.register_function must be a string');
         break;
@@ -93,8 +99,8 @@ function flagsOf(table: LuaTable): string[] {
   const flags: string[] = [];
   for (let i = 1; isTrue(table.get(i)); i++) {
     const flag = table.get(i);
-    if (typeof flag !== 'string' || !SCRIPT_FLAGS.has(flag)) return raise('unknown flag given');
-    flags.push(flag);
+    if (typeof flag !== 'string' || !SCRIPT_FLAGS.has(flag.toLowerCase())) return raise('unknown flag given');
+    flags.push(flag.toLowerCase());
   }
   return flags;
 }

@@ -32,7 +32,7 @@ const STUCK_MS = 5_000;
 /** Time between two measurements of memory, in which a script makes some 20 MB of tables. */
 const MEMORY_US = 16_000;
 
-const SCRIPT_LIMIT_EXCEEDED =
+export const SCRIPT_LIMIT_EXCEEDED =
   'ERR the script ran for longer than busy-reply-threshold and was ended; nothing was changed';
 
 export interface WatchOptions {

@@ -1,19 +1,21 @@
 /**
- * The scripts of this node, by SHA1. Created with the first script, so a server without scripts never loads Lua. Beyond
- * MAX_SCRIPTS the least recently used one is forgotten; clients answer NOSCRIPT with EVAL. Fewer stay compiled: clients that put
+ * The scripts of this node, by SHA1. Created with the first script, so a server without scripts never loads Lua. As in
+ * Redis, scripts from SCRIPT LOAD stay until SCRIPT FLUSH. Of the others the least recently used one is forgotten beyond
+ * MAX_SCRIPTS; clients answer NOSCRIPT with EVAL. Fewer stay compiled: clients that put
  * values into the text of a script send thousands that never run again. In a cluster the nodes exchange them
  * (script-exchange.ts).
  *
  * A script may begin with `#!lua flags=no-writes,…`, as in Redis 7; only the flag `no-writes` has an effect here.
  */
 
-import { compareRanges, copyOf, latin1 } from '../../bytes.ts';
+import { compareRanges, copyOf } from '../../bytes.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, CommandSettings } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { LuaHost, type Script, SCRIPT_FLAGS } from './lua-host.ts';
 import { sha1 } from './lua-redis.ts';
 import { ScriptExchange } from './script-exchange.ts';
+import { parseShebang } from './shebang.ts';
 import { ScriptRunner } from './script-run.ts';
 import type { Config } from '../../config/config.ts';
 import type { Env } from '../../env.ts';
@@ -43,6 +45,8 @@ export class ScriptCache {
   private readonly server: CachingServer;
   private readonly version: string;
   private readonly scripts = new Map<string, CachedScript>();
+  /** The names of those that SCRIPT LOAD has not loaded, the least recently used first. */
+  private readonly evictable = new Set<string>();
   /** Those that are compiled, in the order in which they were, or were spared. */
   private readonly compiled = new Set<CachedScript>();
   /** With the scripts of a cluster's other nodes. */
@@ -94,10 +98,7 @@ export class ScriptCache {
   find(sha: string): CachedScript | undefined {
     const script = this.scripts.get(sha);
     if (script === undefined) return undefined;
-    if (this.scripts.size > MAX_SCRIPTS / 2) {
-      this.scripts.delete(sha);
-      this.scripts.set(sha, script);
-    }
+    if (this.evictable.size > MAX_SCRIPTS / 2 && this.evictable.delete(sha)) this.evictable.add(sha);
     // It is about to run.
     if (!script.chunk.isCompiled) this.keepCompiled(script);
     return script;
@@ -139,7 +140,15 @@ export class ScriptCache {
     const script = { ...this.lua.compile(text, sha), isReadOnly, body: copyOf(body) };
     this.scripts.set(sha, script);
     this.keepCompiled(script);
-    if (this.scripts.size > MAX_SCRIPTS) this.drop(this.scripts.keys().next().value as string);
+    this.evictable.add(sha);
+    if (this.evictable.size > MAX_SCRIPTS) this.drop(this.evictable.values().next().value as string);
+    return script;
+  }
+
+  /** As `load`, for SCRIPT LOAD: the script is never evicted. Throws `CommandError`. */
+  keep(body: Uint8Array): CachedScript {
+    const script = this.load(body);
+    this.evictable.delete(script.sha);
     return script;
   }
 
@@ -160,10 +169,12 @@ export class ScriptCache {
   private drop(sha: string): void {
     this.compiled.delete(this.scripts.get(sha) as CachedScript);
     this.scripts.delete(sha);
+    this.evictable.delete(sha);
   }
 
   flush(): void {
     this.scripts.clear();
+    this.evictable.clear();
     this.compiled.clear();
   }
 }
@@ -173,7 +184,9 @@ function withoutShebang(body: Uint8Array): { readonly text: Uint8Array; readonly
   if (body[0] !== 0x23 || body[1] !== 0x21) return { text: body, isReadOnly: false };
   const end = body.indexOf(0x0a);
   if (end < 0) throw new CommandError('ERR Invalid script shebang');
-  const [engine, ...words] = latin1(body, 2, end).trim().split(/ +/);
+  const shebang = parseShebang(body, end);
+  if (shebang === undefined) throw new CommandError('ERR Invalid engine in script shebang');
+  const { engine, options: words } = shebang;
   if (engine !== 'lua') throw new CommandError(`ERR Unexpected engine in script shebang: #!${engine}`);
   let isReadOnly = false;
   for (const word of words) {

@@ -38,6 +38,8 @@ interface Scripts {
   find(sha: string): { readonly body: Uint8Array } | undefined;
   /** Throws `CommandError`. */
   load(body: Uint8Array): unknown;
+  /** As `load`, for a script that must not be evicted. */
+  keep(body: Uint8Array): unknown;
   flush(): void;
 }
 
@@ -68,7 +70,7 @@ export class ScriptExchange {
     const fetched = this.ask(question.FETCH, Buffer.from(name, 'hex')).then((answers) => {
       this.coming.delete(name);
       const answer = answers.find((each) => each.length > 0);
-      if (answer !== undefined) this.take(new ByteReader(answer).block());
+      if (answer !== undefined) this.take(new ByteReader(answer).block(), 'load');
     });
     this.coming.set(name, fetched);
     return fetched;
@@ -98,9 +100,9 @@ export class ScriptExchange {
     return (await this.askOthers?.(new ByteWriter().u8(what).raw(rest).finish())) ?? [];
   }
 
-  private take(script: Uint8Array): void {
+  private take(script: Uint8Array, how: 'load' | 'keep'): void {
     try {
-      this.scripts.load(script);
+      this.scripts[how](script);
     } catch (thrown) {
       // Whoever runs it is told why it does not compile.
       if (!(thrown instanceof CommandError)) throw thrown;
@@ -112,7 +114,7 @@ export class ScriptExchange {
     const reader = new ByteReader(payload);
     const what = reader.u8();
     const rest = reader.raw(reader.left);
-    if (what === question.LOAD) this.take(rest);
+    if (what === question.LOAD) this.take(rest, 'keep');
     else if (what === question.FLUSH) this.scripts.flush();
     else if (what > question.EXIST || rest.length % NAME_BYTES !== 0)
       throw new DamagedError('a question about scripts');
