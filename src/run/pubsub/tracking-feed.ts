@@ -226,7 +226,8 @@ export class TrackingFeed {
     let target = client;
     if (tracking.redirect !== 0) {
       const other = this.all.get(tracking.redirect);
-      if (other === undefined) {
+      // After QUIT the socket may still be open, but nothing more is sent on it.
+      if (other === undefined || !other.connection.isOpen) {
         tracking.isBroken = true;
         if (client.protocol === 3) client.connection.push(new PushReply([BROKEN, tracking.redirect]));
         return;
