@@ -7,7 +7,8 @@ const HOUR_MS = 3_600_000;
 /** A stream that begins here gives the same ids to XADD * on every server. */
 const FUTURE_MS = 9_000_000_000_000;
 
-const DESCRIBED = ['increx', 'xnack', 'xcfgset', 'xidmprecord', 'xadd', 'xtrim', 'xreadgroup'];
+const DESCRIBED = `increx xnack xcfgset xidmprecord xadd xtrim xreadgroup xdelex xackdel msetex hexpire httl hexpiretime
+hpersist hgetdel hgetex hsetex client|setinfo`.split(/\s/);
 
 const FIXED = `
 XGROUP CREATE s g $ MKSTREAM

@@ -147,6 +147,7 @@ const own: readonly PlainRow[] = [
     name: 'setinfo',
     arity: 4,
     syntax: '(LIB-NAME libname|LIB-VER libver)',
+    tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
     flags: OPEN,
     since: '7.2.0',
     summary: 'Tells the name or the version of the client library.',

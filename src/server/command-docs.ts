@@ -32,6 +32,7 @@ const SINCE: ReadonlyMap<string, string> = new Map([
   ['cluster|addslotsrange', '7.0.0'],
   ['cluster|delslotsrange', '7.0.0'],
   ['cluster|help', '5.0.0'],
+  ['cluster|myshardid', '7.2.0'],
   ['cluster|replicas', '5.0.0'],
   ['command|help', '5.0.0'],
   ['config|help', '5.0.0'],
@@ -44,6 +45,8 @@ const GROUP: ReadonlyMap<string, string> = new Map([
   ['readonly', 'cluster'],
   ['readwrite', 'cluster'],
   ['wait', 'generic'],
+  ['waitaof', 'generic'],
+  ['migrate', 'generic'],
 ]);
 
 /** Commands not meant for users. */

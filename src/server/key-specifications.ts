@@ -44,13 +44,13 @@ function behind(keyword: string, from: number, find = range(0)): Search {
 }
 
 /** The number of keys is in word `at`, and they follow it. */
-function numbered(at: number): Search {
+function numbered(at: number, step = 1): Search {
   const find: Search['find'] = [
     'keynum',
     [
       ['keynumidx', 0],
       ['firstkey', 1],
-      ['keystep', 1],
+      ['keystep', step],
     ],
   ];
   return { begin: index(at), find };
@@ -73,6 +73,8 @@ const SEARCHES: readonly (readonly [names: string, searches: readonly Search[]])
   ['blmpop bzmpop eval evalsha eval_ro evalsha_ro fcall fcall_ro', [numbered(2)]],
   ['zunionstore zinterstore zdiffstore', [one(1), numbered(2)]],
   ['sunionstore sinterstore sdiffstore pfmerge', [one(1), rest(2)]],
+  ['msetex', [numbered(1, 2)]],
+  ['migrate', [one(3), behind('KEYS', -2, range(-1))]],
   ['bitop', [one(2), rest(3)]],
   ['rename renamenx copy lmove rpoplpush blmove brpoplpush smove zrangestore geosearchstore', [one(1), one(2)]],
   ['georadius', [one(1), behind('STORE', 6), behind('STOREDIST', 6)]],
@@ -108,7 +110,9 @@ function shown([type, spec]: Search['begin']): Reply {
 export function keySpecifications(name: string, command: AnyCommand): Reply[] {
   return searchesOf(name, command).map((search, i) => {
     // The second of SORT's is for reading.
-    const flags = name === 'sort' && i === 1 ? ['RO', 'access'] : keyFlags(command, i);
+    const own = name === 'sort' && i === 1 ? ['RO', 'access'] : keyFlags(command, i);
+    // A search for MIGRATE's KEYS from the end may find a key of that name.
+    const flags = name === 'migrate' && i === 1 ? [...own, 'incomplete'] : own;
     return new MapReply([
       ['flags', new SetReply(flags.map((flag) => new SimpleString(flag)))],
       ['begin_search', shown(search.begin)],

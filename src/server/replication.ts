@@ -1,7 +1,9 @@
 /** REPLICAOF ROLE MIGRATE, and what redis-cli says to get an RDB file: SYNC PSYNC REPLCONF. */
 
 import type { Args } from '../commands/args.ts';
+import type { KeyFinder } from '../commands/command.ts';
 import { CommandError } from '../commands/errors.ts';
+import { noEvents } from '../commands/events.ts';
 import { clampedIntegerOf } from '../commands/number.ts';
 import { ErrorReply, NO_REPLY, OK, RawReply, type Reply } from '../commands/reply.ts';
 import { sleep, messageOf } from '../env.ts';
@@ -101,7 +103,21 @@ async function replicaof(_view: View, args: Args, { server }: ServerContext): Pr
   return OK;
 }
 
+/** The key of MIGRATE, or those after KEYS. A password or user name may be the word KEYS. */
+const MIGRATED_KEYS: KeyFinder = {
+  range: { first: 3, last: 3, step: 1 },
+  find(args) {
+    for (let i = 6; i + 1 < args.count; i++) {
+      const name = args.upper(i);
+      if (name === 'AUTH' || name === 'AUTH2') i += name === 'AUTH' ? 1 : 2;
+      else if (name === 'KEYS') return Array.from({ length: args.count - i - 1 }, (_, n) => i + 1 + n);
+    }
+    return [3];
+  },
+};
+
 function migrate(_view: View, args: Args, { client, server }: ServerContext): Promise<Reply> {
+  if (client.isOfScript) throw new CommandError('ERR This Redis command is not allowed from script');
   const { transfer } = server;
   if (transfer === undefined) throw new CommandError('ERR this node cannot reach other servers');
   const request = {
@@ -194,9 +210,13 @@ export const replicationRows: readonly PlainRow[] = [
   {
     name: 'migrate',
     arity: -6,
-    flags: ['write', 'noscript'],
+    flags: ['write'],
+    keys: MIGRATED_KEYS,
+    // It deletes the keys by commands that have their own events.
+    events: noEvents,
+    keyFlags: 'RW access delete',
+    tips: ['nondeterministic_output'],
     categories: ['keyspace', 'dangerous'],
-    needsAllKeys: () => 'NOPERM this user has no permissions to read all keys, which MIGRATE sends elsewhere',
     since: '2.6.0',
     summary: 'Brings keys to another server.',
     syntax:

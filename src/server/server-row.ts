@@ -2,14 +2,14 @@
 
 import { CommandError, SYNTAX_ERROR } from '../commands/errors.ts';
 import type { Args } from '../commands/args.ts';
-import type { CommandFlag, KeyRange, Run } from '../commands/command.ts';
+import type { CommandFlag, KeyFinder, KeyRange, Run } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { clampToSafe, parseInt64 } from '../commands/number.ts';
 import { type Reply, SimpleString } from '../commands/reply.ts';
 
 export interface PlainRow extends Pick<
   ServerCommand,
-  'syntax' | 'keyFlags' | 'tips' | 'isNeverQueued' | 'isForSubscribers' | 'selectsDatabase' | 'tellsMisses'
+  'syntax' | 'keyFlags' | 'events' | 'tips' | 'isNeverQueued' | 'isForSubscribers' | 'selectsDatabase' | 'tellsMisses'
 > {
   readonly name: string;
   readonly arity: number;
@@ -18,7 +18,7 @@ export interface PlainRow extends Pick<
   readonly since: string;
   readonly complexity?: string;
   readonly categories?: readonly string[];
-  readonly keys?: KeyRange;
+  readonly keys?: KeyRange | KeyFinder;
   readonly needsAllKeys?: NonNullable<ServerCommand['needsAllKeys']>;
   readonly run: Run<ServerContext>;
 }

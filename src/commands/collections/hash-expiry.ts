@@ -39,6 +39,7 @@ export const expiryHashCommands: readonly Command[] = [
   hashCommand({
     name: 'hpersist',
     syntax: `key ${FIELDS}`,
+    keyFlags: 'RW update',
     events: each('h', 'hpersist'),
     arity: -5,
     flags: ['write', 'fast'],
@@ -53,9 +54,10 @@ function expire(words: string, summary: string, unit: ExpiryUnit): Command {
   return hashCommand({
     name,
     syntax,
+    keyFlags: 'RW update',
     events: expiresFields(unit),
     arity: -6,
-    flags: ['write', 'denyoom', 'fast'],
+    flags: ['write', 'fast'],
     access: 'update',
     doc: hashDoc(summary, '7.4.0', 'O(N) for N fields'),
     run: (view, args) => setDeadlines(view, args, name, unit),
@@ -65,6 +67,7 @@ function expire(words: string, summary: string, unit: ExpiryUnit): Command {
 function ttl(words: string, summary: string, unit: ExpiryUnit): Command {
   return hashCommand({
     ...usage(words),
+    tips: unit.absolute ? [] : ['nondeterministic_output'],
     arity: -5,
     flags: ['readonly', 'fast'],
     access: 'read',

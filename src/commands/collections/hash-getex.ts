@@ -18,6 +18,7 @@ export const getexHashCommands: readonly Command[] = [
   hashCommand({
     name: 'hgetdel',
     syntax: `key ${FIELDS}`,
+    keyFlags: 'RW access delete',
     events: each('h', 'hdel'),
     arity: -5,
     flags: ['write', 'fast'],
@@ -38,6 +39,7 @@ export const getexHashCommands: readonly Command[] = [
   hashCommand({
     name: 'hsetex',
     syntax: `key [FNX|FXX] [${EXPIRATION}|KEEPTTL)] (FIELDS numfields:i (field value)...)`,
+    keyFlags: 'RW update',
     events: setEvents,
     arity: -6,
     flags: ['write', 'denyoom', 'fast'],

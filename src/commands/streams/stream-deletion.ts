@@ -45,7 +45,7 @@ export const deletionStreamCommands: readonly Command[] = [
   streamCommand({
     name: 'xackdel',
     syntax: 'key group [KEEPREF|DELREF|ACKED] (IDS numids:i id...)',
-    keyFlags: 'RW delete',
+    keyFlags: 'RW update delete',
     events: deletesEntries,
     arity: -6,
     flags: ['write', 'fast'],
