@@ -161,6 +161,9 @@ class ReadGroup extends Bundle {
 /** A row with a longer name is read by the core: it would fill a batch. */
 const MAX_NAME_BYTES = 1_024;
 
+/** A group with a series waits so many times longer for its answer, since the reads of an overdue series are all sent again. */
+const SERIES_DELAY_FACTOR = 4;
+
 export class ReadGroups {
   /** Reads that are neither done nor have left. */
   pending = 0;
@@ -181,10 +184,12 @@ export class ReadGroups {
   add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const { view, owner } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
-    const group = this.groupFor(view.owners(slotOfRow(row)), view.topology?.epoch ?? 0);
+    const owners = view.owners(slotOfRow(row));
+    const epoch = view.topology?.epoch ?? 0;
+    const follows = task?.follows;
+    const group = follows === undefined ? this.groupFor(owners, epoch) : this.groupBehind(follows, owners, epoch);
     if (group === undefined || deadlineMs <= group.openedMs) return false;
-    const before = task?.follows === undefined ? undefined : this.endOfSeries(task.follows, group);
-    if (before === undefined && task?.follows !== undefined) return false;
+    const before = follows === undefined ? undefined : group.reads.at(-1);
     const read = new GroupedRead(row, elements, deadlineMs, done);
     const request = { kind: 'read', row, digest: false, byReference: elements === 'none' } as const;
     const own = owner.answerNow(request, group.epoch, read);
@@ -198,10 +203,14 @@ export class ReadGroups {
     return true;
   }
 
-  /** The read of this task, if the group's next read can follow it in a series. */
-  private endOfSeries(task: object, group: ReadGroup): GroupedRead | undefined {
-    const last = group.reads.at(-1);
-    return last?.task === task && (group.takesSeries ??= this.options.takesSeries(group.owner)) ? last : undefined;
+  /** The open group that ends with the read of this task, if a read of a row with these owners can follow it there. */
+  private groupBehind(task: object, owners: Owners, epoch: number): ReadGroup | undefined {
+    const group = this.open.find(({ reads }) => reads.at(-1)?.task === task);
+    if (group?.takes(epoch) !== true) return undefined;
+    const tally = tallyOf(owners);
+    const own = tally.bitOf(this.options.view.self);
+    if (own === 0 || !tally.isQuorum(own | tally.bitOf(group.owner)) || tally.isQuorum(own)) return undefined;
+    return (group.takesSeries ??= this.options.takesSeries(group.owner)) ? group : undefined;
   }
 
   private groupFor(owners: Owners, epoch: number): ReadGroup | undefined {
@@ -237,7 +246,8 @@ export class ReadGroups {
     this.routes = undefined;
     if (group.count === 0) return;
     group.sentMs = this.options.nowMs();
-    group.dueMs = group.sentMs + this.options.pace.hedgeAfterMs([group.owner]);
+    const factor = group.takesSeries === true ? SERIES_DELAY_FACTOR : 1;
+    group.dueMs = group.sentMs + factor * this.options.pace.hedgeAfterMs([group.owner]);
     this.sent.push(group);
     this.wakeAtMs = Math.min(this.wakeAtMs, group.dueMs);
     this.options.waits();

@@ -6,6 +6,7 @@
 import { transactionMutants } from '../transaction/mutants.ts';
 import type { Patch } from './mutant-loader.ts';
 import { calmNetwork } from './network-faults.ts';
+import { pipelineMutants } from './pipeline-mutants.ts';
 import { recoveryMutants } from './recovery-mutants.ts';
 import type { ScheduleName } from './schedules.ts';
 import type { Swarm } from './swarm.ts';
@@ -568,6 +569,7 @@ export const mutants = {
     seed: 1,
   },
   ...recoveryMutants,
+  ...pipelineMutants,
 } as const satisfies Readonly<Record<string, Mutant>>;
 
 export type MutantName = keyof typeof mutants;

@@ -47,6 +47,17 @@ for (const [nodes, tag] of [
   });
 }
 
+void test('on three nodes short writes share one round trip, and so do reads', async () => {
+  const stage = await distantNodes(3);
+  for (const name of ['INCR', 'GET']) {
+    const commands = sixteen((i) => [name, `key${i}`]);
+    // The node first has to learn what the others know, and how long they take.
+    for (let i = 0; i < 5; i++) await msOf(stage, commands);
+    await stage.loop.advance(100);
+    assert.ok((await msOf(stage, commands)) < 2 * 20, name);
+  }
+});
+
 void test('KV.ORDER and cluster-pipeline-order: commands of different slots need not wait for one another', async () => {
   const stage = await distantNodes(3);
   const long = 'v'.repeat(2_000);

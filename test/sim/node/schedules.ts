@@ -24,6 +24,7 @@ import {
   untoldEntry,
 } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
+import { pipelineSchedules } from './pipeline-schedules.ts';
 import { readerWithSlowDisk } from './read-schedules.ts';
 import {
   changedRows,
@@ -585,6 +586,7 @@ export const schedules = {
   forgottenOwnPromise,
   journalAmongDirect,
   ...recoverySchedules,
+  ...pipelineSchedules,
 } as const satisfies Readonly<Record<string, Schedule>>;
 
 export type ScheduleName = keyof typeof schedules;
