@@ -11,6 +11,9 @@ import { readOptions, type ReadOptions, readStreamCommands, startsOf } from './s
 const GONE = 'UNBLOCKED the stream key no longer exists';
 const GROUP_GONE = 'NOGROUP the consumer group this client was blocked on no longer exists';
 
+/** Streams whose last ids are read at the same time, in a cluster. */
+const STREAMS_AT_ONCE = 1_000;
+
 function timeoutMs(args: Args): number | undefined {
   const { blockMs } = readOptions(args);
   return blockMs === 0 ? Number.POSITIVE_INFINITY : blockMs;
@@ -49,20 +52,31 @@ function waitWords(view: View, args: Args): Args {
   });
 }
 
+/** Asks for the streams concurrently, so that each id is as close as can be to the arrival of the command. */
 async function waitWordsInCluster(args: Args, ask: (words: Args) => Promise<Reply>): Promise<Args> {
   const options = readOptions(args);
-  const ids = new Map<number, string>();
-  for (let n = 0; n < options.keyCount; n++) {
-    if (!isWord(args, options.keysAt + options.keyCount + n, '$')) continue;
-    ids.set(n, lastIdIn(await ask(Args.of('xinfo', 'stream', args.at(options.keysAt + n)))));
+  const startOf = async (n: number): Promise<string | undefined> => {
+    const at = options.keysAt + options.keyCount + n;
+    if (!isWord(args, at, '$') && !isWord(args, at, '+')) return undefined;
+    const info = await ask(Args.of('xinfo', 'stream', args.at(options.keysAt + n)));
+    const isAnsweredAtOnce = isWord(args, at, '+') && Number(fieldIn(info, 'length') ?? 0) > 0;
+    return isAnsweredAtOnce ? undefined : lastIdIn(info);
+  };
+  const ids: (string | undefined)[] = [];
+  for (let from = 0; from < options.keyCount; from += STREAMS_AT_ONCE) {
+    const length = Math.min(STREAMS_AT_ONCE, options.keyCount - from);
+    for (const id of await Promise.all(Array.from({ length }, (_, n) => startOf(from + n)))) ids.push(id);
   }
-  return withIds(args, options, (n) => ids.get(n));
+  return withIds(args, options, (n) => ids[n]);
+}
+
+function fieldIn(info: Reply, field: string): Reply | undefined {
+  return info instanceof MapReply ? info.entries.find(([name]) => String(name) === field)?.[1] : undefined;
 }
 
 /** The last id in a reply of XINFO STREAM; the lowest id if the stream does not exist. */
-function lastIdIn(reply: Reply): string {
-  const entries = reply instanceof MapReply ? reply.entries : [];
-  const found = entries.find(([name]) => String(name) === 'last-generated-id')?.[1];
+function lastIdIn(info: Reply): string {
+  const found = fieldIn(info, 'last-generated-id');
   if (found instanceof Uint8Array) return Buffer.from(found).toString();
   return typeof found === 'string' ? found : '0-0';
 }

@@ -3,7 +3,7 @@
  * all nodes, whichever is asked, from a quorum of the owners of each slot. At a shard port they cover only the slots that this
  * node speaks for (shard.ts), except KV.RANGE, which clients of Redis Cluster do not know.
  *
- * A cursor of SCAN is only valid at the node that returned it; any other node starts its slot again (scan-tokens.ts).
+ * A cursor of SCAN is valid at every node (scan-cursors.ts).
  * A flush sets one mark for each slot that has rows. A row written while it runs may or may not be deleted; every row
  * that was acknowledged before it began is gone when it has been answered.
  */

@@ -76,7 +76,12 @@ async function prepareSeries(stage: Stage, writer: number): Promise<void> {
  * A series "data, then flag" reaches only one other node, whose answer is delayed. A client at the third node sees the flag, and then
  * looks at the data, with the writer's node as its majority. If the write of the data succeeds, that client must have seen it.
  */
-async function seriesAtOneReplica(seed: number, look: readonly string[], old: ReplyText, isCutForGood = false): Promise<string | undefined> {
+async function seriesAtOneReplica(
+  seed: number,
+  look: readonly string[],
+  old: ReplyText,
+  isCutForGood = false,
+): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, network, machines } = stage;
   const [reader, other, writer] = stage.ownersOf('{k}') as [number, number, number];
@@ -133,4 +138,10 @@ async function collidingSeries(seed: number): Promise<string | undefined> {
   return stage.violations[0] ?? replies.find((reply) => reply !== '+OK');
 }
 
-export const pipelineSchedules = { busyPipelines, collidingSeries, readBehindSeries, listBehindSeries, changeBehindSeries };
+export const pipelineSchedules = {
+  busyPipelines,
+  collidingSeries,
+  readBehindSeries,
+  listBehindSeries,
+  changeBehindSeries,
+};
