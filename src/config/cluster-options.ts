@@ -170,13 +170,16 @@ export const clusterOptions = {
     summary: 'password at the source of REPLICAOF; in a cluster also cluster-secret, if that is empty',
   }),
   masteruser: text({ initial: '', summary: 'user at the source of REPLICAOF; empty: default' }),
-  'repl-timeout': integer({
-    initial: 60,
-    min: 1,
-    max: 2 ** 31 - 1,
-    change: 'live',
-    summary: 'seconds of silence after which the source of REPLICAOF counts as down',
-  }),
+  'repl-timeout': {
+    ...integer({
+      initial: 60,
+      min: 1,
+      max: 2 ** 31 - 1,
+      change: 'live',
+      summary: 'seconds of silence after which the source of REPLICAOF counts as down',
+    }),
+    ignoresBadValue: true,
+  },
   replicaof: words<''>({ initial: '', change: 'start', parse: parseMaster, format: (nobody) => nobody }),
   'cluster-copy-threshold': memory({
     initial: 1024 * 1024,

@@ -248,11 +248,11 @@ export class Config {
       if (remark !== undefined) reading.warnings.push(`${place}: ${given}: ${remark}`);
     } catch (error) {
       if (!(error instanceof OptionError)) throw error;
-      if (instead === undefined) {
+      if (instead === undefined && option.ignoresBadValue !== true) {
         const initial = option.format(option.initial);
         throw new OptionError(initial === '' ? error.message : `${error.message} (initially: ${initial})`);
       }
-      // Nothing depends on it, so it is no reason not to start.
+      // Little or nothing depends on it, so it is no reason not to start.
       reading.warnings.push(`${place}: ${given}: ${error.message}; ignored`);
     }
     const odd = oddCharacter(words);

@@ -26,6 +26,8 @@ export interface Option<T> {
   readonly instead?: string;
   /** The initial value is what happens here: it is no reason for a warning. */
   readonly initialHolds?: boolean;
+  /** A bad value in the file is ignored with a warning. Earlier releases started with it, when the option had no effect. */
+  readonly ignoresBadValue?: boolean;
   /** What the log should say of an accepted value; undefined: nothing. */
   remark?(words: readonly string[]): string | undefined;
   /** True: CONFIG SET splits its value at blanks, and a line of the file may have any number of words. */
