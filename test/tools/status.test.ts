@@ -340,6 +340,11 @@ void test('a node that reports cluster_state:fail is never "ok"', () => {
   assert.match(textOf(cutOff), /^b:1 +not serving /m);
 });
 
+void test('a node that was forgotten is named, although it is not among the members', () => {
+  const { problems } = found({ ...cluster([node('a:1')]), outsider: 'b:1' });
+  assert.deepEqual(problems, ['b:1 is not a member of this cluster: it was forgotten']);
+});
+
 void test('keys and commands of clients cannot begin a line or control the terminal', () => {
   const key = 'é\nPROBLEM\u001b[31m\u009b\u2028';
   const hotKeys = [{ key, database: 0, perSecond: 1_000, share: 1 }];

@@ -161,13 +161,9 @@ try {
 
   application.watch();
   const startMs = performance.now();
-  await ask(redis, 'CLIENT', 'PAUSE', 60_000, 'WRITE');
-  await until(
-    'nothing is under way',
-    async () => (await fieldOf(redis, 'master_repl_offset')) === (await fieldOf(follower, 'slave_repl_offset')),
-    5,
-  );
-  await ask(follower, 'REPLICAOF', 'NO', 'ONE');
+  const cutover = [KVORUM_MAIN, 'cutover', `:${redis.port}`, `:${follower.port}`, '--sample', '1000'];
+  const ended = await runProgram(process.execPath, cutover, { timeoutMs: PATIENCE_MS });
+  if (ended.code !== 0) throw new Error(ended.stdout + ended.stderr);
   application.moveTo(cluster.node(1).port);
   const pauseMs = performance.now() - startMs;
   await new Promise((resolve) => setTimeout(resolve, 3_000));

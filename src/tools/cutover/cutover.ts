@@ -78,6 +78,15 @@ async function infoOf(link: NodeLink): Promise<Info> {
   return fieldsIn(String(await link.read('INFO')));
 }
 
+/** Rejects as soon as the operator interrupts, so that a target that hangs does not keep the source closed. */
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(new Error('interrupted'));
+    signal.addEventListener('abort', abort);
+    void work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+  });
+}
+
 class Cutover {
   private readonly request: CutoverRequest;
   private readonly deps: CutoverDeps;
@@ -166,7 +175,7 @@ class Cutover {
     const { timeoutMs } = this.request;
     for (const startMs = monotonicMs(env.clock); ; await sleep(env.timers, POLL_MS)) {
       signal.throwIfAborted();
-      const backlog = backlogOf(goal, await infoOf(this.target));
+      const backlog = backlogOf(goal, await unlessAborted(infoOf(this.target), signal));
       if (backlog === undefined) return;
       if (monotonicMs(env.clock) - startMs > timeoutMs) {
         throw new Error(`${this.target.address} has not caught up within ${timeoutMs / 1000} s: ${backlog}`);

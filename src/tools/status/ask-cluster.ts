@@ -38,11 +38,17 @@ export interface AskParts {
 export async function askCluster(parts: AskParts, first: Address, login: Login): Promise<ClusterFacts> {
   const asked = await withNode(parts, first, login, async (server) => ({
     cluster: fieldsIn(await server.call('CLUSTER', 'INFO').catch(whenRefused)),
+    id: String(await server.call('CLUSTER', 'MYID').catch(whenRefused)),
     members: membersIn(await server.call('KV.MEMBERS').catch(whenRefused), login.tls !== undefined),
   }));
   if (asked.members.length === 0) return { cluster: new Map(), nodes: [await askNode(parts, first, login, undefined)] };
   const nodes = asked.members.map((member) => askNode(parts, addressIn(member.address), login, member));
-  return { cluster: asked.cluster, nodes: await Promise.all(nodes) };
+  const isMember = asked.id === '' || asked.members.some(({ id }) => id === asked.id);
+  return {
+    cluster: asked.cluster,
+    nodes: await Promise.all(nodes),
+    outsider: isMember ? undefined : formatHostPort(first),
+  };
 }
 
 /** A node that is alone, or too busy, refuses these; whatever else is wrong with it shows in its own state. */

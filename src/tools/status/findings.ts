@@ -56,8 +56,16 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
   ].sort((a, b) => Number(b.isProblem) - Number(a.isProblem));
 }
 
-function ofCluster({ cluster, nodes }: ClusterFacts): Finding[] {
+function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
   const found: Finding[] = [];
+  if (outsider !== undefined) {
+    found.push(
+      problem(
+        `${outsider} is not a member of this cluster: it was forgotten`,
+        'stop it; it can join again with an empty dir',
+      ),
+    );
+  }
   const unserved = numberIn(cluster, 'cluster_slots_fail');
   if (unserved > 0) {
     found.push(

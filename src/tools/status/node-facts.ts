@@ -79,6 +79,8 @@ export interface ClusterFacts {
   /** The fields of CLUSTER INFO; none if the node is alone. */
   readonly cluster: ReadonlyMap<string, string>;
   readonly nodes: readonly NodeFacts[];
+  /** The address of the node that was asked, if it is not among the members that it names. */
+  readonly outsider?: string | undefined;
 }
 
 /** The copies that each key has while all nodes are up: a cluster has no more copies than nodes that hold data. */

@@ -1,0 +1,128 @@
+/** `kvorum cutover` loses no acknowledged write, and leaves exactly one side open to writes. */
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { describe, test, type TestContext } from 'node:test';
+import { needs } from '../support/programs.ts';
+import { runProgram } from '../support/redis-process.ts';
+import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import {
+  ask,
+  askAll,
+  assignSlots,
+  type At,
+  follow,
+  infoOf,
+  meet,
+  owned,
+  startClusterNode,
+  startSource,
+  until,
+} from './replication-support.ts';
+
+/** The exit code and everything that was printed, except progress. */
+async function cutover(...words: readonly (At | string)[]): Promise<string> {
+  const args = words.map((word) => (typeof word === 'string' ? word : `127.0.0.1:${word.port}`));
+  const { code, stdout, stderr } = await runProgram(process.execPath, [KVORUM_MAIN, 'cutover', ...args], {
+    timeoutMs: 180_000,
+  });
+  return `${stdout}${stderr.replaceAll(/^(?:comparing:|waiting for) .*\n/gm, '')}exit ${code}`;
+}
+
+async function startPair(context: TestContext): Promise<[source: ServerProcess, target: ServerProcess]> {
+  return await Promise.all([owned(context, startSource()), owned(context, startKvorum())]);
+}
+
+/** Increments the key until the server refuses. Returns the last value that it acknowledged. */
+async function countUntilRefused(server: At, key: string): Promise<string> {
+  for (let last = 0; ;) {
+    const reply = await ask(server, 'INCR', key);
+    if (typeof reply !== 'number') return String(last);
+    last = reply;
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+}
+
+describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
+  test('all masters of a cluster stay closed until they are reopened, and no write is lost', async (context) => {
+    const [first, second, target] = await Promise.all([
+      owned(context, startClusterNode()),
+      owned(context, startClusterNode()),
+      owned(context, startKvorum()),
+    ]);
+    await assignSlots([first, second]);
+    await meet([first, second]);
+    await follow(target, first);
+    await ask(first, 'CONFIG', 'SET', 'min-replicas-to-write', 1);
+    await until('the first master takes writes', async () => (await ask(first, 'SET', 'b', 0)) === 'OK');
+    const counting = Promise.all([countUntilRefused(first, 'b'), countUntilRefused(second, 'a')]);
+    counting.catch(() => undefined);
+    assert.match(await cutover(second, target), /2 keys compared, 0 differ\n[^]*--reopen \S+\nexit 0$/);
+    assert.deepEqual(await ask(target, 'MGET', 'b', 'a'), await counting);
+    assert.equal(await ask(target, 'SET', 'new', 1), 'OK');
+    assert.match(String(await ask(second, 'INCR', 'a')), /^NOREPLICAS/);
+
+    assert.match(await cutover('--reopen', first), /exit 0$/);
+    assert.equal(await ask(second, 'SET', 'a', 1), 'OK');
+    assert.deepEqual(await ask(first, 'CONFIG', 'GET', 'min-replicas-to-write'), ['min-replicas-to-write', '1']);
+  });
+
+  test('a wrong pair changes nothing, and a difference reopens the source', async (context) => {
+    const [[source, target], replica] = await Promise.all([startPair(context), owned(context, startSource())]);
+    assert.match(await cutover(source, target), /follows no server.*\nNothing was changed.\nexit 1$/);
+    await follow(target, replica);
+    assert.match(await cutover(source, target), /follows \S+, and not .*\nNothing was changed.\nexit 1$/);
+    await follow(replica, source);
+    assert.match(await cutover(replica, target), /is a replica: name its master/);
+
+    // The script keeps its write from the replicas.
+    await follow(target, source);
+    await ask(source, 'EVAL', "redis.set_repl(redis.REPL_NONE) redis.call('set', 'lost', 1)", 0);
+    const output = await cutover(source, target);
+    assert.match(
+      output,
+      /"lost" of database 0 is missing[^]*not promoted, and the source takes writes again.\nexit 1$/,
+    );
+    assert.equal(await ask(source, 'DEL', 'lost'), 1);
+    assert.equal((await infoOf(target))['role'], 'slave');
+
+    await follow(target, replica);
+    assert.match(await cutover(source, target), /exit 0$/, 'the target may follow a replica of the source');
+  });
+
+  test('a source that refuses CONFIG and PSYNC is paused, after two more rounds', async (context) => {
+    const [source, target] = await startPair(context);
+    await askAll(source, [
+      ['SET', 'k', 1],
+      ['ACL', 'SETUSER', 'default', '-config', '-psync', '-sync'],
+    ]);
+    await follow(target, source);
+    await ask(source, 'SET', 'k', 2);
+    assert.match(await cutover(source, target, '--close-with', 'min-replicas'), /cannot be closed[^]*exit 1$/);
+    assert.match(await cutover(source, target, '--no-compare'), /writes wait[^]*exit 0$/);
+    assert.equal(await ask(target, 'GET', 'k'), '2');
+    const waiting = ask(source, 'SET', 'k', 3);
+    await until('the write waits', async () => (await infoOf(source, 'clients'))['blocked_clients'] === '1');
+    assert.match(await cutover('--reopen', source), /exit 0$/);
+    assert.equal(await waiting, 'OK');
+  });
+
+  test('Ctrl-C reopens the source', async (context) => {
+    const [source, target] = await startPair(context);
+    // The comparison reads a key that differs several times, so the signal arrives before the program ends.
+    await follow(target, source);
+    await ask(source, 'EVAL', "redis.set_repl(redis.REPL_NONE) for i = 1, 50000 do redis.call('set', i, 1) end", 0);
+    const child = spawn(process.execPath, [KVORUM_MAIN, 'cutover', `:${source.port}`, `:${target.port}`]);
+    context.after(() => child.kill('SIGKILL'));
+    let output = '';
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
+    const closed = once(child, 'close');
+    await until('the comparison has begun', () => Promise.resolve(output.includes('database 0:')));
+    assert.match(String(await ask(source, 'SET', 'k', 1)), /^NOREPLICAS/);
+    child.kill('SIGINT');
+    assert.deepEqual(await closed, [1, null]);
+    assert.match(output, /interrupted\nThe target was not promoted, and the source takes writes again/);
+    assert.equal(await ask(source, 'SET', 'k', 1), 'OK');
+  });
+});
