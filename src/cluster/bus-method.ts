@@ -64,6 +64,8 @@ export const busMethod = {
   LOST_WRITE: 46,
   /** As RECALL, without waiting for journals: repl/owner/recall-message.ts */
   RECALL_HELD: 48,
+  /** A notice of how far a node has written: repl/owner/write-progress.ts */
+  PROGRESS: 57,
   /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
   TAKES_SERIES: 49,
   /** The key that a cursor of SCAN stands for: run/cluster/scan-cursors.ts */

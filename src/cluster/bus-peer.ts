@@ -91,6 +91,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   /** It was connected at least once. */
   wasUp = false;
   isHealthy = false;
+  /** Its last connection ended while it was healthy and this node was listening: it did not fall silent first. */
+  hasClosed = false;
   /** It belongs to another cluster. */
   isForeign = false;
   clusterId: string | undefined = undefined;
@@ -270,6 +272,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   met(link: BusLink, own: string | undefined): void {
     this.lost(this.link, 'another connection took its place');
     this.link = link;
+    this.hasClosed = false;
     this.wasUp = true;
     const nowMs = this.owner.listeningMs();
     this.heardMs = nowMs;
@@ -289,6 +292,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   /** The connection is gone, or about to be; ignored if the peer has a newer one. */
   lost(link: BusLink | undefined, reason: string): void {
     if (link === undefined || this.link !== link) return;
+    this.hasClosed = this.isHealthy && !this.isLate && this.owner.clockMs() - this.readMs < LATE_MS;
     this.link = undefined;
     link.close(reason);
     this.updateHealth();

@@ -257,6 +257,11 @@ export class Bus {
     return this.peers.get(name)?.isHealthy ?? false;
   }
 
+  /** Whether the node's last connection ended while it was healthy, as when its process ends. */
+  hasJustClosed(name: NodeName): boolean {
+    return this.peers.get(name)?.hasClosed ?? false;
+  }
+
   /** Calls the listener on every change of `isHealthy`; returns a function that stops it. */
   onHealth(listener: HealthListener): () => void {
     this.healthListeners.add(listener);

@@ -42,7 +42,7 @@ import { newLostWrites } from './cluster-ledger.ts';
 import { newOutcomes } from './cluster-outcomes.ts';
 import { NodeRepair } from './cluster-repair.ts';
 import type { Identity } from './identity.ts';
-import { newRollCall } from './run-check.ts';
+import { RunCheck } from './run-check.ts';
 
 /** What the node has whether it is in a cluster or not. */
 export interface NodeStorage {
@@ -78,6 +78,7 @@ export class ClusterRows {
   readonly copies: RowCopies;
   readonly owner: Owner;
   readonly expected: ExpectedRows;
+  readonly runs: RunCheck;
   readonly rollCall: RollCall;
   readonly recovery: SlotRecovery;
   readonly hints: Hints;
@@ -99,7 +100,8 @@ export class ClusterRows {
     this.copies = this.newCopies();
     this.owner = this.newOwner();
     this.expected = new ExpectedRows(this.owner.ahead);
-    this.rollCall = newRollCall({ ...options, owner: this.owner }, () => options.outdated());
+    this.runs = new RunCheck({ ...options, owner: this.owner });
+    this.rollCall = this.runs.rollCall;
     this.recovery = this.newRecovery();
     this.hints = this.newHints();
     this.outcomes = newOutcomes(options);
@@ -166,6 +168,7 @@ export class ClusterRows {
       owner: this.owner,
       promisedBefore,
       hasLostRecords,
+      isExcused: (member) => this.runs.isExcused(member),
       complete: (slots) => this.repair.damage.count(slots),
       visit: (slot, see) => this.repair.visit(slot, see),
       adoptFloors: (floors) => this.repair.adoptFloors(floors),

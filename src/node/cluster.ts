@@ -160,7 +160,8 @@ export class NodeCluster {
     this.calls = new MemberCalls({ env, bus, keeper });
     const ports = (mayGuess: (port: number) => boolean): MemberPorts => options.ports(keeper.clusterId, mayGuess);
     this.reach = new ShardReach({ env, values: engine, keeper, calls: this.calls, ports });
-    const promisedBefore = ceilingVersion(identity.ceilingBefore);
+    // A snapshot that was put back has an older ceiling than the run that it has forgotten.
+    const promisedBefore = ceilingVersion(options.mayHaveForgotten ? identity.hlc.newest : identity.ceilingBefore);
     keeper.load();
     this.news = new ChangeNews({ env, hlc: identity.hlc, keeper, calls: this.calls, server });
     this.rows = new ClusterRows({
@@ -239,6 +240,7 @@ export class NodeCluster {
   async start(failed: (reason: unknown) => void): Promise<void> {
     await this.rows.copies.deltas.load(this.options.engine);
     await this.rows.hints.load();
+    await this.rows.runs.load();
     await this.rows.repair.start();
     const { config, env } = this.options;
     const port = busPortOf(config);
@@ -325,7 +327,7 @@ export class NodeCluster {
     this.journals?.close();
     await turnEnd(env.timers);
     this.rows.recovery.close();
-    this.rows.rollCall.close();
+    this.rows.runs.close();
     this.reach.close();
     this.following.close();
     this.topology.joining.close();

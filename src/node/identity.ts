@@ -15,6 +15,8 @@ export interface Identity {
    * first run.
    */
   readonly ceilingBefore: number;
+  /** The last sequence that the engine had when it was opened. */
+  readonly sequenceBefore: number;
   /** u32, not 0. */
   readonly actor: number;
   /** 40 hex digits. */
@@ -24,7 +26,11 @@ export interface Identity {
 const NODE_ID_BYTES = 20;
 
 /** Loads the identity of this node, or creates it in a new directory. */
-export async function identify(env: Env, values: DurableValues & Pick<Engine, 'setValueNow'>): Promise<Identity> {
+export async function identify(
+  env: Env,
+  values: DurableValues & Pick<Engine, 'setValueNow'>,
+  sequenceBefore: number,
+): Promise<Identity> {
   const known = values.getValue('node-id');
   const id = known?.length === NODE_ID_BYTES ? known : env.random.bytes(NODE_ID_BYTES);
   if (known === undefined) await values.setValue('node-id', id);
@@ -39,5 +45,5 @@ export async function identify(env: Env, values: DurableValues & Pick<Engine, 's
   await hlc.ready;
   const nodeId = Buffer.from(id).toString('hex');
   // Stamps are never issued twice, so all runs of a node can share its actor.
-  return { hlc, ceilingBefore, actor: actorOf(nodeId), nodeId };
+  return { hlc, ceilingBefore, sequenceBefore, actor: actorOf(nodeId), nodeId };
 }

@@ -88,6 +88,7 @@ export class Node {
       ...(options.openManifest === undefined ? {} : { openManifest: options.openManifest }),
       onFatal: (error) => options.onFatal(error),
     });
+    const sequenceBefore = engine.lastSequence;
     let node: Node;
     let identity: Identity;
     try {
@@ -95,7 +96,7 @@ export class Node {
       await mending(engine, env.log, () => readOwnRows(engine));
       await mending(engine, env.log, () => state.load(engine, !mustRecount()));
       state.countsAll = engine.getValue(TOPOLOGY_KNOWN) === undefined;
-      identity = await identify(env, engine);
+      identity = await identify(env, engine, sequenceBefore);
       const opened = (node = new Node(options, engine, state, identity));
       if (mustRecount()) await mending(engine, env.log, () => opened.recount(env.log, state));
     } catch (error) {

@@ -1,13 +1,29 @@
-/** Method RUN on the bus: members tell each other of their runs, so that an older copy of a data directory never votes. */
+/**
+ * Methods RUN and PROGRESS on the bus: members tell each other of their runs and of how far they have written, so that an older
+ * copy of a data directory never votes (repl/owner/roll-call.ts).
+ */
 
+import { EMPTY } from '../bytes.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
-import type { DurableValues } from '../cluster/durable-values.ts';
+import type { MemberId } from '../cluster/member.ts';
+import type { Engine } from '../engine/engine.ts';
 import { monotonicMs, type Env } from '../env.ts';
-import { encodeRun, KnownRuns } from '../repl/owner/known-runs.ts';
+import {
+  decodeRun,
+  decodeRunAnswer,
+  encodeRun,
+  encodeRunAnswer,
+  KnownRuns,
+  type Witnessed,
+} from '../repl/owner/known-runs.ts';
+import { OwnRuns } from '../repl/owner/own-runs.ts';
 import type { Owner } from '../repl/owner/owner.ts';
+import { PeerProgress } from '../repl/owner/peer-progress.ts';
 import { RollCall, type RunAnswer } from '../repl/owner/roll-call.ts';
+import { decodeProgress, WriteProgress } from '../repl/owner/write-progress.ts';
+import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Identity } from './identity.ts';
@@ -15,34 +31,151 @@ import type { Identity } from './identity.ts';
 /** So long an owner that is reached but silent, as when it is paused, keeps this node from voting. */
 const ANSWER_MS = 500;
 
+/**
+ * A run is named by its first clock ceiling, less a random number below this one: two runs that start from copies of one
+ * directory may get the same ceiling. It is less than the shortest step of the ceiling, so later runs have higher names.
+ */
+const RUN_SPREAD = 1 << 18;
+
 export interface RunCheckOptions {
   readonly env: Env;
-  readonly engine: DurableValues;
+  readonly engine: Engine;
+  readonly state: KeyspaceState;
   readonly identity: Identity;
   readonly mayHaveForgotten: boolean;
+  readonly hasLostRecords: boolean;
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
   readonly calls: MemberCalls;
   readonly owner: Owner;
+  /** This data directory is an older copy. */
+  outdated(): void;
 }
 
-/** Answers other members from now on; `outdated`: this data directory is an older copy. */
-export function newRollCall(options: RunCheckOptions, outdated: () => void): RollCall {
-  const { env, engine, identity, bus, keeper, calls, owner } = options;
-  const { hlc, ceilingBefore: before } = identity;
-  const known = new KnownRuns({ values: engine, log: env.log });
-  calls.serve(busMethod.RUN, ({ from, message }, answer) => known.take(from, message.payload, answer));
-  const first = hlc.durableCeiling;
-  const ask = (member: number, answered: (answer: RunAnswer) => void): void => {
-    const payload = encodeRun({ before, first, newest: hlc.durableCeiling, isRecovering: options.mayHaveForgotten });
+export class RunCheck {
+  readonly rollCall: RollCall;
+  private readonly options: RunCheckOptions;
+  private readonly run: number;
+  private readonly own: OwnRuns;
+  private readonly progress: WriteProgress;
+  private readonly peers: PeerProgress;
+  private isOutdated = false;
+
+  /** Answers other members from now on. */
+  constructor(options: RunCheckOptions) {
+    this.options = options;
+    const { env, engine: store, identity, keeper: view, owner, state } = options;
+    const { timers } = env;
+    const run = (this.run = identity.hlc.durableCeiling - Math.floor(env.random.next() * RUN_SPREAD));
+    this.own = new OwnRuns({
+      values: store,
+      run,
+      sequence: identity.sequenceBefore,
+      isRecovering: options.mayHaveForgotten,
+    });
+    const tell = (member: MemberId, payload: Uint8Array): void => this.tell(member, payload);
+    this.progress = new WriteProgress({ timers, store, view, run, actor: identity.actor, tell });
+    state.listen(this.progress);
+    this.peers = new PeerProgress({ timers, store, write: (batch) => owner.remembered.writeBeside(batch) });
+    this.rollCall = new RollCall({
+      env,
+      view,
+      recall: owner.recall,
+      ask: (member, answered) => this.ask(member, answered),
+    });
+    this.serve();
+  }
+
+  /** To be called before the bus listens. Rejects with an `EngineError` or a `DiskError`. */
+  async load(): Promise<void> {
+    await this.own.begin();
+    await this.peers.load(this.options.keeper.topology?.members.map(({ identity }) => identity) ?? []);
+  }
+
+  close(): void {
+    this.rollCall.close();
+    this.progress.close();
+    this.peers.close();
+  }
+
+  /** Whether this run's recovery may go on without the member while it is unreachable. */
+  isExcused(member: MemberId): boolean {
+    const { hasLostRecords, keeper, mayHaveForgotten } = this.options;
+    return mayHaveForgotten && !hasLostRecords && this.own.excused.includes(member) && !keeper.isHealthy(member);
+  }
+
+  private serve(): void {
+    const { bus, calls, engine, env, keeper } = this.options;
+    const { peers, progress } = this;
+    const known = new KnownRuns({ values: engine, log: env.log });
+    calls.serve(busMethod.RUN, ({ from, message }, answer) => {
+      const run = decodeRun(message.payload);
+      const seen = peers.of(from);
+      // What its earlier runs wrote no longer matters.
+      if (run.isRecovering && seen.report.length > 0 && decodeProgress(seen.report).run !== run.first) {
+        peers.take(from, EMPTY);
+      }
+      known.take(from, run, (laterRun) => answer(encodeRunAnswer(laterRun, seen)));
+    });
+    calls.hear(busMethod.PROGRESS, (report, from) => peers.take(from, report));
+    keeper.onTopology(() => progress.membersChanged());
+    bus.onHealth((name, isHealthy) => {
+      progress.membersChanged();
+      if (isHealthy) this.rollCall.reached(name);
+      else peers.lost(name, bus.hasJustClosed(name));
+    });
+  }
+
+  /** The report comes first in its frame, so that the member stores it together with the rows of that frame. */
+  private tell(member: MemberId, payload: Uint8Array): void {
+    const { bus, keeper } = this.options;
+    const { epoch } = keeper;
+    const outgoing = { method: busMethod.PROGRESS, priority: priority.CONTROL, deadlineMs: Infinity, epoch, payload };
+    bus.notice(keeper.nameOf(member), outgoing);
+  }
+
+  private ask(member: MemberId, answered: (answer: RunAnswer) => void): void {
+    const { bus, env, identity, keeper, mayHaveForgotten: isRecovering } = this.options;
+    const { hlc, ceilingBefore: before } = identity;
+    const payload = encodeRun({ before, first: this.run, newest: hlc.durableCeiling, isRecovering });
     const deadlineMs = monotonicMs(env.clock) + ANSWER_MS;
     const outgoing = { method: busMethod.RUN, priority: priority.CONTROL, deadlineMs, epoch: keeper.epoch, payload };
     bus.request(keeper.nameOf(member), outgoing, (outcome) => {
       if (outcome.kind !== 'answered') answered('missed');
-      else if (outcome.message.method === METHOD_ANSWERED) {
-        answered(outcome.message.payload[0] === 1 ? 'later' : 'none');
-      } else answered(outcome.message.method === METHOD_FAILED ? 'none' : 'missed');
+      else if (outcome.message.method === METHOD_ANSWERED) answered(this.judge(member, outcome.message.payload));
+      else answered(outcome.message.method === METHOD_FAILED ? 'none' : 'missed');
     });
-  };
-  return new RollCall({ env, view: keeper, recall: owner.recall, ask, outdated });
+  }
+
+  private judge(member: MemberId, answer: Uint8Array): RunAnswer {
+    const { isLater, witnessed } = decodeRunAnswer(answer);
+    const { progress } = witnessed ?? {};
+    const lacksWrites = progress !== undefined && !this.options.mayHaveForgotten && this.own.lacks(progress);
+    if (isLater || lacksWrites) {
+      this.end(witnessed === undefined ? [] : this.uninvolved(witnessed));
+      return 'later';
+    }
+    this.progress.setListening(member, witnessed !== undefined);
+    return 'none';
+  }
+
+  /**
+   * Returns the members that had no part in any write that this directory lacks. That is known only if the witness saw the run end
+   * from which the directory was copied, and knows of no other one.
+   */
+  private uninvolved({ progress, hasEnded, laterRun }: Witnessed): MemberId[] {
+    const end = progress === undefined ? undefined : this.own.endOf(progress.run);
+    if (progress === undefined || end === undefined || !hasEnded || this.progress.hasWritten) return [];
+    if (laterRun !== 0 && laterRun !== progress.run) return [];
+    const { keeper } = this.options;
+    return [...progress.absent].filter(([id, last]) => last <= end && !keeper.isHealthy(id)).map(([id]) => id);
+  }
+
+  private end(excused: readonly MemberId[]): void {
+    if (this.isOutdated) return;
+    this.isOutdated = true;
+    // Without this record the next run waits for all members, which is safe.
+    if (excused.length > 0) this.own.excuse(excused).catch(() => undefined);
+    this.options.outdated();
+  }
 }

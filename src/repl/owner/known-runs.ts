@@ -6,22 +6,27 @@
  * them; one that lacks it is an older copy.
  *
  * ```
- * RUN request   u64 the ceiling found in the directory (0: none) | u64 the first one of this run | u64 the newest one
+ * RUN request   u64 the ceiling found in the directory (0: none) | u64 the name of this run | u64 the newest one
  *               | u8 1: the node knows already that it may have forgotten something
  * answer        u8 1: a later run of this node is known here;  u8 0: none is
+ *               | u64 that run (0: none) | u8 1: the asker's process ended after its last report
+ *               | that report (write-progress.ts), if there is one
  * ```
  *
- * Durable value "known-runs": repeated `identity (20 bytes) | u64 first ceiling | u64 newest ceiling`.
+ * Earlier releases write and read only the first byte of the answer.
+ *
+ * Durable value "known-runs": repeated `identity (20 bytes) | u64 name of the run | u64 newest ceiling`.
  *
  * Invariant: a run is remembered durably before it is told that nothing later is known.
  */
 
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Log } from '../../env.ts';
 import { STAMPS_PER_MS } from '../register/hlc.ts';
+import { decodeProgress, type Progress } from './write-progress.ts';
 
 const KNOWN_RUNS = 'known-runs';
 
@@ -40,7 +45,7 @@ const MAX_RUNS = 4_096;
 export interface Run {
   /** The ceiling that it found in its directory. */
   readonly before: number;
-  /** The first one that it has persisted itself. */
+  /** Names the run: about the first ceiling that it has persisted itself. */
   readonly first: number;
   readonly newest: number;
   /** It votes on nothing until it has got back what it may have forgotten. */
@@ -71,12 +76,11 @@ export class KnownRuns {
     }
   }
 
-  /** A member tells of its run. `answer`: whether its directory lacks a later one. Throws `DamagedError`. */
-  take(name: NodeName, request: Uint8Array, answer: (payload: Uint8Array) => void): void {
-    const run = decodeRun(request);
+  /** A member tells of its run. `answer` gets a later run that its directory lacks, or 0. */
+  take(name: NodeName, run: Run, answer: (laterRun: number) => void): void {
     const known = this.runs.get(name);
     if (known !== undefined && known.first !== run.first && known.newest > run.before && !run.isRecovering) {
-      answer(Uint8Array.of(1));
+      answer(known.first);
       return;
     }
     if (known?.first === run.first) known.newest = Math.max(known.newest, run.newest);
@@ -87,15 +91,15 @@ export class KnownRuns {
     const isNew = known?.first !== run.first;
     const durable = this.written.get(name) ?? 0;
     if (!isNew && run.newest - durable < LAG_MS * STAMPS_PER_MS) {
-      answer(Uint8Array.of(0));
+      answer(0);
       return;
     }
     this.write().then(
-      () => answer(Uint8Array.of(0)),
+      () => answer(0),
       (error: unknown) => {
         // It is remembered as long as this process runs.
         this.log.warn('the run of another node cannot be noted', { node: name, reason: String(error) });
-        answer(Uint8Array.of(0));
+        answer(0);
       },
     );
   }
@@ -129,9 +133,46 @@ export function encodeRun({ before, first, newest, isRecovering }: Run): Uint8Ar
   return bytes;
 }
 
-function decodeRun(bytes: Uint8Array): Run {
+/** Throws `DamagedError`. */
+export function decodeRun(bytes: Uint8Array): Run {
   const [before, first, newest] = [0, 8, 16].map((at) => readU64(bytes, at)) as [number, number, number];
   const isValid = bytes.length === REQUEST_BYTES && [before, first, newest].every((each) => Number.isSafeInteger(each));
   if (!isValid) throw new DamagedError('what a node says of its run is not to be read');
   return { before, first, newest, isRecovering: bytes[24] === 1 };
+}
+
+/** What a member has seen of the asker's earlier runs. */
+export interface Witnessed {
+  /** A run whose clock came further than the asker's directory says; 0: none. */
+  readonly laterRun: number;
+  readonly progress: Progress | undefined;
+  /** The member saw the asker's process end after that report. */
+  readonly hasEnded: boolean;
+}
+
+export function encodeRunAnswer(
+  laterRun: number,
+  { report, hasEnded }: { readonly report: Uint8Array; readonly hasEnded: boolean },
+): Uint8Array {
+  return new ByteWriter()
+    .u8(Number(laterRun !== 0))
+    .u64(laterRun)
+    .u8(Number(hasEnded))
+    .raw(report)
+    .finish();
+}
+
+/** `witnessed` is undefined for a member of an earlier release, and for an answer that is damaged. */
+export function decodeRunAnswer(bytes: Uint8Array): { readonly isLater: boolean; readonly witnessed?: Witnessed } {
+  const isLater = bytes[0] === 1;
+  if (bytes.length <= 1) return { isLater };
+  try {
+    const reader = new ByteReader(bytes.subarray(1));
+    const [laterRun, hasEnded] = [reader.u64(), reader.u8() === 1];
+    const progress = reader.left === 0 ? undefined : decodeProgress(reader.raw(reader.left));
+    return { isLater, witnessed: { laterRun, hasEnded, progress } };
+  } catch (error) {
+    if (error instanceof DamagedError) return { isLater };
+    throw error;
+  }
 }

@@ -1,19 +1,22 @@
 /**
- * A node that starts votes on a slot only once it has heard from enough of its other owners that they know of no later
- * run of this node: its data directory might be an older copy, as from a snapshot, and have forgotten votes.
+ * A node that starts votes on a slot only once enough of its other owners have said that they know of nothing later than its
+ * data directory has. The directory might be an older copy, as from a snapshot, and have forgotten votes.
  *
  * ```
- * start ─▶ RUN to all members ─▶ "a later run is known"  ─▶ this process ends; the next one gets back what is missing
- *                             └▶ "none is"               ─▶ the slots of which enough owners have said so are voted on
- * then, every TELL_MS, again: members learn how far this run has come, in case its directory is replaced while it runs
+ * start ─▶ RUN to all members ─▶ "something later is known"  ─▶ this process ends; the next one recovers what is missing
+ *                             └▶ "nothing is"                ─▶ the slots of which enough owners have said so are voted on
+ * then again every TELL_MS, and whenever a member is reachable again
  * ```
+ *
+ * Members know how far this node had written (write-progress.ts), which reveals a copy of any age. They also know how far its
+ * clock had come (known-runs.ts), which reveals an older copy to members that missed its writes, and to earlier releases.
  *
  * Enough are so many that they and this node are a quorum; and whoever can be reached is waited for, for one request at
  * most, since only one of them may know better. Answering needs no vote, so nodes that start together hear each other,
  * and a cluster that was shut down as a whole starts once a majority is there. A node that reaches nobody has no quorum
  * anyway; what needs this owner alone (levels `one`, `available`) goes on.
  *
- * What this cannot notice: that all who are reached were away whenever the forgotten run was under way.
+ * A rollback goes undetected while every member that saw the lost part of the run is unreachable.
  *
  * Members of releases that do not know RUN tell of later runs in their first message of membership, and count as having
  * answered.
@@ -28,13 +31,13 @@ import type { Env, Timer } from '../../env.ts';
 /** Between two requests to members that have not answered. */
 const RETRY_MS = 50;
 
-/** Between two reports to members that have: far less than what a snapshot is older by. */
+/** Between two reports to members that have. */
 const TELL_MS = 10_000;
 
 /** After so many rounds without an answer the operator is told. */
 const PATIENCE_ROUNDS = 40;
 
-/** `later`: the member knows of a later run; `missed`: no answer. */
+/** `later`: the member knows of something that the directory lacks; `missed`: no answer. */
 export type RunAnswer = 'later' | 'none' | 'missed';
 
 export interface RollCallOptions {
@@ -47,8 +50,6 @@ export interface RollCallOptions {
   };
   /** Tells a member of this run. */
   ask(member: MemberId, answered: (answer: RunAnswer) => void): void;
-  /** The data directory is an older copy. */
-  outdated(): void;
 }
 
 /** What came of the last request to a member. */
@@ -81,6 +82,13 @@ export class RollCall {
     this.timer?.cancel();
   }
 
+  /** Asks a member that is reachable again: it may be the only one that knows of something later. */
+  reached(name: string): void {
+    const id = this.options.view.topology?.members.find(({ identity }) => identity === name)?.id;
+    const called = id === undefined ? undefined : this.called.get(id);
+    if (id !== undefined && called?.isUnderway === false && !this.isClosed) this.call(id, called);
+  }
+
   /** Whether this node may vote where these are the owners; without any there is no vote. */
   mayVote(owners: Owners | undefined): boolean {
     const { self } = this.options.view;
@@ -93,7 +101,7 @@ export class RollCall {
     for (const id of set) {
       if (id === self) continue;
       const state = this.called.get(id)?.state ?? 'asked';
-      if (state === 'asked') return false;
+      if (state === 'asked' || state === 'later') return false;
       if (state === 'none') answered++;
     }
     return answered >= Math.floor(set.length / 2);
@@ -139,8 +147,7 @@ export class RollCall {
       called.isUnderway = false;
       if (this.isClosed) return;
       if (answer !== 'missed' || called.state === 'asked') called.state = answer;
-      if (answer === 'later') this.options.outdated();
-      else this.judge();
+      if (answer !== 'later') this.judge();
     });
   }
 

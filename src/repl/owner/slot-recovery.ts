@@ -13,7 +13,8 @@
  *
  * Who is asked, in each set of owners that this one belongs to (the current ones and, during a move, the incoming
  * ones): all others; or enough that are not suspect themselves that every quorum this one was part of has one of
- * them: of n owners with quorums of q, that is n − q + 1. With three owners both are the same.
+ * them: of n owners with quorums of q, that is n − q + 1. With three owners both are the same. An older copy of a data directory
+ * need not wait for an unreachable owner that had no part in any write since the copy was made (node/run-check.ts).
  *
  * Why nothing chosen is lost: take a version chosen with this owner's vote. Either another owner that is asked took
  * it before it promised, and so lists it; or it will never take it, since its ballot is below the promise (every
@@ -81,6 +82,8 @@ export interface RecoveryOptions {
   readonly promisedBefore: Version;
   /** A repair has lost records on this node. */
   readonly hasLostRecords: boolean;
+  /** Whether the member is unreachable, and is known to have had no part in any write that this node has lost. */
+  isExcused?(member: MemberId): boolean;
   /** Shows this node's own rows of a slot. Rejects with an `EngineError`. */
   visit?(slot: number, see: (row: RowName, version: Version) => void): Promise<void>;
   /** The other owners have told these floors, by slot. */
@@ -215,7 +218,11 @@ export class SlotRecovery {
     const ranges = slotRanges(slots);
     const raised = await Promise.all(others.map((id) => this.raise(id, ranges, epoch)));
     const answered = new Map(others.map((id, at) => [id, raised[at]]));
-    if (!sets.every((set) => isEnough(set, self, (id) => answered.get(id)?.isTrusted))) return false;
+    const trusted = (id: MemberId): boolean | undefined => answered.get(id)?.isTrusted;
+    // Records that were lost while the node ran are not among those that a member is excused for.
+    const isExcused = (id: MemberId): boolean => losses === 0 && this.options.isExcused?.(id) === true;
+    if (!sets.every((set) => isEnough(set, self, trusted) || isEnoughWithout(set, self, trusted, isExcused)))
+      return false;
     const promised = others.filter((id) => answered.get(id) !== undefined);
     const attempt = await this.recallJournals(promised, { owners, slots }, epoch);
     if (attempt === undefined) return false;
@@ -440,4 +447,15 @@ export function isEnough(
   if (others.every((id) => trusted(id) !== undefined)) return true;
   const quorum = Math.floor(set.length / 2) + 1;
   return others.filter((id) => trusted(id) === true).length >= set.length - quorum + 1;
+}
+
+/** Whether each other owner is trusted or excused, and the trusted ones are a quorum with `self`. */
+function isEnoughWithout(
+  set: readonly MemberId[],
+  self: MemberId,
+  trusted: (id: MemberId) => boolean | undefined,
+  isExcused: (id: MemberId) => boolean,
+): boolean {
+  const missing = set.filter((id) => id !== self && trusted(id) !== true);
+  return missing.every(isExcused) && 2 * missing.length < set.length;
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { IDLE_MS } from '../../../src/repl/register/hlc.ts';
-import { machineAt, restart } from './recovery-schedules.ts';
+import { machineAt, restart } from './restart-steps.ts';
 import { Stage } from './stage.ts';
 
 /** Longer than the periods of all work in the background. */

@@ -23,4 +23,14 @@ export const recoveryMutants = {
     schedule: 'stopDuringRecovery',
     seed: 1,
   },
+  missesYoungSnapshot: {
+    why: 'a node ignores how far the other members saw it write, so a young snapshot votes without acknowledged writes',
+    file: 'node/run-check.js',
+    find: 'this.own.lacks(progress)',
+    replace: 'false',
+    nodes: 3,
+    swarm: {},
+    schedule: 'youngSnapshot',
+    seed: 1,
+  },
 } as const satisfies Readonly<Record<string, Mutant>>;

@@ -4,7 +4,8 @@ import { must } from '../../../src/assert.ts';
 import { sleep } from '../../../src/env.ts';
 import { SimDisk } from '../disk.ts';
 import { Prng } from '../prng.ts';
-import type { Machine } from './machine.ts';
+import { insist, machineAt, restart } from './restart-steps.ts';
+import { youngSnapshot } from './snapshot-schedules.ts';
 import { Stage } from './stage.ts';
 
 /** Adds one to two counters, and an element to a list that soon is a large collection. */
@@ -15,9 +16,6 @@ const ELEMENT = 'e'.repeat(200);
 const CLIENTS = 4;
 const NOTICED_MS = 600;
 const GOSSIP_MS = 2_000;
-
-/** A restarted node coordinates again once the wall clock has passed the ceiling of its previous run. */
-const SERVES_WITHIN_MS = 20_000;
 
 export interface PowerLoss {
   readonly seed: number;
@@ -30,31 +28,12 @@ function upTo(random: Prng, ms: number): number {
   return random.below(ms * 8) / 8;
 }
 
-export function machineAt(stage: Stage, index: number): Machine {
-  return must(stage.machines[index], 'a machine');
-}
-
-export async function restart(stage: Stage, indices: readonly number[]): Promise<void> {
-  for (const index of indices) machineAt(stage, index).start();
-  await stage.until(() => indices.every((index) => machineAt(stage, index).node !== undefined), 'they serve', 1);
-}
-
 /** The machine loses power. `keepsAll`: its disk happens to have everything that was written. */
 function cutPower(stage: Stage, index: number, keepsAll: boolean): void {
   const machine = machineAt(stage, index);
   const image = keepsAll ? machine.disk.image() : undefined;
   machine.end('power cut');
   if (image !== undefined) machine.disk = new SimDisk({ loop: stage.loop, random: new Prng(index), image });
-}
-
-/** Repeats a command until the reply is no error. Returns the last reply. */
-export async function insist(stage: Stage, index: number, ...words: string[]): Promise<string> {
-  const untilUs = stage.loop.nowUs + SERVES_WITHIN_MS * 1000;
-  for (;;) {
-    const reply = (await stage.ask(index, ...words)) ?? '-no answer';
-    if (!reply.startsWith('-') || stage.loop.nowUs > untilUs) return reply;
-    await stage.loop.advance(100);
-  }
 }
 
 /** Three keys with the same owners, in one slot or in several. */
@@ -213,4 +192,5 @@ export const recoverySchedules = {
   powerLossWithJournal: (seed: number) => powerLossWithJournal({ seed, nodes: 3, journal: 'slot' }),
   stateWhileRecovering,
   stopDuringRecovery,
+  youngSnapshot,
 } as const;

@@ -1,8 +1,9 @@
-/** Power failures and clean stops in each phase of a journal or a recovery. KVORUM_SIM_SEEDS runs more seeds. */
+/** Power failures, clean stops during a recovery, and snapshots that are put back. KVORUM_SIM_SEEDS runs more seeds. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { powerLossWithJournal, stopDuringRecovery } from './recovery-schedules.ts';
+import { snapshotNeedsBothOwners, snapshotWithOwnerDown, youngSnapshot } from './snapshot-schedules.ts';
 
 const MORE_SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 0);
 
@@ -28,5 +29,29 @@ for (const { nodes, journal, seeds } of powerLosses) {
 for (const nodes of [3, 5]) {
   void test(`a recovery that is stopped goes on after the next start, on ${nodes} nodes`, async () => {
     for (const seed of seedsOr([1, 2])) assert.equal(await stopDuringRecovery(seed, nodes), undefined, `seed ${seed}`);
+  });
+}
+
+const snapshots = [
+  { what: 'is recognised after a single write', schedule: youngSnapshot, seeds: { 3: [1, 2, 4], 5: [3] } },
+  {
+    what: 'does not wait for an owner that had no part in its lost writes',
+    schedule: snapshotWithOwnerDown,
+    seeds: { 3: [1], 5: [2] },
+  },
+  {
+    what: 'waits for an owner that had a part in its lost writes',
+    schedule: snapshotNeedsBothOwners,
+    seeds: { 3: [1, 2], 5: [] },
+  },
+] as const;
+
+for (const { what, schedule, seeds } of snapshots) {
+  void test(`a young snapshot ${what}`, async () => {
+    for (const nodes of [3, 5] as const) {
+      for (const seed of seedsOr(seeds[nodes])) {
+        assert.equal(await schedule(seed, nodes), undefined, `${nodes} nodes, seed ${seed}`);
+      }
+    }
   });
 }

@@ -1,0 +1,87 @@
+/**
+ * How far this node's earlier runs wrote, according to its data directory. If another member was told of more
+ * (write-progress.ts), the directory is an older copy.
+ *
+ * Durable value "own-runs", big-endian:
+ * ```
+ * u64 the oldest run that counts | u8 runs, each: u64 run | u64 last sequence (0 for the newest run)
+ *                                | u32 for each member that the next run's recovery need not wait for
+ * ```
+ *
+ * The end of a run is recorded at the next start, and never changes. So an older copy is still recognised if it was started
+ * and stopped before it reached any member.
+ */
+
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { MemberId } from '../../cluster/member.ts';
+
+const OWN_RUNS = 'own-runs';
+
+const MAX_RUNS = 64;
+
+export interface OwnRunsOptions {
+  readonly values: DurableValues;
+  /** This run. Later runs have higher numbers. */
+  readonly run: number;
+  /** The last sequence of the engine that this run has found. */
+  readonly sequence: number;
+  /** This run recovers whatever earlier ones have lost. */
+  readonly isRecovering: boolean;
+}
+
+export class OwnRuns {
+  /** What the previous run passed to `excuse`. */
+  readonly excused: readonly MemberId[];
+  private readonly options: OwnRunsOptions;
+  private oldest = 0;
+  /** The last sequence of each earlier run. */
+  private readonly ends = new Map<number, number>();
+
+  /** Throws `DamagedError`. */
+  constructor(options: OwnRunsOptions) {
+    this.options = options;
+    const excused: MemberId[] = [];
+    const bytes = options.values.getValue(OWN_RUNS);
+    if (bytes !== undefined) {
+      const reader = new ByteReader(bytes);
+      this.oldest = reader.u64();
+      for (let left = reader.u8(); left > 0; left--) {
+        const [run, end] = [reader.u64(), reader.u64()];
+        this.ends.set(run, left === 1 ? options.sequence : end);
+      }
+      while (reader.left > 0) excused.push(reader.u32());
+    }
+    this.excused = excused;
+    for (const run of this.ends.keys()) {
+      if (this.ends.size < MAX_RUNS && !options.isRecovering) break;
+      this.ends.delete(run);
+      this.oldest = run + 1;
+    }
+    if (options.isRecovering) this.oldest = options.run;
+  }
+
+  /** Records this run. To be called before any member is told of it. */
+  begin(): Promise<void> {
+    return this.excuse([]);
+  }
+
+  /** The last sequence that the directory has of an earlier run; undefined: it does not know the run. */
+  endOf(run: number): number | undefined {
+    return this.ends.get(run);
+  }
+
+  /** Whether the directory lacks records of an earlier run that wrote up to this sequence. */
+  lacks({ run, sequence }: { readonly run: number; readonly sequence: number }): boolean {
+    return run !== this.options.run && run >= this.oldest && sequence > (this.ends.get(run) ?? 0);
+  }
+
+  /** Records that the next run may recover without these members. */
+  excuse(members: readonly MemberId[]): Promise<void> {
+    const writer = new ByteWriter().u64(this.oldest).u8(this.ends.size + 1);
+    for (const [run, end] of this.ends) writer.u64(run).u64(end);
+    writer.u64(this.options.run).u64(0);
+    for (const member of members) writer.u32(member);
+    return this.options.values.setValue(OWN_RUNS, writer.finish());
+  }
+}
