@@ -209,7 +209,7 @@ export class ClusterRows {
     const { endpoint, owner } = this;
     if (method !== busMethod.CLIENT_LIST) return endpoint.answerSelf(method, payload, epoch);
     const answer = (plain: number, request: Uint8Array) => endpoint.answerSelf(plain, request, epoch);
-    return answerClientList({ owner, locked: this.options.state.locked, answer }, payload);
+    return answerClientList({ owner, locked: this.options.state.locked, trees: this.repair.trees, answer }, payload);
   }
 
   /** Deletes shared rows past their deadlines. */

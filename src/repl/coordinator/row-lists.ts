@@ -5,7 +5,7 @@
  * list    a quorum of the owners of each slot lists its rows, deleted ones too; the highest version of a row counts;
  *         the result ends where the first list ends whose owner has more rows; a row that only some list may be
  *         under a flush mark that the others have, which is then read
- * count   a quorum of the owners of each slot counts its live rows; where they differ, their lists of
+ * count   a quorum of the owners of each slot counts its live rows; where the counts or the digests differ, their lists of
  *         the slot decide if those are short, and otherwise the highest number
  * ```
  *
@@ -37,7 +37,7 @@ import {
   slotRanges,
   type SlotRange,
 } from '../owner/slot-list.ts';
-import { decodeClientList, encodeClientListRequest } from '../owner/client-lists.ts';
+import { type ClientList, decodeClientList, encodeClientListRequest } from '../owner/client-lists.ts';
 import { marksOf } from '../owner/flush-core.ts';
 import { EVERY_DATABASE } from '../owner/slot-marks.ts';
 import { compareVersions, versionText } from '../register/version.ts';
@@ -59,16 +59,26 @@ const RETRY_MS = 20;
 /** How long one member may take: it may have to read from disk. */
 const ROUND_TIMEOUT_MS = 5_000;
 
+/** Lists that a count may take. They have deleted rows too, so few live rows may need several. */
+const MAX_COUNTED_PAGES = 8;
+
 /** Locks that are ended at a time. */
 const LOCKS_AT_ONCE = 256;
 
 const NO_LOCKS: Locks = new Map();
 
 /** What one member has answered for some slots. */
-interface SlotsAnswer {
+interface SlotsAnswer extends ClientList {
   readonly ranges: readonly SlotRange[];
-  readonly payload: Uint8Array;
-  readonly locks: Locks;
+}
+
+/** What the owners have counted. */
+interface ToldCounts {
+  readonly highest: Uint32Array;
+  /** Slots whose counts differ. */
+  readonly disputed: readonly number[];
+  /** These slots, and those that have equal counts but different rows. */
+  readonly differing: readonly number[];
 }
 
 type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array };
@@ -183,16 +193,24 @@ export class RowLists {
   async counts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
     const told = await this.toldCounts(slots, database);
     if (told === undefined) return undefined;
-    const { highest: counts, disputed } = told;
-    const rows = disputed.reduce((sum, slot) => sum + (counts[slot - slots.from] as number), 0);
-    if (disputed.length === 0 || rows > MAX_LISTED) return counts;
+    const { highest: counts } = told;
+    const isShort = (some: readonly number[]): boolean =>
+      some.reduce((sum, slot) => sum + (counts[slot - slots.from] as number), 0) <= MAX_LISTED;
+    const disputed = [told.differing, told.disputed].find(isShort);
+    if (disputed === undefined || disputed.length === 0) return counts;
     // Mostly an owner has not heard yet of a deletion that is acknowledged.
-    const listed = await this.listOf(disputed, { database, limit: MAX_LISTED, after: undefined });
-    if (listed === undefined || listed.after !== undefined) return counts;
-    for (const slot of disputed) counts[slot - slots.from] = 0;
-    for (const { name } of listed.rows) {
-      const at = slotOfRow(name) - slots.from;
-      counts[at] = (counts[at] as number) + 1;
+    const exact = counts.slice();
+    for (const slot of disputed) exact[slot - slots.from] = 0;
+    let after: RowName | undefined;
+    for (let page = 0; page < MAX_COUNTED_PAGES; page++) {
+      const listed = await this.listOf(disputed, { database, limit: MAX_LISTED, after });
+      if (listed === undefined) break;
+      for (const { name } of listed.rows) {
+        const at = slotOfRow(name) - slots.from;
+        exact[at] = (exact[at] as number) + 1;
+      }
+      ({ after } = listed);
+      if (after === undefined) return exact;
     }
     return counts;
   }
@@ -205,10 +223,7 @@ export class RowLists {
     return (await this.toldCounts(slots, database))?.highest;
   }
 
-  private async toldCounts(
-    slots: SlotRange,
-    database: number,
-  ): Promise<{ readonly highest: Uint32Array; readonly disputed: readonly number[] } | undefined> {
+  private async toldCounts(slots: SlotRange, database: number): Promise<ToldCounts | undefined> {
     const wanted = slotsIn(slots);
     const answers = await this.ofQuorums(wanted, (ranges) => ({
       method: busMethod.COUNT,
@@ -217,19 +232,25 @@ export class RowLists {
     if (answers === undefined) return undefined;
     const highest = new Uint32Array(slots.end - slots.from);
     const lowest = new Float64Array(highest.length).fill(Number.POSITIVE_INFINITY);
-    for (const { ranges, payload } of answers) {
+    const firstDigests = new Uint32Array(highest.length);
+    const differs = new Uint8Array(highest.length);
+    for (const { ranges, payload, digests } of answers) {
       const counts = decodeCounts(payload, true);
       let at = 0;
       for (const { from, end } of ranges) {
         for (let slot = from; slot < end; slot++) {
+          const digest = digests[at] ?? 0;
           const count = counts[at++] ?? 0;
           const i = slot - slots.from;
+          if (firstDigests[i] === 0) firstDigests[i] = digest;
+          else if (digest !== 0 && digest !== firstDigests[i] && count > 0) differs[i] = 1;
           highest[i] = Math.max(highest[i] as number, count);
           lowest[i] = Math.min(lowest[i] as number, count);
         }
       }
     }
-    return { highest, disputed: wanted.filter((_, i) => lowest[i] !== highest[i]) };
+    const disputed = wanted.filter((_, i) => lowest[i] !== highest[i]);
+    return { highest, disputed, differing: wanted.filter((_, i) => lowest[i] !== highest[i] || differs[i] === 1) };
   }
 
   /** The answers of a quorum for each slot, which include every transaction that was committed before the call. */
@@ -291,7 +312,7 @@ export class RowLists {
           const request = { ...requestOf(ranges), epoch, timeoutMs: ROUND_TIMEOUT_MS };
           const answer = await this.askWithLocks(member, request);
           if (answer === undefined) failed.add(member);
-          return answer && { ranges, payload: answer.payload, locks: answer.locks };
+          return answer && { ...answer, ranges };
         }),
       );
       const given = answers.filter((answer) => answer !== undefined);
@@ -304,10 +325,10 @@ export class RowLists {
     return sleep(this.timers, ms);
   }
 
-  private async askWithLocks(to: MemberId, request: AskRequest): Promise<Omit<SlotsAnswer, 'ranges'> | undefined> {
+  private async askWithLocks(to: MemberId, request: AskRequest): Promise<ClientList | undefined> {
     if ((await this.locks?.tellsLocks(to)) !== true) {
       const payload = await this.askOne(to, request);
-      return payload && { payload, locks: NO_LOCKS };
+      return payload && { payload, locks: NO_LOCKS, digests: [] };
     }
     const payload = encodeClientListRequest(request.method, request.payload);
     const answer = await this.askOne(to, { ...request, method: busMethod.CLIENT_LIST, payload });

@@ -5,25 +5,37 @@
  *
  * ```
  * request   u8 method: LIST or COUNT | its request (slot-list.ts)
- * answer    the locked rows (rows/locked-rows.ts) | its answer
+ * answer    the locked rows (rows/locked-rows.ts) | u32 digests, each u32 | its answer
  * ```
+ *
+ * A count has a digest of each slot in order (repair/hash-trees.ts), or 0 where it is not known: two replicas may have equally
+ * many rows, but not the same ones.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { slotOfRow } from '../register/owner-message.ts';
+import type { HashTrees } from '../repair/hash-trees.ts';
 import { type LockedRows, type Locks, readLocks, writeLocks } from '../rows/locked-rows.ts';
 import type { Owner } from './owner.ts';
-import { ANY_DATABASE, decodeCountRequest, decodeListRequest } from './slot-list.ts';
+import { ANY_DATABASE, decodeCountRequest, decodeListRequest, slotCount, type SlotRange } from './slot-list.ts';
 
 type Told = Uint8Array | { readonly failed: string };
 
 export interface ClientListDeps {
   readonly owner: Pick<Owner, 'journals' | 'isThere'>;
   readonly locked: LockedRows;
+  readonly trees: Pick<HashTrees, 'isKnown' | 'digest'>;
   /** Answers a plain LIST or COUNT. */
   answer(method: number, payload: Uint8Array): Promise<Told>;
+}
+
+export interface ClientList {
+  readonly locks: Locks;
+  readonly digests: readonly number[];
+  /** The answer to the plain LIST or COUNT. */
+  readonly payload: Uint8Array;
 }
 
 export function encodeClientListRequest(method: number, request: Uint8Array): Uint8Array {
@@ -31,13 +43,17 @@ export function encodeClientListRequest(method: number, request: Uint8Array): Ui
 }
 
 /** Throws `DamagedError`. */
-export function decodeClientList(payload: Uint8Array): { readonly locks: Locks; readonly payload: Uint8Array } {
+export function decodeClientList(payload: Uint8Array): ClientList {
   const reader = new ByteReader(payload);
-  return { locks: readLocks(reader), payload: reader.raw(reader.left) };
+  const locks = readLocks(reader);
+  const digests: number[] = [];
+  for (let left = reader.u32(); left > 0; left--) digests.push(reader.u32());
+  return { locks, digests, payload: reader.raw(reader.left) };
 }
 
 /** Rejects with a `DamagedError` or an `EngineError`. */
-export async function answerClientList({ owner, locked, answer }: ClientListDeps, payload: Uint8Array): Promise<Told> {
+export async function answerClientList(deps: ClientListDeps, payload: Uint8Array): Promise<Told> {
+  const { owner, locked, trees, answer } = deps;
   const [method] = payload;
   if (method !== busMethod.LIST && method !== busMethod.COUNT) throw new DamagedError('neither a list nor a count');
   // The payload is valid only during the call.
@@ -51,6 +67,19 @@ export async function answerClientList({ owner, locked, answer }: ClientListDeps
   const locks = locked.select(
     (row) => isAsked[slotOfRow(row)] === 1 && (database === ANY_DATABASE || row.charCodeAt(2) === database),
   );
+  const writer = writeLocks(new ByteWriter(), locks);
+  writeDigests(writer, trees, method === busMethod.COUNT ? slots : []);
   const told = await answer(method, request);
-  return 'failed' in told ? told : writeLocks(new ByteWriter(), locks).raw(told).finish();
+  return 'failed' in told ? told : writer.raw(told).finish();
+}
+
+function writeDigests(writer: ByteWriter, trees: ClientListDeps['trees'], slots: readonly SlotRange[]): void {
+  const digest = new Uint32Array(2);
+  writer.u32(slotCount(slots));
+  for (const { from, end } of slots) {
+    for (let slot = from; slot < end; slot++) {
+      trees.digest(slot, digest, 0);
+      writer.u32(trees.isKnown(slot) ? Math.max(1, digest[0] as number) : 0);
+    }
+  }
 }

@@ -103,3 +103,26 @@ void test('DBSIZE at any node counts the last entry of a journal', async () => {
   }
   assert.ok(journaled() >= before + 10, 'the transactions ran in a journal');
 });
+
+void test('two replicas that have each missed another key do not pass for equal', async () => {
+  const stage = await Stage.open({ nodes: 3, seed: 85 });
+  await stage.loop.advance(READY_MS);
+  const slot = slotOfRow(rowOf('{s}'));
+  const value = encodeRowState({
+    type: rowType.STRING,
+    expiresAtMs: 0,
+    modified: ZERO_VERSION,
+    value: Buffer.from('v'),
+  });
+  // Each key is at a majority: at its own node, and at the third one, which then fails.
+  for (const index of [0, 1]) {
+    const { owner, keeper, coordinator, rows } = clusterOf(must(stage.machines[index], 'a machine'));
+    await stage.loop.settle(rows.repair.know(slot));
+    const ballot = coordinator.newVersion();
+    const request = { kind: 'accept', row: rowOf(`{s}${index}`), ballot, value, next: ballot } as const;
+    const answered = new Promise((resolve) => owner.ask(request, keeper.epoch, resolve));
+    assert.deepEqual(await stage.loop.settle(answered), { kind: 'accepted' });
+  }
+  stage.machines[2]?.end('killed');
+  assert.equal(await stage.ask(0, 'DBSIZE'), ':2');
+});
