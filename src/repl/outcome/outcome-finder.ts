@@ -35,6 +35,8 @@ const CLOCK_MARGIN_MS = 2_000;
 
 export interface Doubt<T> {
   readonly registers: readonly RowName[];
+  /** If the registers are those of journals: a row that they may cover. */
+  readonly coveredRow: RowName | undefined;
   /** The write has a modification version above `since`, and up to `expiry`. */
   readonly since: number;
   readonly expiry: number;
@@ -101,10 +103,12 @@ export class OutcomeFinder {
     return 'unknown';
   }
 
-  private async fence(row: RowName, { expiry, deadlineMs }: Doubt<unknown>): Promise<Fence | undefined> {
+  private async fence(row: RowName, { coveredRow, expiry, deadlineMs }: Doubt<unknown>): Promise<Fence | undefined> {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
-      const fence = await this.look(row, deadlineMs);
+      // A write of the row has a journal closed whose writer is gone. Replicas may refuse its last entry under the old version.
+      const isReady = coveredRow === undefined || (await this.look(coveredRow, deadlineMs)) !== undefined;
+      const fence = isReady ? await this.look(row, deadlineMs) : undefined;
       if (fence !== undefined && fence.version.stamp > expiry) return fence;
       await deps.sleep(RETRY_MS);
     }

@@ -160,6 +160,7 @@ export class Outcomes {
       outcome = await this.finder.find({
         ...tracking,
         registers: registersOf(tracking),
+        coveredRow: tracking.kind === 'row' ? undefined : tracking.row,
         since: id,
         deadlineMs,
         match: (_modified, receipts) => receipts.find((receipt) => receipt.id === id)?.answer,
@@ -180,6 +181,7 @@ export class Outcomes {
     const nowMs = this.nowMs();
     const outcome = await this.finder.find({
       registers: [...new Set(runs.map(({ register }) => register))],
+      coveredRow: newest.coveredRow,
       since,
       expiry: runs.reduce((most, { modified }) => Math.max(most, modified.stamp), 0),
       beganMs: nowMs - Math.max(0, this.deps.env.clock.wallMs() - msOfStamp(since)),

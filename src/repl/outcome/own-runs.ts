@@ -3,6 +3,7 @@
  * has written in the meantime, their modification versions are looked for in the lineage (outcome-finder.ts).
  */
 
+import { isDeletedState } from '../owner/row-state.ts';
 import type { RowName } from '../register/owner-message.ts';
 import { equalVersions, type Version } from '../register/version.ts';
 import { modifiedOf } from '../coordinator/given-rows.ts';
@@ -10,6 +11,8 @@ import { modifiedOf } from '../coordinator/given-rows.ts';
 /** A run that has changed something, and the runs before it. */
 export interface OwnRun<T> {
   readonly register: RowName;
+  /** If the register is that of a journal: a row that the run has changed. */
+  readonly coveredRow?: RowName;
   readonly modified: Version;
   /** False if the run has kept the row's modification version, so that the lineage does not show it. */
   readonly isTraceable: boolean;
@@ -25,7 +28,10 @@ export function withRun<T>(
   const { row, ballot, before, after, result } = run;
   const earlier = runs !== undefined && equalVersions(runs.modified, ballot) ? runs.earlier : runs;
   if (after === before) return earlier;
-  return { register: row, modified: ballot, isTraceable: equalVersions(modifiedOf(after), ballot), result, earlier };
+  const isTraceable = equalVersions(modifiedOf(after), ballot);
+  // Only the removal of an expired row deletes it without a new version, and that may be repeated.
+  if (!isTraceable && after !== undefined && isDeletedState(after)) return earlier;
+  return { register: row, modified: ballot, isTraceable, result, earlier };
 }
 
 /** The runs, the newest first. */

@@ -409,7 +409,7 @@ export class ClientCommand
   }
 
   private async findOutcome(): Promise<void> {
-    const outcome = await findOwnOutcome(this.host, this.runs, this.deadlineMs);
+    const outcome = await findOwnOutcome(this.host, this.recovery === 'read' ? undefined : this.runs, this.deadlineMs);
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);

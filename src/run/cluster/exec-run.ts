@@ -194,7 +194,7 @@ export class ExecRun implements RowTask, ForwardTask {
   }
 
   private async findOutcome(): Promise<void> {
-    const outcome = await findOwnOutcome(this.host, this.runs, this.deadlineMs);
+    const outcome = await findOwnOutcome(this.host, this.recovery === 'read' ? undefined : this.runs, this.deadlineMs);
     this.runs = undefined;
     if (outcome === 'again') this.start();
     else if (typeof outcome === 'string') this.failed(outcome);

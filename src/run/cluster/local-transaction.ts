@@ -63,13 +63,15 @@ export class LocalTransaction {
 
   /** Runs it on these rows, and again if an uncertain attempt is found to have had no effect. */
   async run(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { host, told, deadlineMs } = this.options;
+    const { host, calls, told, deadlineMs } = this.options;
     for (;;) {
       const outcome = await this.attempt(rows);
       if (outcome !== 'uncertain') return outcome;
+      // A read may have removed an expired key, which can be repeated.
+      const isWrite = this.hasWritten && !calls.every((call) => host.onlyReads(call));
       // Locks have read their lane until the deadline, and the origin of a forwarded write finds the outcome itself.
-      if (this.hasWritten && (this.usesLocks || told !== undefined)) return outcome;
-      const found = await findOwnOutcome(host, this.journaled, deadlineMs);
+      if (isWrite && (this.usesLocks || told !== undefined)) return outcome;
+      const found = await findOwnOutcome(host, isWrite ? this.journaled : undefined, deadlineMs);
       if (typeof found === 'object') {
         this.last = found.result;
         for (const row of this.last.changed.keys()) this.versions.set(row, found.modified);
@@ -126,8 +128,16 @@ export class LocalTransaction {
 
   private proposedIn(home: number, written: Version): RunReceipt | undefined {
     const { last: result, journaled: earlier } = this;
-    if (result.changed.size > 0) {
-      this.journaled = { register: journalRowOf(home), modified: written, isTraceable: true, result, earlier };
+    const [coveredRow] = result.changed.keys();
+    if (coveredRow !== undefined) {
+      this.journaled = {
+        register: journalRowOf(home),
+        coveredRow,
+        modified: written,
+        isTraceable: true,
+        result,
+        earlier,
+      };
     }
     return this.options.told?.receipt(() => this.reply(written));
   }

@@ -33,6 +33,7 @@ import {
   TOO_MANY_KEYS,
   TOO_MANY_ROUNDS,
   UNCERTAIN,
+  UNREAD,
 } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, type ExecPart, ExecRun } from './exec-run.ts';
 import { type ForwardedCommand, outcomeOf } from './forward-codec.ts';
@@ -65,7 +66,7 @@ const AT_QUORUM = (): Level => QUORUM;
 const NO_MARKS: readonly RowMark[] = [];
 
 /** Errors of a transaction that do not depend on what it does, and those that one command may have brought upon others. */
-const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, UNCERTAIN, OVERLOADED]);
+const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
 const OF_ONE: ReadonlySet<string> = new Set([TOO_LARGE, DAMAGED_ROW]);
 
 const NOTHING: ReadonlyMap<RowName, Version> = new Map();
@@ -238,6 +239,9 @@ export class SeveralRows {
     for (const call of calls) for (const row of call.rows) rows.set(row, NO_MARKS);
     await this.prepare(client, calls);
     const { reply, written } = await this.transactAnywhere(client, rows, calls, this.runs.deadlineMs());
+    if (reply instanceof ErrorReply && reply.message === UNCERTAIN) {
+      return calls.map((call) => (this.runs.onlyReads(call) ? new ErrorReply(UNREAD) : reply));
+    }
     if (!Array.isArray(reply)) return reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
     const isRefused =
       written.size === 0 &&

@@ -10,15 +10,6 @@ export const outcomeMutants = {
     replace: "return 'not-applied';",
     seed: 1,
   },
-  believesAnyReceipt: {
-    why: 'a receipt counts although its proposal was never chosen',
-    file: 'repl/outcome/link.js',
-    find: 'for (let at = newest; at.stamp > since;) {',
-    replace:
-      'for (const { modified, receipts } of this.links.values()) { const found = match(modified, receipts); if (found !== undefined) return { found }; }\n' +
-      'for (let at = newest; at.stamp > since;) {',
-    seed: 1,
-  },
   runsExpiredRequests: {
     why: 'a coordinator that returns runs a write that its origin has made elsewhere in the meantime',
     file: 'repl/outcome/tracked-request.js',

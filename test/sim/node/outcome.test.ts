@@ -1,0 +1,38 @@
+/** A fixed part of `npm run sim:outcomes`. Each run has a process of its own, because it patches the product. */
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { patched } from './mutant-loader.ts';
+import { outcomeMutants } from './outcome-mutants.ts';
+
+const MAIN = fileURLToPath(new URL('outcome-main.js', import.meta.url));
+
+function run(words: readonly string[]): { readonly status: number | null; readonly output: string } {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], { encoding: 'utf8' });
+  return { status, output: stdout + stderr };
+}
+
+void test('when a node fails, clients of the others see no error, and each write is made once', () => {
+  const { status, output } = run(['--seeds', '4']);
+  assert.equal(status, 0, output);
+  assert.match(output, /[1-9]\d* writes were found applied, [1-9]\d* were made again/);
+});
+
+void test('every wrong way to find an outcome is still a change of the product', () => {
+  for (const mutant of Object.values(outcomeMutants)) {
+    const source = readFileSync(new URL(`../../../src/${mutant.file}`, import.meta.url), 'utf8');
+    assert.notEqual(patched(source, mutant), source);
+  }
+});
+
+const all = Object.entries(outcomeMutants);
+for (const [name, { seed }] of process.env['KVORUM_SIM_MUTANTS'] === 'all' ? all : all.slice(0, 1)) {
+  void test(`the wrong product ${name} is caught`, () => {
+    const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '2']);
+    assert.match(output, /^seed \d+ fails/m);
+    assert.match(output, /increment/);
+  });
+}
