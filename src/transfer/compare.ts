@@ -4,10 +4,8 @@ import { equalBytes, textOf } from '../bytes.ts';
 import type { Env } from '../env.ts';
 import { sleep } from '../env.ts';
 import { oneLine } from '../one-line.ts';
-import { restoreValue } from '../rdb/payload.ts';
-import { valueText } from '../rdb/value-text.ts';
-import type { RdbValue } from '../rdb/value.ts';
 import type { RowFilter } from './file-import.ts';
+import { differenceOf } from './key-difference.ts';
 import type { RemoteDataset } from './remote-dataset.ts';
 import type { RemoteKey } from './remote-keys.ts';
 import { rowName } from './row-sink.ts';
@@ -35,9 +33,6 @@ export interface Compared {
 /** A key that differs may just be written: it is looked at again so often, after such a time. */
 const LOOKS = 5;
 const LOOK_MS = 300;
-
-/** A server before Redis 7 tells only the time left, which is over when the reply arrives. */
-const DEADLINE_SLACK_MS = 2_000;
 
 /** Rejects if some of the wanted keys could not be compared. */
 export async function compareServers(options: CompareOptions): Promise<Compared> {
@@ -111,7 +106,7 @@ class DatabaseCompare {
       const { source, target, env } = this.options;
       const nowMs = (): number => env.clock.wallMs();
       const [ours, theirs] = await Promise.all([source.read(left, nowMs), target.read(left, nowMs)]);
-      reasons = ours.map((each, i) => differenceOf(each, theirs[i] as RemoteKey, nowMs()));
+      reasons = ours.map((each, i) => differenceOf(each, theirs[i] as RemoteKey, nowMs(), target.isReplica));
       left = left.filter((_, i) => reasons[i] !== '');
       reasons = reasons.filter((reason) => reason !== '');
     }
@@ -134,37 +129,4 @@ class DatabaseCompare {
       this.options.tell(`${rowName({ key, database: this.database })} ${reasons[i] ?? 'differs'}`);
     }
   }
-}
-
-/** Empty: there is none. */
-function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number): string {
-  const [a, b] = [liveValueOf(source, nowMs), liveValueOf(target, nowMs)];
-  if (a === undefined || b === undefined) return 'has a payload that cannot be read';
-  if (a === null || b === null) {
-    if (a === b) return '';
-    return a === null ? 'is only in the target' : 'is missing in the target';
-  }
-  if (a.kind !== b.kind) return `is a ${a.kind} and a ${b.kind}`;
-  // The text of such a value names only its type.
-  if (a.kind === 'foreign' && source.payload?.equals(target.payload as Buffer) !== true) {
-    return `is ${a.what}, and its payloads differ`;
-  }
-  if (valueText(a) !== valueText(b)) return `differs in its content (${a.kind})`;
-  const apart = Math.abs(source.expiresAtMs - target.expiresAtMs);
-  const isSame = (source.expiresAtMs === 0) === (target.expiresAtMs === 0) && apart <= DEADLINE_SLACK_MS;
-  return isSame ? '' : `expires at ${source.expiresAtMs} and at ${target.expiresAtMs}`;
-}
-
-/**
- * The value without what has expired, since a replica keeps that until its master deletes it. Returns null if nothing is
- * left, and undefined if the payload cannot be read.
- */
-function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbValue | null | undefined {
-  const hasExpired = (deadlineMs = 0): boolean => deadlineMs > 0 && deadlineMs <= nowMs;
-  if (payload === null || hasExpired(expiresAtMs)) return null;
-  const value = restoreValue(payload);
-  if (value?.kind !== 'hash' || !value.deadlines.some((deadlineMs) => hasExpired(deadlineMs))) return value;
-  const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
-  const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
-  return words.length === 0 ? null : { ...value, words, deadlines };
 }

@@ -16,12 +16,17 @@ interface Master {
   readonly server: RemoteServer;
 }
 
+/** A line that only Kvorum has in INFO. */
+const KVORUM = /^kvorum_version:/m;
+
 /** Replies to SELECT which mean that the server cannot have keys in that database. */
 const NO_SUCH_DATABASE = /out of range|invalid DB index|not allowed in cluster mode/i;
 
 export class RemoteDataset {
   readonly address: ServerAddress;
   readonly isKvorum: boolean;
+  /** Whether the server, or its cluster of Kvorum, follows another one. */
+  readonly isReplica: boolean;
   /** Whether the keys are spread over several masters, or could be. */
   readonly isCluster: boolean;
   private readonly masters: Master[] = [];
@@ -29,9 +34,10 @@ export class RemoteDataset {
   private selected: readonly Master[] = [];
   private slotsAtOpen = '';
 
-  private constructor(address: ServerAddress, isKvorum: boolean, isCluster: boolean) {
+  private constructor(address: ServerAddress, info: string, isCluster: boolean) {
     this.address = address;
-    this.isKvorum = isKvorum;
+    this.isKvorum = KVORUM.test(info);
+    this.isReplica = /^(?:role:slave|following_node:)/m.test(info);
     this.isCluster = isCluster;
   }
 
@@ -41,9 +47,9 @@ export class RemoteDataset {
     let dataset: RemoteDataset | undefined;
     try {
       const info = String(await replyOf(first, 'INFO'));
-      const isKvorum = /^kvorum_version:/m.test(info);
+      const isKvorum = KVORUM.test(info);
       const shards = isKvorum && (await isClientPort(first, info)) ? [] : await mastersAt(first);
-      dataset = new RemoteDataset(address, isKvorum, shards.length > 0);
+      dataset = new RemoteDataset(address, info, shards.length > 0);
       if (shards.length === 0) {
         if (isKvorum) await first.allowReordering();
         dataset.masters.push({ shard: { host: address.host, port: address.port, has: () => true }, server: first });

@@ -88,7 +88,22 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
     assert.equal((await infoOf(target))['role'], 'slave');
 
     await follow(target, replica);
-    assert.match(await cutover(source, target), /exit 0$/, 'the target may follow a replica of the source');
+    // Redis replicates neither the cached count nor the statistics of the group.
+    await askAll(source, [
+      ['PFADD', 'sketch', 'a'],
+      ['PFCOUNT', 'sketch'],
+      ['XADD', 'stream', '1-0', 'n', 1],
+      ['XADD', 'stream', '2-0', 'n', 2],
+      ['XGROUP', 'CREATE', 'stream', 'g', 0],
+      ['XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', 1, 'STREAMS', 'stream', '>'],
+      ['XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'stream', 0],
+      ['XREADGROUP', 'GROUP', 'g', 'idle', 'STREAMS', 'stream', 0],
+    ]);
+    assert.match(
+      await cutover(source, target),
+      /2 keys compared, 0 differ[^]*exit 0$/,
+      'the target may follow a replica of the source',
+    );
   });
 
   test('a source that refuses CONFIG and PSYNC is paused, after two more rounds', async (context) => {

@@ -1,0 +1,69 @@
+/** Decides whether a key is the same at two servers. */
+
+import { isSketch } from '../commands/strings/hyperloglog-sketch.ts';
+import { restoreValue } from '../rdb/payload.ts';
+import { valueText } from '../rdb/value-text.ts';
+import type { RdbValue } from '../rdb/value.ts';
+import type { RemoteKey } from './remote-keys.ts';
+
+/** A server before Redis 7 tells only the time left, which is over when the reply arrives. */
+const DEADLINE_SLACK_MS = 2_000;
+
+/** The bytes in the header of a HyperLogLog that cache its count. */
+const CACHED_COUNT = { start: 8, end: 16 };
+
+/** Describes the difference; empty: there is none. `isReplica`: the target gets its data by replication. */
+export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number, isReplica: boolean): string {
+  const [a, b] = [liveValueOf(source, nowMs), liveValueOf(target, nowMs)];
+  if (a === undefined || b === undefined) return 'has a payload that cannot be read';
+  if (a === null || b === null) {
+    if (a === b) return '';
+    return a === null ? 'is only in the target' : 'is missing in the target';
+  }
+  if (a.kind !== b.kind) return `is a ${a.kind} and a ${b.kind}`;
+  // The text of such a value names only its type.
+  if (a.kind === 'foreign' && source.payload?.equals(target.payload as Buffer) !== true) {
+    return `is ${a.what}, and its payloads differ`;
+  }
+  if (valueText(a) !== valueText(b)) {
+    if (valueText(withoutStatistics(a)) !== valueText(withoutStatistics(b)))
+      return `differs in its content (${a.kind})`;
+    if (a.kind === 'stream' && !isReplica) return 'differs in the statistics of its consumer groups';
+  }
+  const apart = Math.abs(source.expiresAtMs - target.expiresAtMs);
+  const isSame = (source.expiresAtMs === 0) === (target.expiresAtMs === 0) && apart <= DEADLINE_SLACK_MS;
+  return isSame ? '' : `expires at ${source.expiresAtMs} and at ${target.expiresAtMs}`;
+}
+
+/**
+ * The value without what has expired, since a replica keeps that until its master deletes it. Returns null if nothing is
+ * left, and undefined if the payload cannot be read.
+ */
+function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbValue | null | undefined {
+  const hasExpired = (deadlineMs = 0): boolean => deadlineMs > 0 && deadlineMs <= nowMs;
+  if (payload === null || hasExpired(expiresAtMs)) return null;
+  const value = restoreValue(payload);
+  if (value?.kind !== 'hash' || !value.deadlines.some((deadlineMs) => hasExpired(deadlineMs))) return value;
+  const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
+  const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
+  return words.length === 0 ? null : { ...value, words, deadlines };
+}
+
+/** The value without what reading changes. Redis does not replicate all of that, so even its own replicas differ in it. */
+function withoutStatistics(value: RdbValue): RdbValue {
+  if (value.kind === 'string' && isSketch(value.value)) {
+    return { ...value, value: Uint8Array.from(value.value).fill(0, CACHED_COUNT.start, CACHED_COUNT.end) };
+  }
+  if (value.kind !== 'stream') return value;
+  const groups = value.stream.groups.map((group) => ({
+    ...group,
+    entriesRead: undefined,
+    consumers: group.consumers
+      .filter(({ pending }) => pending.length > 0)
+      .map((consumer) => ({
+        ...consumer,
+        pending: consumer.pending.map((entry) => ({ ...entry, deliveredMs: 0, deliveries: 0 })),
+      })),
+  }));
+  return { ...value, stream: { ...value.stream, groups } };
+}
