@@ -11,6 +11,9 @@ import type { AnyCommand, Client } from './client.ts';
 
 export const READ_ONLY = "READONLY You can't write against a read only replica.";
 
+/** A member applies commands only this long after `renew`. Another member that takes over waits as long. */
+export const LEASE_MS = 3_000;
+
 /** An expiry clock at which no deadline has passed. */
 const NEVER = 0;
 

@@ -11,6 +11,8 @@ export function wordsOf(words: readonly Word[]): Uint8Array[] {
 export interface Outcome {
   /** The text of an error reply; undefined: it was none. */
   readonly error: string | undefined;
+  /** If the error is that of a command within EXEC: the position of that command. */
+  readonly errorAt?: number;
   /** The command replied with nothing, as SET NX does if the key exists. */
   readonly isNull: boolean;
 }

@@ -17,7 +17,7 @@ export function localSink(
 ): RowSink {
   const { env } = server;
   const stream = new LocalStream(server, dispatcher);
-  stream.client.isSource = options.isOfSource === true;
+  if (options.isOfSource === true) stream.actForSource();
   const others = new RowCommands({ stream, env, options, format });
   if (server.rows?.isShared === true) return others;
   return new DirectRows({ server, pace: new WritePace(server.keyspace.store, env.timers), options, others, isNew });

@@ -6,6 +6,7 @@ import { Args } from '../commands/args.ts';
 import { turnEnd } from '../env.ts';
 import { CommandError } from '../commands/errors.ts';
 import { ErrorReply, NullArray, ownBytes, type Reply } from '../commands/reply.ts';
+import { QUORUM } from '../repl/coordinator/level.ts';
 import { Client } from '../run/client.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import { NO_CONNECTION } from '../run/no-connection.ts';
@@ -42,6 +43,13 @@ export class LocalStream implements CommandStream {
     this.client = new Client({ id: 0, server, connection, nowMs: server.env.clock.wallMs(), authenticated: true });
     // Copying has to keep up with its source, and needs only the order of each key.
     this.client.cluster.order = 'slot';
+  }
+
+  /** Makes it the connection of a source of REPLICAOF, which may write and sees keys whose deadline has passed. */
+  actForSource(): void {
+    this.client.isSource = true;
+    // At a weaker default level, a command might not see the one before it.
+    this.client.cluster.choose(QUORUM);
   }
 
   send(database: number | undefined, words: readonly Uint8Array[], done: Done): Promise<void> | undefined {
@@ -109,9 +117,8 @@ export class LocalStream implements CommandStream {
 
 function outcomeOfReply(reply: Reply): Outcome {
   // The reply to EXEC has the errors of its commands.
-  const failed: unknown = Array.isArray(reply) ? reply.find((each) => each instanceof ErrorReply) : reply;
-  return {
-    error: failed instanceof ErrorReply ? failed.message : undefined,
-    isNull: reply === null || reply instanceof NullArray,
-  };
+  const errorAt = Array.isArray(reply) ? reply.findIndex((each) => each instanceof ErrorReply) : -1;
+  if (errorAt >= 0) return { error: ((reply as Reply[])[errorAt] as ErrorReply).message, errorAt, isNull: false };
+  const isError = reply instanceof ErrorReply;
+  return { error: isError ? reply.message : undefined, isNull: reply === null || reply instanceof NullArray };
 }

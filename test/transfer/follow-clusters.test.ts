@@ -124,6 +124,7 @@ describe('REPLICAOF and clusters', { ...needs('redis-server'), concurrency: 3 },
     context.after(() => cluster.stop());
     const flags = ['--cluster-enabled', 'yes'];
     const [follower, other] = [cluster.node(0), cluster.node(2)];
+    assert.match(String(await ask(follower, 'REPLICAOF', '127.0.0.1', other.port)), /^ERR .* a member of its cluster/);
     const waiter = await RawClient.connect(other);
     const popped = waiter.call('BLPOP', 'jobs', 0);
     await until('it waits', async () => (await infoOf(other, 'clients'))['blocked_clients'] === '1');

@@ -95,7 +95,7 @@ describe('REPLICAOF', { ...needs('redis-server'), concurrency: 3 }, () => {
     const tooLong = ['SETRANGE', 'long', 2 ** 20, 'x'];
     const cases = [
       { commands: [tooLong], error: /SETRANGE "long": ERR string exceeds/ },
-      { commands: [['MULTI'], ['SET', 'a', 1], tooLong, ['EXEC']], error: /transaction .*ERR string exceeds/ },
+      { commands: [['MULTI'], ['SET', 'a', 1], tooLong, ['EXEC']], error: /SETRANGE "long": ERR string exceeds/ },
       {
         commands: [
           ['SELECT', 2],
@@ -161,6 +161,7 @@ describe('REPLICAOF', { ...needs('redis-server'), concurrency: 3 }, () => {
   test('rounds last only while PSYNC is refused, and show a source that fails', async (context) => {
     const [redis, kvorum] = await startBoth(context);
     await ask(kvorum, 'SET', 'old', 1);
+    assert.match(String(await ask(kvorum, 'REPLICAOF', '127.0.0.1', kvorum.port)), /^ERR .* is this node/);
     await askAll(redis, [
       ['ACL', 'SETUSER', 'default', '-psync'],
       ['SET', 'a', 1],

@@ -20,14 +20,14 @@ import { EMPTY, utf8 } from '../../bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import type { Timer } from '../../env.ts';
+import { sleep, type Timer } from '../../env.ts';
 import { QUORUM } from '../../repl/coordinator/level.ts';
 import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
 import type { RowChange } from '../../repl/coordinator/row-tasks.ts';
 import { decodeRowState, encodeRowState } from '../../repl/owner/row-state.ts';
 import { rowType } from '../../repl/rows/head.ts';
 import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
-import type { FollowClaims, FollowingMember } from '../following.ts';
+import { type FollowClaims, type FollowingMember, LEASE_MS } from '../following.ts';
 import type { ClusterRun } from './cluster-run.ts';
 
 const NAME = 'following';
@@ -99,8 +99,14 @@ export class SharedFollowing implements FollowClaims {
   }
 
   async takeOver(): Promise<boolean> {
+    const member = await this.read();
+    // A member that is only slow must not lose what it has received.
+    const isOther = member !== undefined && member.name !== this.ownName;
+    if (isOther && (await this.ask(member.name, GREETING))) throw new Error(busyText(member));
     const before = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
     if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
+    // The member may be cut off but running, and may write until its lease has ended.
+    if (isOther) await sleep(this.options.run.server.env.timers, LEASE_MS);
     return before?.isPartial === true;
   }
 
@@ -152,18 +158,18 @@ export class SharedFollowing implements FollowClaims {
 
   /** Returns the addresses of the members that have not done what the request asks. */
   private async askOthers(payload: Uint8Array, includesUnhealthy = false): Promise<string[]> {
-    const { options } = this;
-    const { view } = options;
+    const { view } = this.options;
     const members = view.topology?.members ?? [];
     const others = members.filter(({ id }) => id !== view.self && (includesUnhealthy || view.isHealthy(id)));
-    const answers = others.map(
-      ({ identity }) =>
-        new Promise<boolean>((resolve) =>
-          options.ask(identity, payload, (answer) => resolve(answer?.[0] === DONE[0]), ANSWER_MS),
-        ),
-    );
-    const isDone = await Promise.all(answers);
+    const isDone = await Promise.all(others.map(({ identity }) => this.ask(identity, payload)));
     return others.filter((_, i) => isDone[i] !== true).map((member) => formatHostPort(member));
+  }
+
+  /** Returns whether the member has done what the request asks. */
+  private ask(name: string, payload: Uint8Array): Promise<boolean> {
+    return new Promise((resolve) => {
+      this.options.ask(name, payload, (answer) => resolve(answer?.[0] === DONE[0]), ANSWER_MS);
+    });
   }
 
   /** Reads the register, uses what it says, and stores it. Rejects if there is no quorum. */

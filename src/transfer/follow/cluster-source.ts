@@ -14,7 +14,7 @@ import { CannotApply, type FollowDeps } from './follow-deps.ts';
 import { KeyCopier } from './key-copier.ts';
 import { MovingSlots } from './moving-slots.ts';
 import type { ReceivedStream, SourceCommand } from './received-stream.ts';
-import { SourceConnections } from './source-connections.ts';
+import { impatient, SourceConnections } from './source-connections.ts';
 import type { SourceFeed } from './source-feed.ts';
 import type { ClusterShard } from './source-shards.ts';
 
@@ -44,7 +44,7 @@ export class ClusterSource {
 
   constructor(deps: FollowDeps, seed: ServerAddress, masters: readonly ClusterShard[]) {
     this.deps = deps;
-    this.watching = new SourceConnections(deps, seed);
+    this.watching = new SourceConnections(impatient(deps), seed);
     this.reading = new SourceConnections(deps, seed);
     this.copier = new KeyCopier(deps, this.reading);
     this.masters = masters;

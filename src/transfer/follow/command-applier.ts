@@ -1,7 +1,7 @@
 /** Runs the commands of a source on this node, in order, and keeps the first failure. */
 
 import { latin1 } from '../../bytes.ts';
-import { type Outcome, wordsOf } from '../command-stream.ts';
+import { wordsOf } from '../command-stream.ts';
 import type { LocalStream } from '../local-stream.ts';
 import { failureOf, type FollowDeps, sourceStream } from './follow-deps.ts';
 import { checkDatabase } from './key-copier.ts';
@@ -31,7 +31,10 @@ export class CommandApplier {
     const [first] = commands;
     if (this.failure !== undefined) throw this.failure;
     if (first === undefined) return undefined;
-    return commands.length === 1 ? this.send(first.database, first) : this.transaction(commands);
+    if (commands.length === 1) return this.send(first.database, first);
+    // Only the first error of a transaction is reported, and a harmless one must not hide another.
+    const mayFail = commands.some(({ harmlessError }) => harmlessError !== undefined);
+    return mayFail ? this.oneByOne(commands) : this.transaction(commands);
   }
 
   /** Resolves when all commands are applied. Rejects if one has failed. */
@@ -45,34 +48,49 @@ export class CommandApplier {
     return this.stream.drain();
   }
 
+  private async oneByOne(commands: readonly SourceCommand[]): Promise<void> {
+    for (const command of commands) await this.apply([command]);
+  }
+
   private async transaction(commands: readonly SourceCommand[]): Promise<void> {
     const { stream } = this;
-    let { database } = commands[0] as SourceCommand;
-    const names = [...new Set(commands.map(({ name }) => name))].slice(0, 10).join(', ');
-    const note = ({ error }: Outcome): void => {
-      if (error === undefined || commands.some(({ harmlessError }) => harmlessError === error)) return;
-      this.failure ??= failureOf(`cannot apply a transaction of the source (${names})`, error);
-    };
-    for (const command of commands) checkDatabase(this.deps, command.database);
-    await stream.send(database, MULTI, note);
+    const first = commands[0] as SourceCommand;
+    const queued: SourceCommand[] = [];
+    let { database } = first;
     for (const command of commands) {
-      if (command.database !== database) await stream.send(undefined, wordsOf(['SELECT', command.database]), note);
-      ({ database } = command);
+      checkDatabase(this.deps, command.database);
+      if (command.database !== database) {
+        ({ database } = command);
+        queued.push({ name: 'SELECT', database, words: wordsOf(['SELECT', database]) });
+      }
+      queued.push(command);
+    }
+    await this.send(first.database, { name: 'MULTI', database, words: MULTI });
+    for (const command of queued) {
       const busy = this.send(undefined, command);
       if (busy !== undefined) await busy;
     }
-    await stream.send(undefined, EXEC, note);
+    await stream.send(undefined, EXEC, ({ error, errorAt = -1 }) => {
+      if (error === undefined) return;
+      const command = queued[errorAt];
+      if (command !== undefined) this.note(command, command.words[1], error);
+      else this.failure ??= failureOf(`cannot apply the source's transaction that begins with ${first.name}`, error);
+    });
   }
 
   private send(database: number | undefined, command: SourceCommand): Promise<void> | undefined {
-    const { name, words, harmlessError } = command;
     checkDatabase(this.deps, command.database);
     // The words may be overwritten before the reply comes.
-    const argument = words[1]?.slice(0, SHOWN_BYTES);
-    return this.stream.send(database, words, ({ error }) => {
-      if (error === undefined || error === harmlessError) return;
-      const shown = argument === undefined ? name : `${name} ${JSON.stringify(latin1(argument))}`;
-      this.failure ??= failureOf(`cannot apply the source's command ${shown}`, error);
+    const argument = command.words[1]?.slice(0, SHOWN_BYTES);
+    return this.stream.send(database, command.words, ({ error }) => {
+      if (error !== undefined) this.note(command, argument, error);
     });
+  }
+
+  private note({ name, harmlessError }: SourceCommand, argument: Uint8Array | undefined, error: string): void {
+    if (error === harmlessError) return;
+    const shown =
+      argument === undefined ? name : `${name} ${JSON.stringify(latin1(argument.subarray(0, SHOWN_BYTES)))}`;
+    this.failure ??= failureOf(`cannot apply the source's command ${shown}`, error);
   }
 }

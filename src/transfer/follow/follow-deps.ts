@@ -22,6 +22,8 @@ export interface LocalCopy {
   /** Deletes all keys and functions. Clients get LOADING until `complete` is called. */
   clear(): Promise<void>;
   complete(): Promise<void>;
+  /** Waits while it is unknown whether another member of the cluster was promoted, as after a pause of this process. */
+  untilWritable(): Promise<void>;
 }
 
 /** The source has a command or key that this node cannot apply. Trying again would not help, so following stops. */
@@ -42,7 +44,7 @@ export function failureOf(what: string, reply: string): Error {
 /** A local connection that may write, and that sees keys whose deadline has passed. */
 export function sourceStream({ server, dispatcher }: FollowDeps): LocalStream {
   const stream = new LocalStream(server, dispatcher);
-  stream.client.isSource = true;
+  stream.actForSource();
   return stream;
 }
 

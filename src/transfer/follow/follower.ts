@@ -43,6 +43,8 @@ export interface FollowerOptions {
   changed(): void;
   /** Rejects unless this node is still the one that follows for its cluster. */
   confirm(): Promise<void>;
+  /** Whether `confirm` has succeeded recently enough for this node to write. */
+  hasLease(): boolean;
 }
 
 export class Follower implements LocalCopy {
@@ -63,7 +65,9 @@ export class Follower implements LocalCopy {
   /** The masters that were followed last. They are asked if the address that the operator gave is down. */
   private known: readonly Endpoint[] = [];
   private lastError: string | undefined = undefined;
+  private leaseError: string | undefined = undefined;
   private isEnding = false;
+  private isAborted = false;
   private running: Promise<void> = Promise.resolve();
 
   constructor(options: FollowerOptions) {
@@ -78,12 +82,12 @@ export class Follower implements LocalCopy {
 
   get isUp(): boolean {
     if (this.rounds !== undefined) return this.rounds.rounds > 0 && this.lastError === undefined;
-    return this.stream?.isUp === true;
+    return this.stream?.isUp === true && this.leaseError === undefined;
   }
 
   /** Why the link is down; undefined if it is up, or no reason is known. */
   get failure(): string | undefined {
-    return this.isUp ? undefined : (this.stream?.failure ?? this.lastError);
+    return this.isUp ? undefined : (this.stream?.failure ?? (this.stream && this.leaseError) ?? this.lastError);
   }
 
   start(): void {
@@ -104,6 +108,7 @@ export class Follower implements LocalCopy {
 
   /** Stops without applying anything more. */
   async abort(): Promise<void> {
+    this.isAborted = true;
     this.stream?.abort();
     await this.finish(false);
   }
@@ -132,9 +137,24 @@ export class Follower implements LocalCopy {
       this.isPartial = false;
       this.isComplete = true;
       this.options.changed();
-      await this.options.confirm();
+      // It tells the other members. If that fails, the next periodic confirmation does.
+      await this.options.confirm().catch(() => undefined);
     }
     this.lastError = undefined;
+  }
+
+  async untilWritable(): Promise<void> {
+    while (!this.options.hasLease()) {
+      try {
+        await this.options.confirm();
+        this.leaseError = undefined;
+      } catch (error) {
+        if (this.isEnding) throw error;
+        this.leaseError = messageOf(error);
+        await this.pause();
+      }
+    }
+    this.leaseError = undefined;
   }
 
   private async run(): Promise<void> {
@@ -149,7 +169,7 @@ export class Follower implements LocalCopy {
           this.halt(error.message);
           return;
         }
-        if (!this.isEnding) this.note('cannot follow the source; retrying with a new copy', error);
+        if (!this.isEnding) this.note('cannot follow the source; retrying', error);
         await this.pause();
       } finally {
         connections.close();
@@ -173,6 +193,7 @@ export class Follower implements LocalCopy {
       this.places = await stream.run();
       return undefined;
     } catch (error) {
+      if (this.isAborted) return undefined;
       // No new copy will repair what was left out.
       if (this.isEnding) throw new CannotApply(messageOf(error));
       if (!(error instanceof NoReplication)) throw error;

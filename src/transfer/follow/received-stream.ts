@@ -154,6 +154,9 @@ export class ReceivedStream {
         name = 'RESTORE';
         words[0] = RESTORE;
         break;
+      case 'LSET':
+        if (words[2] !== undefined) words[2] = effectiveIndex(words[2]);
+        break;
       default:
     }
     if (transaction === undefined) return [{ name, database, words }];
@@ -166,4 +169,10 @@ export class ReceivedStream {
     this.isSplit = true;
     return transaction;
   }
+}
+
+/** Redis 8 and Valkey use only the lower 32 bits of the index of LSET, and replicate it as the client sent it. */
+function effectiveIndex(word: Uint8Array): Uint8Array {
+  const text = latin1(word);
+  return /^-?\d{10,}$/.test(text) ? Buffer.from(String(BigInt.asIntN(32, BigInt(text)))) : word;
 }

@@ -16,6 +16,8 @@ interface Open {
   database: number;
 }
 
+const SHORT_TIMEOUT_SECONDS = 10;
+
 type Deps = Pick<FollowDeps, 'server' | 'timeoutSeconds'>;
 
 /** One task uses an instance, with at most one pipeline for each server at a time. */
@@ -24,6 +26,8 @@ export class SourceConnections {
   readonly seed: ServerAddress;
   private readonly deps: Deps;
   private readonly open = new Map<string, Open>();
+  /** Asked first for the masters, so that a silent seed costs only one timeout. */
+  private answeredLast: Endpoint | undefined = undefined;
   private isClosed = false;
 
   constructor(deps: Deps, seed: ServerAddress) {
@@ -53,17 +57,19 @@ export class SourceConnections {
     return reply;
   }
 
-  /** The masters of the source, as the seed or else the first of `others` reports them. Empty: it is not a cluster. */
+  /** The masters of the source, as the first server that answers reports them. Empty: it is not a cluster. */
   async masters(others: readonly Endpoint[] = []): Promise<ClusterShard[]> {
     let failure: unknown;
-    for (const { host, port } of [this.seed, ...others]) {
+    for (const { host, port } of new Set<Endpoint>([this.answeredLast ?? this.seed, this.seed, ...others])) {
       const call = async (...words: readonly Word[]): Promise<RemoteReply> => {
         const [reply = null] = await this.pipeline({ host, port }, 0, [words]);
         if (reply instanceof RemoteError) throw reply;
         return reply;
       };
       try {
-        return await mastersAt({ address: { ...this.seed, host, port }, call });
+        const masters = await mastersAt({ address: { ...this.seed, host, port }, call });
+        this.answeredLast = { host, port };
+        return masters;
       } catch (error) {
         failure ??= error;
       }
@@ -127,6 +133,11 @@ export class SourceConnections {
       watch.cancel();
     }
   }
+}
+
+/** For questions that an operator, or the discovery of a failover, waits for. */
+export function impatient(deps: Deps): Deps {
+  return { server: deps.server, timeoutSeconds: () => Math.min(deps.timeoutSeconds(), SHORT_TIMEOUT_SECONDS) };
 }
 
 export function refusal(at: Endpoint, words: readonly Word[], reply: RemoteError): Error {

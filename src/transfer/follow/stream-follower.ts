@@ -145,6 +145,7 @@ export class StreamFollower {
   /** Does the next piece of work. Returns false if there is none. */
   private async step(): Promise<boolean> {
     const { cluster, newcomers } = this;
+    await this.copy.untilWritable();
     if (this.ending === undefined) {
       for (const { refusal } of this.feeds) if (refusal !== undefined) throw refusal;
       if (cluster?.isFollowedBy(this.feeds) === false) this.adjustFeeds(cluster);

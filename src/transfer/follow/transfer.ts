@@ -8,7 +8,7 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { messageOf, monotonicMs, type Timer, type TlsIdentity, turnEnd } from '../../env.ts';
 import type { Client } from '../../run/client.ts';
 import type { Dispatcher } from '../../run/dispatch.ts';
-import type { FollowClaims } from '../../run/following.ts';
+import { type FollowClaims, LEASE_MS } from '../../run/following.ts';
 import type { Server } from '../../run/server-state.ts';
 import type { MigrateRequest, TransferControl } from '../../run/transfer-control.ts';
 import { migrateKeys } from '../migrate.ts';
@@ -17,12 +17,9 @@ import type { FollowDeps } from './follow-deps.ts';
 import { appliedOffset, followFields } from './follow-fields.ts';
 import { type FollowState, StateFile } from './follow-state.ts';
 import { clearData, Follower } from './follower.ts';
-import { type Endpoint, SourceConnections } from './source-connections.ts';
+import { type Endpoint, impatient, SourceConnections } from './source-connections.ts';
 
 const LOADING = 'LOADING Kvorum is loading the dataset in memory';
-
-/** REPLICAOF waits at most this long for a silent source. */
-const FIRST_CONTACT_SECONDS = 10;
 
 const TICK_MS = 1_000;
 
@@ -40,6 +37,7 @@ export class Transfer implements TransferControl {
   private follower: Follower | undefined = undefined;
   private isClaimed = false;
   private isConfirming = false;
+  private leaseUntilMs = 0;
   private ticker: Timer | undefined = undefined;
   /** When the link was last seen up. */
   private upAtMs = 0;
@@ -169,11 +167,17 @@ export class Transfer implements TransferControl {
   }
 
   private async checkSource(source: Endpoint): Promise<void> {
-    const { deps } = this;
-    const timeoutSeconds = (): number => Math.min(deps.timeoutSeconds(), FIRST_CONTACT_SECONDS);
-    const connections = new SourceConnections({ server: deps.server, timeoutSeconds }, this.addressOf(source));
+    const { server } = this.parts;
+    const connections = new SourceConnections(impatient(this.deps), this.addressOf(source));
     try {
       await connections.masters();
+      // The copy would begin by deleting the data that it is meant to read.
+      const [id] = await connections.pipeline(source, 0, [['CLUSTER', 'MYID']]);
+      const [info] = await connections.pipeline(source, 0, [['INFO', 'server']]);
+      const isMember = server.cluster?.topology?.members.some(({ identity }) => identity === String(id)) === true;
+      if (isMember || String(info).includes(`run_id:${server.runId}`)) {
+        throw new Error(`${formatHostPort(source)} is this node, or a member of its cluster`);
+      }
     } finally {
       connections.close();
     }
@@ -193,6 +197,7 @@ export class Transfer implements TransferControl {
       state,
       changed: () => this.file.write(this.stateOf(follower)),
       confirm: () => this.confirm(follower),
+      hasLease: () => this.claims === undefined || this.deps.nowMs() < this.leaseUntilMs,
     });
     this.follower = follower;
     this.isClaimed = state.isClaimed === true;
@@ -235,7 +240,12 @@ export class Transfer implements TransferControl {
       this.isClaimed = true;
       this.file.write(this.stateOf(follower));
     }
-    if (await claims.renew(follower)) return;
+    const askedMs = this.deps.nowMs();
+    if (await claims.renew(follower)) {
+      this.leaseUntilMs = Math.max(this.leaseUntilMs, askedMs + LEASE_MS);
+      return;
+    }
+    this.leaseUntilMs = 0;
     void this.change(async () => {
       if (this.follower !== follower) return;
       await follower.abort();

@@ -16,8 +16,8 @@ export interface ReadOptions {
   /** The servers are replicas in a Redis Cluster. */
   readonly areShards?: boolean;
   /**
-   * Includes `entries-read` of consumer groups, and consumers without pending entries. Redis does not replicate all changes
-   * of these, so two replicas of a master agree on them only if they were synchronized at the same time.
+   * Includes `entries-read` of consumer groups, idle consumers, and the times and numbers of deliveries. Redis does not
+   * replicate all changes of these, so two replicas of a master agree on them only if they were synchronized at the same time.
    */
   readonly hasGroupDetails: boolean;
 }
@@ -109,7 +109,9 @@ async function valueOf(call: Call, key: string, type: string): Promise<Plain> {
 async function streamOf(call: Call, key: string, { hasGroupDetails }: ReadOptions): Promise<Plain> {
   const info = (await call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0)) as Plain[];
   const groups = (field(info, 'groups') as Plain[][]).map((group) => [
-    ...['name', 'last-delivered-id', 'pending'].map((name) => field(group, name)),
+    ...['name', 'last-delivered-id'].map((name) => field(group, name)),
+    // ID, consumer, time of the last delivery, number of deliveries.
+    (field(group, 'pending') as Plain[][]).map((entry) => (hasGroupDetails ? entry : entry.slice(0, 2))),
     hasGroupDetails ? field(group, 'entries-read') : null,
     hasGroupDetails ? (field(group, 'consumers') as Plain[][]).map((consumer) => field(consumer, 'name')) : null,
   ]);

@@ -32,6 +32,9 @@ const { values } = commandLine(
 const shapes = SHAPES.filter((shape) => values.shape === undefined || shape === values.shape);
 if (shapes.length === 0) refuse(`--shape is one of ${SHAPES.join(', ')}`);
 
+// Servers are killed when this process exits, which a signal would skip.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+
 const { program } = values;
 const [seed, phases, commands] = [Number(values.seed), Number(values.phases), Number(values.commands)];
 console.log(`seed ${seed}`);

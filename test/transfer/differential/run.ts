@@ -52,6 +52,8 @@ export interface RunOptions {
 
 /** Rejects with the differences, or with the reason why Kvorum has stopped following. */
 export async function runDifferential(options: RunOptions): Promise<void> {
+  // Each server has a listener that kills it at the exit.
+  process.setMaxListeners(0);
   const source = new Source(options.program, options.shape);
   const { nodes } = options;
   const kvorum = nodes === 1 ? new ClusterProcess([await startKvorum()]) : await startCluster({ nodes });

@@ -27,7 +27,7 @@ export type Shape = (typeof SHAPES)[number];
 /** The hash tags of the keys. Each names a slot that may move. */
 export const TAGS = ['{t0}', '{t1}', '{t2}', '{t3}', '{t4}', '{t5}'];
 
-/** Large enough for a follower to resume after any pause of a run. Pings would keep the offsets moving. */
+/** The backlog lets a follower resume after any pause of a run. */
 const FLAGS = ['--repl-backlog-size', '64mb', '--repl-ping-replica-period', '5'];
 
 interface Shard {
