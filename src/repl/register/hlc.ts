@@ -31,7 +31,7 @@ const CEILING_MARGIN_MS = 1_000;
  * After this long without a stamp the ceiling is no longer kept ahead, so that an idle node writes nothing. The next stamp then
  * blocks until a ceiling is durable: without that it would lag behind the wall clock, and foreign ones would be refused.
  */
-export const IDLE_MS = 30_000;
+export const IDLE_MS = 5_000;
 
 /**
  * A foreign stamp further ahead of the wall clock than this is refused: one far-future value would win over every
