@@ -76,3 +76,28 @@ test('a record that no snapshot sees behind a newer one of its key is left out, 
     }),
   );
 });
+
+test('keys that branch off one after another do not overflow the stack', () => {
+  const count = 6000;
+  const arena = new Arena(1 << 27, 1, 1, FIRST_SEQUENCE);
+  const memtable = new Memtable(arena, 1 << 27, { seed: 1, multiplier: 3 }, count);
+  const batch = new WriteBatch();
+  for (let i = 0; i < count; i++) batch.put(Buffer.from(`${'aaaa'.repeat(i)}b`), new Uint8Array(0));
+  memtable.append(batch);
+  arena.closeGroup(0, 0);
+  const { buffer, end } = arena;
+  const { words, offsets } = orderRecords({
+    buffer,
+    end,
+    recordCount: count,
+    firstSequence: FIRST_SEQUENCE,
+    snapshots: [],
+  });
+  const lengths = Array.from(offsets, (offset) => recordAt(words, offset)).map(
+    ({ keyStart, keyEnd }) => keyEnd - keyStart,
+  );
+  assert.deepEqual(
+    lengths,
+    Array.from({ length: count }, (_, i) => 4 * (count - 1 - i) + 1),
+  );
+});

@@ -21,6 +21,8 @@ const INSERTION_RECORDS = 16;
 
 const RADIX_BYTES = 4;
 
+const FIRST_COMMON_BYTES = 16;
+
 /** Sorts `offsets` in place. */
 export function sortByKey(bytes: Uint8Array, words: Uint32Array, offsets: Uint32Array): void {
   if (offsets.length < 2) return;
@@ -50,27 +52,36 @@ class Sorter {
   sort(from: number, to: number, depth: number): void {
     let at = depth;
     let start = from;
-    while (to - start > INSERTION_RECORDS) {
-      at += this.#commonBytes(start, to, at);
-      this.#sortByFour(start, to, at);
-      const rest = this.#sortRuns(start, to, at);
-      // If one run holds everything the loop continues here, so that long equal keys do not deepen the stack.
-      if (rest < 0) return;
-      start = rest;
+    let end = to;
+    while (end - start > INSERTION_RECORDS) {
+      at += this.#commonBytes(start, end, at);
+      this.#sortByFour(start, end, at);
+      const rest = this.#sortRuns(start, end, at);
+      // The loop continues with a run that holds most records, so the depth of the stack is logarithmic for any keys.
+      if (rest === undefined) return;
+      [start, end] = rest;
       at += RADIX_BYTES;
     }
-    this.#insertionSort(start, to, at);
+    this.#insertionSort(start, end, at);
   }
 
   #length(offset: number): number {
     return (this.#words[offset >> 2] as number) & KEY_LENGTH_MASK;
   }
 
-  /** How many bytes from `depth` on all keys share. */
+  /** How many bytes from `depth` on all keys share. Looks ever further, because a few keys may share far more than all do. */
   #commonBytes(from: number, to: number, depth: number): number {
+    for (let common = 0, limit = FIRST_COMMON_BYTES; ; limit *= 2) {
+      const more = this.#commonBytesUpTo(from, to, depth + common, limit);
+      common += more;
+      if (more < limit) return common;
+    }
+  }
+
+  #commonBytesUpTo(from: number, to: number, depth: number, limit: number): number {
     const bytes = this.#bytes;
     const first = (this.#offsets[from] as number) + RECORD_HEADER_BYTES;
-    let common = this.#length(this.#offsets[from] as number) - depth;
+    let common = Math.min(limit, this.#length(this.#offsets[from] as number) - depth);
     for (let i = from + 1; i < to && common > 0; i++) {
       const offset = this.#offsets[i] as number;
       const start = offset + RECORD_HEADER_BYTES;
@@ -118,9 +129,10 @@ class Sorter {
     for (let i = from; i < to; i++) offsets[i] = copy[pairs[i * 2] as number] as number;
   }
 
-  /** Sorts each run of equal words further. Returns where to continue if one run holds everything; else -1. */
-  #sortRuns(from: number, to: number, depth: number): number {
+  /** Sorts each run of equal words further. A run with more than half of the records is returned instead. */
+  #sortRuns(from: number, to: number, depth: number): readonly [start: number, end: number] | undefined {
     const pairs = this.#pairs;
+    let rest: [number, number] | undefined;
     let start = from;
     while (start < to) {
       const word = pairs[start * 2 + 1] as number;
@@ -128,12 +140,12 @@ class Sorter {
       while (end < to && pairs[end * 2 + 1] === word) end++;
       if (end - start > 1) {
         const longer = this.#putEndedFirst(start, end, depth + RADIX_BYTES);
-        if (longer < end && start === from && end === to) return longer;
-        if (longer < end - 1) this.sort(longer, end, depth + RADIX_BYTES);
+        if (2 * (end - longer) > to - from) rest = [longer, end];
+        else if (longer < end - 1) this.sort(longer, end, depth + RADIX_BYTES);
       }
       start = end;
     }
-    return -1;
+    return rest;
   }
 
   /**
