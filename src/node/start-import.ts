@@ -46,7 +46,7 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
   log.info('this directory has data of Redis and none of Kvorum: it is taken over', { path });
   let told = 0;
   const imported = await importIntoFolder(parts, directory, {
-    source: findSource(disk, path),
+    source: findSource(disk, path, { appendfilename: config.get('appendfilename') }),
     filter: EVERYTHING,
     replaces: true,
     tell(what) {
@@ -59,12 +59,11 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
     throw new Error(`${reason}. Nothing was taken over; move the file away to start without it`, { cause: error });
   });
   const { written, leftOut, expired, highestDatabase } = imported.counts;
-  log.info(`the data of Redis is taken over; ${chosen} is not needed any more, and stays as it is`, {
-    keys: written,
-    expired,
-    leftOut,
-    seconds: imported.seconds,
-  });
+  const { refused, seconds } = imported;
+  const fields = { keys: written, expired, leftOut, refused, seconds };
+  if (leftOut + refused === 0) {
+    log.info(`the data of Redis is taken over; ${chosen} is not needed any more, and stays as it is`, fields);
+  } else log.error(`the data of Redis is taken over only in part; keep ${chosen}, and see the warnings above`, fields);
   if (highestDatabase >= config.get('databases')) {
     log.warn('keys in higher databases cannot be reached: set databases, and start again', {
       needed: highestDatabase + 1,

@@ -1,6 +1,6 @@
 /**
  * Reads the commands of an append-only file, which are written as clients send them: `*3\r\n$3\r\nSET\r\n…`. Lines that
- * begin with `#` say at what time. A file that begins as an RDB file is one up to its end (file-reader.ts).
+ * begin with `#` are annotations. A file that begins as an RDB file is one up to its end (file-reader.ts).
  *
  * ```
  * appendonlydir/appendonly.aof.manifest       file appendonly.aof.1.base.rdb seq 1 type b
@@ -19,7 +19,7 @@ export interface AofManifest {
   readonly changes: readonly string[];
 }
 
-/** Throws an error that says which line cannot be read. */
+/** `text` has one character for each byte. Throws an error that says which line cannot be read. */
 export function parseManifest(text: string): AofManifest {
   let base: string | undefined;
   const changes: { name: string; sequence: number }[] = [];
@@ -41,10 +41,24 @@ export function parseManifest(text: string): AofManifest {
   return { base, changes: changes.map(({ name }) => name) };
 }
 
-/** `file NAME seq 1 type b`, with the name in quotes if it has blanks. */
+const WORDS = /"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^ \t]+)/g;
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', a: '\x07', b: '\b' };
+
+/** `file NAME seq 1 type b`. Redis quotes a name with blanks, quotes or bytes beyond ASCII, as redis-cli prints strings. */
 function fieldsOf(line: string): Partial<Record<string, string>> {
-  const words = [...line.matchAll(/"((?:[^"\\]|\\.)*)"|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain ?? '');
-  return Object.fromEntries(words.flatMap((word, i) => (i % 2 === 0 ? [[word, words[i + 1] ?? '']] : [])));
+  const words = [...line.matchAll(WORDS)].map(([, double, single, plain = '']) => {
+    const bytes = double === undefined ? (single?.replaceAll("\\'", "'") ?? plain) : unescaped(double);
+    return Buffer.from(bytes, 'latin1').toString();
+  });
+  return Object.fromEntries(
+    words.flatMap((word, i) => (i % 2 === 0 ? [[word.toLowerCase(), words[i + 1] ?? '']] : [])),
+  );
+}
+
+function unescaped(quoted: string): string {
+  return quoted.replaceAll(/\\(x[\da-fA-F]{2}|.)/g, (_all, code: string) =>
+    code.length > 1 ? String.fromCharCode(Number.parseInt(code.slice(1), 16)) : (ESCAPES[code] ?? code),
+  );
 }
 
 const ARRAY = 0x2a;
@@ -62,8 +76,6 @@ const MOST_WORD_BYTES = 2 ** 29;
 const CUT = -1;
 
 export class AofReader {
-  /** When the next commands were run, as far as the file says: ms since 1970. */
-  timeMs = 0;
   private readonly window: FileWindow;
 
   constructor(window: FileWindow) {
@@ -79,8 +91,6 @@ export class AofReader {
     while (from.at < from.end && from.bytes[from.at] === NOTE) {
       const end = from.bytes.indexOf(LF, from.at);
       if (end === -1 || end >= from.end) return undefined;
-      const [, seconds] = /^#TS:(\d+)/.exec(latin1(from.bytes, from.at, end)) ?? [];
-      if (seconds !== undefined) this.timeMs = Number(seconds) * 1000;
       from.at = end + 1;
     }
     const start = from.at;
@@ -93,6 +103,7 @@ export class AofReader {
     const { from } = this.window;
     const count = this.header(ARRAY, MOST_WORDS);
     if (count === CUT) return undefined;
+    if (count === 0) throw this.damage();
     const words: Uint8Array[] = [];
     for (let left = count; left > 0; left--) {
       const length = this.header(BULK, MOST_WORD_BYTES);

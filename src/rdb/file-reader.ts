@@ -21,7 +21,7 @@ import { KEY_META_OPCODE, skipKeyMeta } from './key-meta.ts';
 import { FUNCTION_OPCODE } from './payload.ts';
 import { CutError } from './reader.ts';
 import type { RdbRow } from './row.ts';
-import { readForm } from './value.ts';
+import { isEmpty, readForm } from './value.ts';
 import { isLargeForm, ValueParts } from './value-parts.ts';
 
 export type RdbItem =
@@ -144,6 +144,8 @@ export class RdbFileReader {
     const body = value.kind === 'string' ? NONE : from.bytes.subarray(valueAt, from.at);
     const { database, expiresAtMs } = this;
     this.expiresAtMs = 0;
+    // Earlier versions of Redis could save a collection without elements. Redis skips such a key.
+    if (isEmpty(value)) return undefined;
     return { kind: 'row', database, key, expiresAtMs, value, isFirst: true, isLast: true, form, body };
   }
 

@@ -144,23 +144,19 @@ function writeValkeyHash(out: RdbWriter, words: readonly Uint8Array[], deadlines
 
 /** Throws `DamagedError`, also for an unknown encoding or an empty collection. */
 export function readValue(from: RdbReader, dialect: Dialect): RdbValue {
-  return readForm(from.u8(), from, dialect);
-}
-
-/** As `readValue`, after the first byte. */
-export function readForm(form: number, from: RdbReader, dialect: Dialect): RdbValue {
-  const value = contentOf(form, from, dialect);
+  const value = readForm(from.u8(), from, dialect);
   if (isEmpty(value)) throw new DamagedError('an empty collection');
   return value;
 }
 
-function isEmpty(value: RdbValue): boolean {
+export function isEmpty(value: RdbValue): boolean {
   if (value.kind === 'list') return value.values.length === 0;
   if (value.kind === 'hash') return value.words.length === 0;
   return (value.kind === 'set' || value.kind === 'sorted-set') && value.members.length === 0;
 }
 
-function contentOf(form: number, from: RdbReader, dialect: Dialect): RdbValue {
+/** Reads a value after its first byte. It may be an empty collection. Throws `DamagedError`. */
+export function readForm(form: number, from: RdbReader, dialect: Dialect): RdbValue {
   if (form === 0) return { kind: 'string', value: from.string() };
   if (isStreamForm(form)) return { kind: 'stream', stream: readStream(from, form) };
   switch (form) {
@@ -237,9 +233,8 @@ export function listNode(from: RdbReader): Uint8Array[] {
   const bytes = from.string();
   if (container === PLAIN_NODE) return [bytes];
   if (container !== PACKED_NODE) throw new DamagedError('a node of an unknown form');
-  const values = readListpack(bytes);
-  if (values.length === 0) throw new DamagedError('an empty node');
-  return values;
+  // Redis skips a node without elements.
+  return readListpack(bytes);
 }
 
 function hash(words: readonly Uint8Array[], deadlines: readonly number[] = []): RdbValue {

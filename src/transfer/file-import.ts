@@ -7,7 +7,8 @@ import { AofReader } from '../rdb/aof-reader.ts';
 import { RdbFileReader, type RdbItem } from '../rdb/file-reader.ts';
 import { FileWindow } from '../rdb/file-window.ts';
 import type { Format } from '../rdb/format.ts';
-import type { CommandStream, Outcome } from './command-stream.ts';
+import { SYSTEM_DATABASE } from '../repl/rows/row-key.ts';
+import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
 import { rowName, type RowOptions, type RowSink } from './row-sink.ts';
 import type { Source, SourceFile } from './source-files.ts';
 
@@ -21,6 +22,11 @@ export interface RowFilter {
 
 export const EVERYTHING: RowFilter = { databases: undefined, match: undefined };
 
+/** What may follow an RDB file without being data: padding, or the 40 characters that end a diskless replication. */
+const HARMLESS_END = /^(?:[\da-f]{40})?[\0\s]*$/;
+
+const TOO_HIGH = `Kvorum has only the databases 0 to ${SYSTEM_DATABASE - 1}`;
+
 export interface ImportParts {
   readonly disk: Disk;
   readonly sink: RowSink;
@@ -28,8 +34,6 @@ export interface ImportParts {
   readonly commands?: CommandStream;
   readonly filter: RowFilter;
   readonly tell: RowOptions['tell'];
-  /** The commands of an append-only file have come to this time: ms since 1970. */
-  readonly reached?: (wallMs: number) => void;
   /** So many bytes more were read. */
   readonly advance: (bytes: number) => void;
 }
@@ -49,6 +53,8 @@ export class FileImport {
   /** Rejects with an error that names file, place and cause; what was read before it is written. */
   async run(source: Source): Promise<void> {
     const { sink } = this.parts;
+    if (source.partOf !== undefined)
+      this.leaveOut(`the other files that ${source.partOf} lists; import that file instead`);
     for (const [i, file] of source.files.entries()) {
       const isLast = i === source.files.length - 1;
       try {
@@ -66,10 +72,8 @@ export class FileImport {
     try {
       const input = new Input(file, this.parts.advance);
       if (kind === 'rdb') await this.readRows(input);
-      if (kind === 'rdb' && !isAppendOnly) {
-        if (input.window.held === 0) await input.fill();
-        if (input.window.held > 0) throw new Error(`bytes follow the end of the data (byte ${input.window.position})`);
-      } else await this.readCommands(input, isLast);
+      if (kind === 'rdb' && !isAppendOnly) await this.readRest(input);
+      else await this.readCommands(input, isLast);
     } finally {
       file.close();
     }
@@ -93,16 +97,38 @@ export class FileImport {
     await sink.release();
   }
 
+  /** Redis ignores whatever follows the checksum. It is reported if it could be data, such as a second file. */
+  private async readRest(input: Input): Promise<void> {
+    const { window, size } = input;
+    const { from, position } = window;
+    if (position === size) return;
+    while (!window.isEnded) {
+      await input.fill();
+      if (!HARMLESS_END.test(latin1(from.bytes, from.at, from.end))) {
+        this.leaveOut(`${size - position} bytes that follow the end of the RDB data (byte ${position})`);
+        return;
+      }
+      from.at = from.end;
+    }
+  }
+
+  private leaveOut(what: string): void {
+    this.parts.sink.counts.leftOut++;
+    this.parts.tell(`not taken: ${what}`);
+  }
+
   private take(item: RdbItem): Promise<void> | undefined {
-    const { sink, tell, filter } = this.parts;
+    const { sink, filter } = this.parts;
     switch (item.kind) {
       case 'row':
-        return isWanted(filter, item.database, item.key) ? sink.row(item) : undefined;
+        if (!isWanted(filter, item.database, item.key)) return undefined;
+        if (item.database < SYSTEM_DATABASE) return sink.row(item);
+        if (item.isFirst) this.leaveOut(`${rowName(item)}, because ${TOO_HIGH}`);
+        return undefined;
       case 'library':
         return filter === EVERYTHING ? sink.library(item.code) : undefined;
       case 'left-out':
-        sink.counts.leftOut++;
-        tell(`not taken: ${item.what}`);
+        this.leaveOut(item.what);
         return undefined;
       default:
         return undefined;
@@ -113,6 +139,8 @@ export class FileImport {
     const { commands } = this.parts;
     const reader = new AofReader(input.window);
     let database = 0;
+    // Each file begins in database 0, wherever the one before it ended.
+    await commands?.send(database, wordsOf(['PING']), () => {});
     /** Where the transaction began that is not yet complete; −1: there is none. */
     let openAt = -1;
     for (;;) {
@@ -130,19 +158,14 @@ export class FileImport {
       if (commands === undefined)
         throw new Error('commands of an append-only file follow where only rows can be taken');
       const name = latin1(words[0] ?? new Uint8Array(0)).toUpperCase();
-      if (name === 'SELECT') database = Number(latin1(words[1] as Uint8Array));
+      if (name === 'SELECT') database = Number(latin1(words[1] ?? new Uint8Array(0)));
+      // The commands that follow would change the keys of the previous database.
+      if (!(database >= 0 && database < SYSTEM_DATABASE))
+        throw new Error(`SELECT ${database} at byte ${at}: ${TOO_HIGH}`);
       if (name === 'MULTI') openAt = at;
       else if (name === 'EXEC') openAt = -1;
-      this.noteTime(reader, name, words);
       await this.runCommand(commands, database, words, at);
     }
-  }
-
-  /** XREADGROUP is in the file as XCLAIM with the time of the delivery, which cannot be in the future. */
-  private noteTime(reader: AofReader, name: string, words: readonly Uint8Array[]): void {
-    const at = name === 'XCLAIM' ? words.findIndex((word, i) => i > 5 && latin1(word) === 'TIME') : -1;
-    const delivered = at < 0 ? 0 : Number(latin1(words[at + 1] ?? new Uint8Array(0)));
-    this.parts.reached?.(Math.max(reader.timeMs, delivered));
   }
 
   /** As Redis does, the last file may end in the midst of a command: the server was killed while it wrote. */

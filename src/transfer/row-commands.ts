@@ -3,7 +3,7 @@
  * RESTORE makes the first one, and the commands of its type add the others.
  */
 
-import { latin1 } from '../bytes.ts';
+import { copyOf, latin1 } from '../bytes.ts';
 import { type Clock, type Env, sleep, type Timers } from '../env.ts';
 import type { RdbRow } from '../rdb/row.ts';
 import type { Format } from '../rdb/format.ts';
@@ -40,6 +40,8 @@ export class RowCommands implements RowSink {
   private readonly format: () => Format;
   /** The rest of the collection that comes in parts is not wanted: its key exists, or was refused. */
   private isSkipping = false;
+  /** The target is known to have the databases up to this one. */
+  private checkedDatabase = 0;
   /** Rows that were not written for sure. */
   private unsure: Unsure[] = [];
 
@@ -57,18 +59,29 @@ export class RowCommands implements RowSink {
   }
 
   row(row: RdbRow): Promise<void> | undefined {
-    if (!isTaken(row, this.clock.wallMs(), this.counts, this.options)) return undefined;
-    if (!row.isFirst || !row.isLast) return this.part(row);
+    // The first part decides for all. A deadline that passes in between must not leave a part without one.
+    if (!row.isFirst) return this.part(row);
+    this.isSkipping = !isTaken(row, this.clock.wallMs(), this.counts, this.options);
+    if (this.isSkipping) return undefined;
+    if (row.database > this.checkedDatabase) return this.checkDatabase(row.database).then(() => this.row(row));
+    if (!row.isLast) return this.part(row);
     const { value, database } = row;
     const words = wordsOf(value.kind === 'string' ? this.setWords(row, value.value) : this.restoreWords(row));
     if (this.unsure.length > MOST_UNSURE) return this.drain().then(() => this.row(row));
     // It may be needed again when the file's bytes are gone.
-    const kept = words.map((word) => word.slice());
+    const kept = words.map((word) => copyOf(word));
     const name = { key: kept[1] as Uint8Array, database };
     return this.stream.send(database, kept, (outcome) => {
-      if (outcome.error !== undefined && PASSING.test(outcome.error)) this.unsure.push({ row: name, words: kept });
+      const { error = '' } = outcome;
+      if (PASSING.test(error)) this.unsure.push({ row: name, words: retryOf(kept, error) });
       else this.note(name, outcome);
     });
+  }
+
+  /** Rejects if the target lacks the database. Rows pipelined behind a refused SELECT would go into the previous one. */
+  private async checkDatabase(database: number): Promise<void> {
+    await outcomeOf(this.stream, database, wordsOf(['PING']));
+    this.checkedDatabase = database;
   }
 
   async library(code: Uint8Array): Promise<void> {
@@ -86,9 +99,9 @@ export class RowCommands implements RowSink {
     for (let attempt = 1; this.unsure.length > 0; attempt++) {
       await sleep(this.timers, PAUSE_MS);
       for (const { row, words } of this.unsure.splice(0)) {
-        const busy = this.stream.send(row.database, overwriting(words), (outcome) => {
-          const isPassing = outcome.error !== undefined && PASSING.test(outcome.error);
-          if (isPassing && attempt < MOST_TRIES) this.unsure.push({ row, words });
+        const busy = this.stream.send(row.database, words, (outcome) => {
+          const { error = '' } = outcome;
+          if (PASSING.test(error) && attempt < MOST_TRIES) this.unsure.push({ row, words: retryOf(words, error) });
           else this.note(row, outcome);
         });
         if (busy !== undefined) await busy;
@@ -151,8 +164,9 @@ export class RowCommands implements RowSink {
   }
 }
 
-/** The first try may have written the key, so now it may exist. */
-function overwriting(words: readonly Uint8Array[]): Uint8Array[] {
+/** After UNCERTAIN the key may exist because of that try. After other errors an existing key is the target's own. */
+function retryOf(words: readonly Uint8Array[], error: string): readonly Uint8Array[] {
+  if (!error.startsWith('UNCERTAIN')) return words;
   const isRestore = latin1(words[0] as Uint8Array) === 'RESTORE';
   const plain = words.filter((word, i) => i < 3 || latin1(word) !== (isRestore ? 'REPLACE' : 'NX'));
   return isRestore ? [...plain, Buffer.from('REPLACE')] : plain;

@@ -152,7 +152,6 @@ test('a damaged file is refused with its cause, and nothing of it is there', wit
   const cases: readonly (readonly [name: string, bytes: Buffer, cause: RegExp])[] = [
     ['cut', good.subarray(0, good.length / 2), /ends here in the middle: it was cut/],
     ['flipped', flipped, /byte \d+ of the file/],
-    ['followed', Buffer.concat([good, Buffer.from('more')]), /bytes follow the end/],
     ['future', Buffer.concat([Buffer.from('REDIS0099'), good.subarray(9)]), /REDIS0099 is no version that is known/],
     ['text', Buffer.from('hello world, this is text'), /neither an RDB file nor an append-only file/],
     ['zipped', Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0]), /gunzip/],
