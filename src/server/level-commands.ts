@@ -54,12 +54,19 @@ function order(_view: View, args: Args, { client, server }: ServerContext): Repl
   return OK;
 }
 
+const WITH = 'KV.WITH';
+
 /** The words of the inner command of KV.WITH; notes the level at the client. Throws `CommandError`. */
 function unwrapWith(args: Args, { client }: ServerContext): Args {
-  const { level: wanted, next } = levelAt(args, 1);
-  if (next >= args.count) throw new CommandError(wrongArity('kv.with'));
-  client.cluster.once = wanted;
-  return args.from(next);
+  let at = 0;
+  // Of nested KV.WITHs the innermost counts. The dispatcher would recurse for each of them.
+  do {
+    const { level: wanted, next } = levelAt(args, at + 1);
+    if (next >= args.count) throw new CommandError(wrongArity('kv.with'));
+    client.cluster.once = wanted;
+    at = next;
+  } while (at + 2 < args.count && args.length(at) === WITH.length && args.upper(at) === WITH);
+  return args.from(at);
 }
 
 /** KV.TOKEN [token] */

@@ -99,7 +99,16 @@ function checkTracking(before: Tracking | undefined, asked: Tracking, prefixes: 
 /** Prefixes of a client must not overlap. Throws `CommandError`. */
 function checkPrefixes(known: readonly string[], prefixes: readonly string[]): void {
   const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
+  // In sorted order a prefix is followed by the strings that begin with it. This spares comparing all pairs.
+  const sorted = [...known, ...prefixes].sort();
+  const overlaps = new Set<string>();
+  let shortest: string | undefined;
+  for (const each of sorted) {
+    if (shortest !== undefined && each.startsWith(shortest)) overlaps.add(shortest).add(each);
+    else shortest = each;
+  }
   for (const [i, prefix] of prefixes.entries()) {
+    if (!overlaps.has(prefix)) continue;
     const existing = known.find((each) => overlap(each, prefix));
     if (existing !== undefined) throw overlapping(prefix, `an existing prefix '${existing}'`);
     const provided = prefixes.slice(i + 1).find((each) => overlap(each, prefix));

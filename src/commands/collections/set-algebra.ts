@@ -235,12 +235,10 @@ function withMembership(
   others: readonly Elements[],
   { wanted, mayLookUp }: { wanted: boolean; mayLookUp: boolean },
 ): ElementSteps {
-  let steps = set.walk(ELEMENT);
+  const steps = set.walk(ELEMENT);
   const mostPassed = mayLookUp ? Infinity : MOST_PASSED;
-  for (const other of others) {
-    const membership =
-      mayLookUp && other.count >= LOOKED_INTO * set.count ? new LookedUp(other) : new SideBySide(other, mostPassed);
-    steps = new MembershipSteps(steps, membership, wanted, mostPassed);
-  }
-  return steps;
+  const memberships = others.map((other) =>
+    mayLookUp && other.count >= LOOKED_INTO * set.count ? new LookedUp(other) : new SideBySide(other, mostPassed),
+  );
+  return new MembershipSteps(steps, memberships, wanted, mostPassed);
 }

@@ -74,37 +74,40 @@ export class SideBySide implements Membership {
   }
 }
 
-/** The elements that are, or are not, in a set. Throws `Rest` after skipping `mostPassed` others. */
+/** The elements that are in all of these sets, or in none. Throws `Rest` after skipping `mostPassed` others. */
 export class MembershipSteps implements ElementSteps {
   private readonly from: ElementSteps;
-  private readonly membership: Membership;
+  private readonly memberships: readonly Membership[];
   private readonly wanted: boolean;
   private readonly mostPassed: number;
   private passed = 0;
   /** The next element was read but not tested yet. */
   private ahead = false;
+  /** The sets whose test that element has passed. */
+  private tested = 0;
   key: Uint8Array = EMPTY;
   value: Uint8Array = EMPTY;
 
-  constructor(from: ElementSteps, membership: Membership, wanted: boolean, mostPassed = Infinity) {
+  constructor(from: ElementSteps, memberships: readonly Membership[], wanted: boolean, mostPassed = Infinity) {
     this.from = from;
-    this.membership = membership;
+    this.memberships = memberships;
     this.wanted = wanted;
     this.mostPassed = mostPassed;
   }
 
   next(): boolean {
-    const { from } = this;
+    const { from, memberships, wanted } = this;
     for (;;) {
       if (!this.ahead) {
         if (!from.next()) return false;
         this.key = from.key;
         this.value = from.value;
         this.ahead = true;
+        this.tested = 0;
       }
-      const isIn = this.membership.has(this.key);
+      while (memberships[this.tested]?.has(this.key) === wanted) this.tested++;
       this.ahead = false;
-      if (isIn === this.wanted) return true;
+      if (this.tested === memberships.length) return true;
       if (++this.passed > this.mostPassed) {
         this.passed = 0;
         throw new Rest();
@@ -114,7 +117,7 @@ export class MembershipSteps implements ElementSteps {
 
   close(): void {
     this.from.close();
-    this.membership.close();
+    for (const membership of this.memberships) membership.close();
   }
 }
 

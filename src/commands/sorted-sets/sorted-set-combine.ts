@@ -6,7 +6,7 @@
  */
 
 import { minOf } from '../../arrays.ts';
-import { compareBytes } from '../../bytes.ts';
+import { compareBytes, latin1 } from '../../bytes.ts';
 import { ELEMENT, type Elements } from '../../repl/cells/elements.ts';
 import type { ElementSteps } from '../../repl/cells/element-steps.ts';
 import { rowType } from '../../repl/rows/head.ts';
@@ -299,6 +299,9 @@ function bySize(sources: readonly Source[]): Source[] {
   return sources.toSorted((a, b) => a.count - b.count);
 }
 
+/** Sources of a union that are walked side by side. */
+const MAX_SIDE_BY_SIDE = 32;
+
 /** A walk over one source of a union. */
 interface UnitedWalk {
   readonly source: Source;
@@ -320,6 +323,7 @@ function* union(sources: readonly Source[], aggregate: Aggregate): Sliced<Scored
     if (steps !== undefined) walks.push({ source, steps, ahead: false, ended: false });
   }
   try {
+    if (walks.length > MAX_SIDE_BY_SIDE) return yield* unionOfMany(walks, aggregate);
     for (;;) {
       try {
         for (const walk of walks) stepAhead(walk);
@@ -335,6 +339,22 @@ function* union(sources: readonly Source[], aggregate: Aggregate): Sliced<Scored
   } finally {
     for (const { steps } of walks) steps.close();
   }
+}
+
+/** Adds one source after another. A walk side by side would look at every source for each member. */
+function* unionOfMany(walks: readonly UnitedWalk[], aggregate: Aggregate): Sliced<Scored[]> {
+  const byKey = new Map<string, Scored>();
+  for (const [i, { source, steps }] of walks.entries()) {
+    yield* eachStepSliced(steps, (key, value) => {
+      const name = latin1(key);
+      const known = byKey.get(name);
+      const weighed = weigh(source, scoreIn(source, value));
+      const score = known === undefined ? weighed : aggregated(aggregate, known.score, weighed);
+      byKey.set(name, { member: known?.member ?? memberCopy(key), score });
+    });
+    if (i % MAX_SIDE_BY_SIDE === 0) yield undefined;
+  }
+  return [...byKey.values()];
 }
 
 /** Throws `Miss`; may then be called again. */
@@ -384,9 +404,9 @@ function* eachInAllSliced(
 ): Sliced<void> {
   const [smallest, ...others] = sources;
   if (smallest?.elements === undefined || others.some(({ elements }) => elements === undefined)) return;
-  let steps = smallest.elements.walk(ELEMENT);
+  const all = smallest.elements.walk(ELEMENT);
   const walks = others.map(({ elements }) => new SideBySide(elements as Elements, MOST_PASSED));
-  for (const walk of walks) steps = new MembershipSteps(steps, walk, true, MOST_PASSED);
+  const steps = new MembershipSteps(all, walks, true, MOST_PASSED);
   yield* eachStepSliced(steps, (key, value) => {
     const scores = [scoreIn(smallest, value)];
     for (const [i, walk] of walks.entries()) scores.push(scoreIn(others[i] as Source, walk.value));
@@ -396,11 +416,9 @@ function* eachInAllSliced(
 
 function* differenceSliced([first, ...others]: readonly Source[], members: Scored[]): Sliced<void> {
   if (first?.elements === undefined) return;
-  let steps = first.elements.walk(ELEMENT);
-  for (const { elements } of others) {
-    if (elements === undefined) continue;
-    steps = new MembershipSteps(steps, new SideBySide(elements, MOST_PASSED), false, MOST_PASSED);
-  }
+  const all = first.elements.walk(ELEMENT);
+  const walks = others.flatMap(({ elements }) => (elements === undefined ? [] : new SideBySide(elements, MOST_PASSED)));
+  const steps = new MembershipSteps(all, walks, false, MOST_PASSED);
   yield* eachStepSliced(steps, (key, value) => {
     members.push({ member: memberCopy(key), score: scoreIn(first, value) });
   });

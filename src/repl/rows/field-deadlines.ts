@@ -26,6 +26,12 @@ export const DUE = 0x21;
 
 const STAMP_BYTES = 8;
 
+/**
+ * Finding the earliest deadline walks over all staged changes. With more of them meta stays too early until the sweeper
+ * corrects it, so that a command on many fields does not take quadratic time.
+ */
+const MAX_TIDIED_CHANGES = 64;
+
 /** A time no later than the earliest deadline of any field; 0: no field has one. */
 export function earliestDeadline(meta: Uint8Array): number {
   return meta.length < STAMP_BYTES ? 0 : readStamp(meta, 0);
@@ -52,7 +58,7 @@ export function setFieldDeadline(elements: Elements, key: Uint8Array, deadlineMs
   }
   const earliest = earliestDeadline(meta);
   if (deadlineMs !== 0 && (earliest === 0 || deadlineMs < earliest)) elements.meta = stampBytes(deadlineMs);
-  else if (old === earliest) tidyDeadlines(elements);
+  else if (old === earliest && elements.staged.length <= MAX_TIDIED_CHANGES) tidyDeadlines(elements);
   return old !== 0;
 }
 

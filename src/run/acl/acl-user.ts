@@ -56,6 +56,9 @@ class Permissions {
   private beganWithAll = false;
   private keys: KeyPattern[] = [];
   private channels: Uint8Array[];
+  /** The patterns in `keys` and `channels`, to find duplicates without a search. */
+  private readonly keyWords = new Set<string>();
+  private readonly channelWords = new Set<string>();
 
   constructor(hasAllChannels: boolean) {
     this.channels = hasAllChannels ? [ALL] : [];
@@ -63,11 +66,18 @@ class Permissions {
 
   /** Whether everything is allowed, with every key and channel. */
   get isEverything(): boolean {
-    return this.allowed === undefined && this.hasAll(this.keys) && this.channels.some((each) => isAll(each));
+    return this.allowed === undefined && this.hasAllKeys && this.hasAllChannels;
   }
 
-  private hasAll(keys: readonly KeyPattern[]): boolean {
-    return keys.some(({ pattern, reads, writes }) => reads && writes && isAll(pattern));
+  /** The pattern for everything replaces all others, so it is the first. */
+  private get hasAllKeys(): boolean {
+    const [first] = this.keys;
+    return first !== undefined && first.reads && first.writes && isAll(first.pattern);
+  }
+
+  private get hasAllChannels(): boolean {
+    const [first] = this.channels;
+    return first !== undefined && isAll(first);
   }
 
   /** Whether the command is allowed and may read every key. */
@@ -107,16 +117,17 @@ class Permissions {
 
   private addKey(text: string, reads: boolean, writes: boolean): void {
     checkPattern(text);
-    if (this.hasAll(this.keys) && text !== '*') {
+    if (this.hasAllKeys && text !== '*') {
       throw new CommandError(
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns",
       );
     }
     const pattern = Buffer.from(text, 'latin1');
     if (reads && writes && text === '*') this.keys = [];
-    if (this.keys.some((each) => each.reads === reads && each.writes === writes && pattern.equals(each.pattern)))
-      return;
-    this.keys.push({ pattern, reads, writes });
+    if (this.keys.length === 0) this.keyWords.clear();
+    const key = { pattern, reads, writes };
+    if (!this.keyWords.has(keyWord(key))) this.keys.push(key);
+    this.keyWords.add(keyWord(key));
   }
 
   private addTypedKey(rule: string): void {
@@ -128,14 +139,16 @@ class Permissions {
 
   private addChannel(text: string): void {
     checkPattern(text);
-    if (this.channels.some((each) => isAll(each)) && text !== '*') {
+    if (this.hasAllChannels && text !== '*') {
       throw new CommandError(
         "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels",
       );
     }
     const pattern = Buffer.from(text, 'latin1');
     if (text === '*') this.channels = [];
-    if (!this.channels.some((each) => pattern.equals(each))) this.channels.push(pattern);
+    if (this.channels.length === 0) this.channelWords.clear();
+    if (!this.channelWords.has(text)) this.channels.push(pattern);
+    this.channelWords.add(text);
   }
 
   private applyCommand(rule: string, names: CommandNames): void {
@@ -188,7 +201,7 @@ class Permissions {
 
   /** All permissions as rules. */
   describe(): string {
-    const channels = this.channels.some((each) => isAll(each)) ? '&*' : `resetchannels ${this.channelText}`.trim();
+    const channels = this.hasAllChannels ? '&*' : `resetchannels ${this.channelText}`.trim();
     return [this.keyText, channels, this.commandText].filter((word) => word !== '').join(' ');
   }
 
@@ -206,7 +219,7 @@ class Permissions {
   }
 
   private keyDenial(name: string, command: Command<never>, args: Args): Denial | undefined {
-    if (this.hasAll(this.keys)) return undefined;
+    if (this.hasAllKeys) return undefined;
     for (const [position, i] of keyIndexes(command, args).entries()) {
       const flags = keyFlagsOfCall(command, args, position);
       if (flags.includes('not_key')) continue;

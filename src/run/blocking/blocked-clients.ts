@@ -98,6 +98,8 @@ export class Waiter {
   isTrying = false;
   /** Rows that changed while another one was tried. */
   missed: string[] = [];
+  /** The index of the word that names each row; undefined: not needed yet. */
+  placeByRow: Map<string, number> | undefined = undefined;
   /** The reply with which it ends if the present try brings nothing. */
   ending: Reply | undefined = undefined;
 
@@ -252,9 +254,16 @@ export class BlockedClients {
 
   /** Index of the waiter's word that names this row; undefined: none does any more, since databases were swapped. */
   placeOf(waiter: Waiter, name: string): number | undefined {
-    const names = this.namesOf(waiter);
-    const at = names.indexOf(name);
-    return at < 0 ? undefined : waiter.places[at];
+    if (waiter.placeByRow === undefined) {
+      const { places } = waiter;
+      // Reversed, so that the first of equal keys counts.
+      waiter.placeByRow = new Map(
+        this.namesOf(waiter)
+          .map((row, i) => [row, places[i] as number] as const)
+          .reverse(),
+      );
+    }
+    return waiter.placeByRow.get(name);
   }
 
   private serveRow(row: string): void {
@@ -326,6 +335,7 @@ export class BlockedClients {
   }
 
   private renameRows(): void {
+    for (const waiter of this.table.waiters()) waiter.placeByRow = undefined;
     this.table.rename((waiter) => this.namesOf(waiter));
   }
 

@@ -23,20 +23,29 @@
 import { monotonicMs, sleep, type Timer } from '../../env.ts';
 import { rowType, type RowType } from '../../repl/rows/head.ts';
 import type { RowName } from '../../repl/register/owner-message.ts';
+import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
 import { Args } from '../../commands/args.ts';
 import { type BlockedClients, isNothing, type SharedWaits, Waiter } from './blocked-clients.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ClusterRun } from '../cluster/cluster-run.ts';
 import { WRONG_TYPE } from '../../commands/errors.ts';
-import { NO_QUORUM, NOT_JOINED, OVERLOADED, UNREAD } from '../../commands/errors-cluster.ts';
+import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../../commands/errors-cluster.ts';
 import { typeName } from '../../commands/key-row.ts';
 import { ErrorReply, type Reply, SimpleString } from '../../commands/reply.ts';
+import { keyIndexes } from '../../commands/table.ts';
 import type { Server } from '../server-state.ts';
 
 /** How often to look for rows that are due to be polled, and the shortest and longest interval for a row. */
 const LOOK_MS = 100;
 const FIRST_POLL_MS = 100;
 const LAST_POLL_MS = 1_000;
+
+/**
+ * The tries of a command follow one another. With more than FEW_KEYS keys, their types are read first, KEYS_AT_ONCE in
+ * parallel, and only existing keys are tried.
+ */
+const FEW_KEYS = 32;
+const KEYS_AT_ONCE = 500;
 
 /** Rows polled after one such look; the others wait for the next. */
 const MAX_POLLS = 1_000;
@@ -82,6 +91,8 @@ export class ClusterWaits implements SharedWaits {
     if (!this.isShared) return undefined;
     const timeoutMs = this.timeoutOf(command, args);
     if (timeoutMs === undefined || this.rows.levelMistake(client, command, args) !== undefined) return undefined;
+    const keyCount = (command.blocks?.rows?.(args) ?? keyIndexes(command, args)).length;
+    if (keyCount > MAX_ROWS) return Promise.resolve(new ErrorReply(TOO_MANY_KEYS));
     const isMistaken = !isNothing(this.rows.onNoRows(client, command, args));
     if (isMistaken && command.blocks?.gone === undefined) return undefined;
     return new Promise((answer) => {
@@ -144,7 +155,15 @@ export class ClusterWaits implements SharedWaits {
     if (blocks.waitWordsInCluster !== undefined) {
       waiter.args = await blocks.waitWordsInCluster(waiter.args, (words) => this.rows.runUncounted(client, words));
     }
-    for (const at of waiter.places) if (this.isWaiting(waiter)) await this.tryWord(waiter, at, true);
+    const { places } = waiter;
+    const skipsMissing = places.length > FEW_KEYS && blocks.gone === undefined;
+    for (let from = 0; from < places.length && this.isWaiting(waiter); from += KEYS_AT_ONCE) {
+      const some = places.slice(from, from + KEYS_AT_ONCE);
+      const types = skipsMissing ? await Promise.all(some.map((at) => this.typeOf(waiter, at))) : [];
+      for (const [i, at] of some.entries()) {
+        if (types[i] !== rowType.DELETED && this.isWaiting(waiter)) await this.tryWord(waiter, at, true);
+      }
+    }
   }
 
   private async serveInOrder(row: RowName, isPoll: boolean): Promise<void> {
