@@ -210,7 +210,8 @@ export class ReadGroups {
     const tally = tallyOf(owners);
     const own = tally.bitOf(this.options.view.self);
     if (own === 0 || !tally.isQuorum(own | tally.bitOf(group.owner)) || tally.isQuorum(own)) return undefined;
-    return (group.takesSeries ??= this.options.takesSeries(group.owner)) ? group : undefined;
+    group.takesSeries ??= this.options.takesSeries(group.owner);
+    return group.takesSeries ? group : undefined;
   }
 
   private groupFor(owners: Owners, epoch: number): ReadGroup | undefined {

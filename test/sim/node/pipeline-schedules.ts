@@ -43,6 +43,7 @@ export async function busyPipelines(seed: number, nodes = 3, given: Partial<Swar
   new Trouble(world, random.split('trouble')).start();
   await loop.advance(WORKING_MS);
   isOpen = false;
+  for (const machine of machines) machine.heal();
   network.mendAll();
   await loop.advance(HEALED_MS);
   await loop.settle(company.finish(new Talker(world, { name: 'checker', random })));
