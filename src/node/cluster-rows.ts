@@ -251,6 +251,7 @@ export class ClusterRows {
   private newCoordinator(): Coordinator {
     const { bus, config, env, identity, keeper } = this.options;
     const direct = this.membersWith(busMethod.TAKES_DIRECT);
+    const series = this.membersWith(busMethod.TAKES_SERIES);
     return new Coordinator({
       env,
       view: keeper,
@@ -259,6 +260,7 @@ export class ClusterRows {
       hlc: identity.hlc,
       actor: identity.actor,
       takesDirect: (member) => config.get('cluster-direct-changes') && direct.knows(member),
+      takesSeries: (member) => series.knows(member),
       links: this.outcomes.links,
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),
