@@ -43,7 +43,7 @@ import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
-import type { Order, OrderedCommand } from './pipeline-order.ts';
+import { mayBeOvertaken, type Order, type OrderedCommand } from './pipeline-order.ts';
 import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
@@ -172,7 +172,7 @@ export class ClientCommand
     const { host } = this;
     // Waiting for earlier commands does not count against its timeout. But without a majority each command of a
     // pipeline would then take a timeout of its own.
-    if (this.level !== QUORUM || host.hasMajority(this.row)) this.deadlineMs = host.deadlineMs();
+    if (!this.hasCollided && (this.level !== QUORUM || host.hasMajority(this.row))) this.deadlineMs = host.deadlineMs();
     if (this.deadlineMs <= host.coordinator.nowMs()) this.failed('no-quorum');
     else this.run();
   }
@@ -413,6 +413,8 @@ export class ClientCommand
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
+    // The row is no longer hidden, so a reader may have seen a later change of the series without this one.
+    else if (mayBeOvertaken(this)) this.failed('uncertain');
     else {
       this.host.handler.publish(outcome.result.notes);
       this.acknowledge(outcome.modified, ownBytes(outcome.result.reply));

@@ -142,6 +142,11 @@ export class PipelineOrder {
   }
 }
 
+/** Whether a later command of its series has taken effect, or may have. */
+export function mayBeOvertaken(command: OrderedCommand): boolean {
+  return command.isOvertaken || hasRunningBehind(command);
+}
+
 /** A command that has never been in a series has place 0, and so have all behind it. */
 function hasRunningBehind({ after }: OrderedCommand): boolean {
   for (let each = after; each !== undefined && each.place > 0; each = each.after) if (each.isRunning) return true;
