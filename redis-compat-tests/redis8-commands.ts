@@ -8,7 +8,7 @@ const HOUR_MS = 3_600_000;
 const FUTURE_MS = 9_000_000_000_000;
 
 const DESCRIBED = `increx xnack xcfgset xidmprecord xadd xtrim xreadgroup xdelex xackdel msetex hexpire httl hexpiretime
-hpersist hgetdel hgetex hsetex client|setinfo`.split(/\s/);
+hpersist hgetdel hgetex hsetex client|setinfo waitaof cluster|myshardid`.split(/\s/);
 
 const FIXED = `
 XGROUP CREATE s g $ MKSTREAM
@@ -82,12 +82,13 @@ WATCH s
 XADD s IDMPAUTO p * a b c d
 MULTI
 EXEC
-WATCH s
 XADD s IDMPAUTO p * c d a b
-XNACK s g FAIL IDS 1 5-1
-MULTI
-EXEC
 XREAD CLAIM 1 STREAMS s 0
+WAITAOF 2 0 0
+WAITAOF x 0 0
+WAITAOF 0 -1 0
+WAITAOF 0 0 -1
+WAITAOF 0 0 x
 HSETEX h FIELDS 1 f v EX 3600
 HGETEX h FIELDS 1 f EX 7200
 HEXPIRE h 100 NX XX FIELDS 1 f

@@ -70,6 +70,8 @@ export const busMethod = {
   TAKES_SERIES: 49,
   /** The key that a cursor of SCAN stands for: run/cluster/scan-cursors.ts */
   CURSOR: 50,
+  /** Fsync your log, for WAITAOF: run/cluster/synced-copies.ts */
+  SYNC: 60,
 } as const;
 
 /** Method of a normal answer. */

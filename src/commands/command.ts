@@ -78,6 +78,8 @@ export interface Context {
   readonly protocol: 2 | 3;
   /** A script has called the command. */
   readonly isOfScript: boolean;
+  /** Another server has run the command: it comes from the source of REPLICAOF, or from an append-only file. */
+  readonly isReplayed: boolean;
   /** `databases`: an index of a database is less. */
   readonly databases: number;
   /** `proto-max-bulk-len`: no string grows beyond it. */
@@ -91,6 +93,8 @@ export interface Context {
   readonly config: Config;
   /** For OBJECT FREQ. */
   readonly hotKeys: KeyFrequencies;
+  /** For PFCOUNT: asks the server to store the count in this key's header later. May be called repeatedly. */
+  cacheCount(key: Uint8Array): void;
 }
 
 export interface KeyFrequencies {
@@ -134,6 +138,8 @@ export interface Blocking {
   waitWords?(view: View, args: Args): Args;
   /** As `waitWords`, in a cluster, before the first try: `ask` runs a command on the row that its words name. */
   waitWordsInCluster?(args: Args, ask: (words: Args) => Promise<Reply>): Promise<Args>;
+  /** The time until `run`, which has just found nothing, may find something without a write; undefined: never. */
+  readyInMs?(view: View, args: Args): number | undefined;
   /** The command that puts back what this reply took from the key at word i, for a client that is gone. */
   undo?(args: Args, i: number, reply: Reply): Args | undefined;
 }

@@ -73,6 +73,7 @@ export class Engine implements Store {
   writeCount = 0;
   writeDelayMs = 0;
   refusal: Refusal | undefined = undefined;
+  readonly log: Store['log'];
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;
@@ -118,7 +119,7 @@ export class Engine implements Store {
     this.#flushed = new FlushedMemtables(opened.pool, env.timers);
     this.#dropFlushedBytes = options.memtableBytes * DROP_FLUSHED_PART;
     this.#manifest = manifest;
-    this.#wal = wal;
+    this.#wal = this.log = wal;
     wal.onDurable = () => this.#announce();
     wal.onLate = () => this.#weigh();
     this.lastSequence = wal.durableSequence;

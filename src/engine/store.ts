@@ -103,7 +103,16 @@ export interface CursorOptions {
  */
 export type Refusal = { readonly code: 'disk-full' | 'overloaded' | 'closing'; readonly message: string };
 
+/** The write-ahead log, as far as records have been written to it (up to `durableSequence`). */
+export interface SyncedLog {
+  /** Whether all of that is fsynced. */
+  readonly isSynced: boolean;
+  /** Resolves when it is, whatever the fsync policy. Concurrent calls share fsyncs. */
+  sync(): Promise<void>;
+}
+
 export interface Store {
+  readonly log: SyncedLog;
   readonly lastSequence: number;
   /** Batches written since the store was opened; if it is the same as before, nothing has changed. */
   readonly writeCount: number;
@@ -200,3 +209,12 @@ export function whenDurable(store: Store, sequence: number): Promise<void> {
     });
   });
 }
+
+/** Resolves when every record so far is fsynced, whatever the fsync policy. */
+export async function syncStore(store: Store): Promise<void> {
+  await whenDurable(store, store.lastSequence);
+  await store.log.sync();
+}
+
+/** For a store that has no log. */
+export const NO_LOG: SyncedLog = { isSynced: true, sync: () => Promise.resolve() };

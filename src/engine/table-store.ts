@@ -8,6 +8,7 @@ import { EngineError } from './engine-error.ts';
 import { VersionReader } from './manifest/version-reader.ts';
 import { type Placed, Version } from './manifest/version.ts';
 import type { Batch, Cursor, CursorOptions, Found, Lookup, Refusal, Snapshot, Store } from './store.ts';
+import { NO_LOG } from './store.ts';
 import { TableCache } from './table/cache.ts';
 
 /** As a limit of sequences: the present. */
@@ -26,6 +27,7 @@ export interface TableStoreOptions {
 }
 
 export class TableStore implements Store {
+  readonly log = NO_LOG;
   readonly lastSequence = PRESENT;
   readonly durableSequence = PRESENT;
   readonly writeCount = 0;

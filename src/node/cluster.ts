@@ -26,6 +26,7 @@ import { sleep, type Timer, type TlsIdentity, turnEnd } from '../env.ts';
 import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-config.ts';
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
+import { connectSyncs } from './cluster-syncs.ts';
 import { ClusterLog } from './cluster-log.ts';
 import { ClusterRows, type NodeStorage } from './cluster-rows.ts';
 import { ClusterTopology } from './cluster-topology.ts';
@@ -386,6 +387,13 @@ export class NodeCluster {
     server.scripts.exchange.askOthers = (payload) => calls.askAll(busMethod.SCRIPTS, payload);
     server.scanTokens.askOthers = (cursor) =>
       askForCursor(cursor, (payload) => calls.askAll(busMethod.CURSOR, payload));
+    server.syncedCopies = connectSyncs({
+      server,
+      calls,
+      view: this.keeper,
+      runs: rows.levelRun,
+      isRecovering: () => this.isRecovering,
+    });
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 

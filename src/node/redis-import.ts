@@ -119,10 +119,9 @@ class Import {
   /** Runs all of an append-only file on this node. */
   async whole(node: Node, clock: FileClock): Promise<Imported> {
     const sink = localSink(node, this.request, { format: () => COMMON, isNew: true });
-    const imported = await this.read(sink, EVERYTHING, {
-      stream: new LocalStream(node.server, node.dispatcher),
-      clock,
-    });
+    const stream = new LocalStream(node.server, node.dispatcher);
+    stream.client.isSource = true;
+    const imported = await this.read(sink, EVERYTHING, { stream, clock });
     // What matters is what the commands have left.
     const { counts } = sink;
     counts.written = 0;

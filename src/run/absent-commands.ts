@@ -6,11 +6,10 @@
 const NAMES = `
 arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop
 arring arscan arseek arset client|capa client|import-source clusterscan cluster|cancelslotmigrations
-cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|myshardid
+cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration
 cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
 hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
 script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
-waitaof
 @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
 `;
 

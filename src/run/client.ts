@@ -49,6 +49,8 @@ export class Client {
   isOfScript = false;
   /** Whether it applies what the source of REPLICAOF has sent (following.ts). */
   isSource = false;
+  /** A write that its last read has caused, and that its next command waits for (count-cache.ts). */
+  afterRead: Promise<void> | undefined = undefined;
   authenticated: boolean;
   database = 0;
   protocol: 2 | 3 = 2;
@@ -120,6 +122,8 @@ export interface DataServer {
   readonly env: Pick<Env, 'random'>;
   readonly config: Config;
   readonly hotKeys: KeyFrequencies;
+  readonly following: { readonly isOn: boolean };
+  readonly countCache: { request(client: Client, key: Uint8Array): void };
 }
 
 /** Directives that affect commands; the owner of the configuration keeps them up to date. */
@@ -146,6 +150,14 @@ class PresentContext implements ClientContext {
 
   get isOfScript(): boolean {
     return this.client.isOfScript;
+  }
+
+  get isReplayed(): boolean {
+    return this.client.isSource || this.server.following.isOn;
+  }
+
+  cacheCount(key: Uint8Array): void {
+    this.server.countCache.request(this.client, key);
   }
 
   get databases(): number {

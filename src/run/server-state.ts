@@ -16,6 +16,8 @@ import type { ClusterFacade } from './cluster/cluster-facade.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import { AclLog } from './acl/acl-log.ts';
 import { AclUsers } from './acl/acl-users.ts';
+import type { SyncedCopies } from './cluster/synced-copies.ts';
+import { CountCache } from './count-cache.ts';
 import { Following } from './following.ts';
 import { FunctionLibraries } from './scripts/function-libraries.ts';
 import { CommandStats, ErrorStats } from './observe/command-stats.ts';
@@ -104,6 +106,9 @@ export class Server {
   transfer: TransferControl | undefined = undefined;
   /** When following begins, blocked clients are released: they would take the source's elements. */
   readonly following = new Following(() => this.blocked.unblockAll());
+  readonly countCache: CountCache = new CountCache(this);
+  /** For WAITAOF; set if a cluster is configured. */
+  syncedCopies: SyncedCopies | undefined = undefined;
   /** Runs commands on rows in a cluster, if there is one. */
   rows: SharedRows | undefined = undefined;
   /** Set if a cluster is configured. */

@@ -270,7 +270,7 @@ function row(
 ): ServerCommand {
   const { name, syntax } = usage(words);
   // What describes the cluster changes by itself.
-  const tips = VARYING.has(name) ? (['nondeterministic_output'] as const) : [];
+  const tips = VARYING.has(name) || name === 'myshardid' ? (['nondeterministic_output'] as const) : [];
   const since = name === 'shards' || name === 'links' ? '7.0.0' : '3.0.0';
   return plainRow('cluster', { name, syntax, arity, flags, since, summary, tips, run });
 }
@@ -302,6 +302,14 @@ export const clusterCommands: readonly ServerCommand[] = [
       row('nodes', 2, STALE, 'A line for each node.', nodes),
       row('info', 2, STALE, 'The state of the cluster.', info),
       row('myid', 2, STALE, 'The name of this node.', (_view, _args, { server }) => server.nodeId),
+      // CLUSTER SHARDS shows each node as a shard of its own.
+      row(
+        'myshardid',
+        2,
+        ['loading', 'stale'],
+        "The name of this node's shard.",
+        (_view, _args, { server }) => server.nodeId,
+      ),
       row('keyslot key:s', 3, STALE, 'The slot of a key.', keySlot),
       row('links', 2, STALE, 'Connections to other nodes.', links),
       {
@@ -344,8 +352,8 @@ export const clusterCommands: readonly ServerCommand[] = [
     help: [
       'SLOTS | SHARDS | NODES',
       '    Return who owns which slots.',
-      'INFO | MYID | LINKS',
-      '    Return the state of the cluster, the name of this node, its connections.',
+      'INFO | MYID | MYSHARDID | LINKS',
+      '    Return the state of the cluster, the name of this node and of its shard, its connections.',
       'KEYSLOT <key> | COUNTKEYSINSLOT <slot> | GETKEYSINSLOT <slot> <count>',
       '    Return the slot of a key, the number of keys in a slot, some of them.',
       'MEET <host> <port> [<bus-port>]',

@@ -9,6 +9,7 @@ import { lolwutText } from './lolwut.ts';
 import { NO_REPLY, OK, type Reply, SimpleString, VerbatimReply } from '../commands/reply.ts';
 import { INT64_MIN } from '../commands/number.ts';
 import { ADMIN, container, FAST, integerOf, plainRow, type PlainRow, refusing, syntaxError } from './server-row.ts';
+import { waitaofRow } from './waitaof.ts';
 import { replicationRows } from './replication.ts';
 import { sentinelCommand } from './sentinel.ts';
 import type { Server } from '../run/server-state.ts';
@@ -164,6 +165,7 @@ const rows: readonly PlainRow[] = [
     summary: 'How many copies besides one have the last writes of the connection: none on one node.',
     run: wait,
   },
+  waitaofRow,
   {
     name: 'failover',
     arity: -1,

@@ -14,6 +14,7 @@ import {
   type Found,
   type FsyncPolicy,
   lookup,
+  NO_LOG,
   type Lookup,
   type Refusal,
   type Snapshot,
@@ -32,6 +33,7 @@ type Write =
   | { readonly kind: 'range'; readonly from: Uint8Array; readonly to: Uint8Array };
 
 export class MemoryStore implements Store {
+  readonly log = NO_LOG;
   lastSequence = 0;
   writeCount = 0;
   durableSequence = 0;

@@ -6,7 +6,7 @@ import { Args } from '../args.ts';
 import type { Blocking, Command } from '../command.ts';
 import { ErrorReply, MapReply, type Reply } from '../reply.ts';
 import { textOfId } from './stream-id.ts';
-import { readOptions, type ReadOptions, readStreamCommands, startsOf } from './stream-read.ts';
+import { nextClaimInMs, readOptions, type ReadOptions, readStreamCommands, startsOf } from './stream-read.ts';
 
 const GONE = 'UNBLOCKED the stream key no longer exists';
 const GROUP_GONE = 'NOGROUP the consumer group this client was blocked on no longer exists';
@@ -87,6 +87,7 @@ const READ_GROUP: Blocking = {
   type: rowType.STREAM,
   timeoutMs,
   only,
+  readyInMs: nextClaimInMs,
   gone: () => new ErrorReply(GONE),
   failed: (error) => (error.message.startsWith('NOGROUP ') ? new ErrorReply(GROUP_GONE) : error),
 };

@@ -133,7 +133,7 @@ export function entryReply(id: Uint8Array, entry: Uint8Array): Reply[] {
 }
 
 function add(view: View, args: Args, context: Context): Reply {
-  const options = addOrTrimOptions(args, true, isReplayed(view));
+  const options = addOrTrimOptions(args, true, context.isReplayed);
   const { wanted, end } = options;
   if (args.count - end < 2 || (args.count - end) % 2 === 1) throw new CommandError(wrongArity('xadd'));
   if (wanted?.sequenceGiven === true && isLeast(wanted.id)) {
@@ -142,11 +142,6 @@ function add(view: View, args: Args, context: Context): Reply {
   if (options.noMakeStream && !typedRowAt(view, args, 1, rowType.STREAM).live) return null;
   if (options.idempotent !== undefined) return addOnce(view, args, context, options, options.idempotent);
   return textOfId(append(view, args, streamToFill(view, args), options));
-}
-
-/** Whether the command comes from the source of REPLICAOF or from an append-only file: only then does nothing expire. */
-function isReplayed(view: View): boolean {
-  return view.expiryMs === 0;
 }
 
 /** XADD with IDMP or IDMPAUTO. */
@@ -160,7 +155,7 @@ function addOnce(
   const row = typedRowAt(view, args, 1, rowType.STREAM);
   const { isSeen } = row;
   // The server that ran a replayed command has decided: it left the `*` in a duplicate, and replaced it otherwise.
-  const isDecided = isReplayed(view);
+  const isDecided = context.isReplayed;
   if (isDecided && options.wanted === undefined && !row.live) return null;
   const stream = streamToFill(view, args);
   const producers = producersOf(view, stream, context);

@@ -11,7 +11,7 @@ import { CommandError } from '../errors.ts';
 import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { EntriesReply, NULL_ARRAY, type Reply } from '../reply.ts';
-import { claimable } from './stream-claimable.ts';
+import { claimable, claimableInMs } from './stream-claimable.ts';
 import { oneMoreDelivery, shownDeliveries } from './stream-deliveries.ts';
 import { Group, hasGaps, entriesUpTo, isBeforeFirst } from './stream-group.ts';
 import { GREATEST_ID, idAfter, idAt, idBefore, LEAST_ID, type StreamId, textOfId } from './stream-id.ts';
@@ -172,6 +172,18 @@ function startOf(args: Args, i: number, stream: Stream | undefined, inGroup: boo
 function beforeLast(stream: Stream | undefined): StreamId {
   const last = stream?.lastEntryId();
   return last === undefined ? (stream?.lastId ?? LEAST_ID) : (idBefore(last) ?? LEAST_ID);
+}
+
+/** For a waiting XREADGROUP with CLAIM: the time until a pending entry may be due. Throws `Miss`, `CommandError`. */
+export function nextClaimInMs(view: View, args: Args): number | undefined {
+  const { group, keysAt, keyCount, claimIdleMs } = readOptions(args);
+  if (group === undefined || claimIdleMs === undefined) return undefined;
+  let nextMs = Infinity;
+  for (let i = keysAt; i < keysAt + keyCount; i++) {
+    const found = groupOf(args, i, streamAt(view, args, i), group.nameAt);
+    nextMs = Math.min(nextMs, claimableInMs(found, view.nowMs, claimIdleMs) ?? Infinity);
+  }
+  return nextMs === Infinity ? undefined : nextMs;
 }
 
 function groupOf(args: Args, i: number, stream: Stream | undefined, groupAt: number): Group {

@@ -114,6 +114,16 @@ export class Sketch {
     return high < 0x20_0000 ? high * 2 ** 32 + view.getUint32(0, true) : view.getBigUint64(0, true);
   }
 
+  /** Stores the cardinality in the header, and marks it as current. */
+  cache(cardinality: number | bigint): void {
+    this.own();
+    new DataView(this.bytes.buffer, this.bytes.byteOffset + CARDINALITY_AT, 8).setBigUint64(
+      0,
+      BigInt(cardinality),
+      true,
+    );
+  }
+
   invalidate(): void {
     this.own();
     this.bytes[STALE_AT] = (this.bytes[STALE_AT] as number) | STALE;

@@ -3,7 +3,7 @@
 import type { View } from '../../repl/rows/view.ts';
 import type { Row } from '../../repl/rows/row.ts';
 import type { Args } from '../args.ts';
-import type { Command, CommandDoc } from '../command.ts';
+import type { Command, CommandDoc, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { cardinalityOf, cardinalityOfRanks, isSketch, REGISTERS, Sketch } from './hyperloglog-sketch.ts';
 import { ALL_KEYS, FIRST_KEY } from '../key-row.ts';
@@ -105,11 +105,14 @@ function add(view: View, args: Args): Reply {
   return 1;
 }
 
-/** Unlike Redis, this leaves the cached cardinality in the string alone: a read is not a write. */
-function count(view: View, args: Args): Reply {
+function count(view: View, args: Args, context: Context): Reply {
   if (args.count === 2) {
     const sketch = sketchAt(view, args, 1);
-    return sketch === undefined ? 0 : (sketch.cached() ?? cardinalityOf(sketch));
+    const cached = sketch?.cached();
+    if (sketch === undefined || cached !== undefined) return cached ?? 0;
+    const cardinality = cardinalityOf(sketch);
+    context.cacheCount(args.at(1));
+    return cardinality;
   }
   const ranks = new Uint8Array(REGISTERS);
   for (let i = 1; i < args.count; i++) sketchAt(view, args, i)?.mergeInto(ranks);
@@ -133,7 +136,21 @@ function merge(view: View, args: Args): Reply {
   return OK;
 }
 
+/** The subcommand of PFDEBUG by which the server stores a count after PFCOUNT (run/count-cache.ts). */
+export const CACHE_COUNT = 'KV.CACHE';
+
+/** Stores the count of the key in word 2. Throws `Miss`, `CommandError`. */
+export function cacheCount(view: View, args: Args): Reply {
+  const row = stringRowAt(view, args, 2);
+  const sketch = sketchOf(view, row);
+  if (sketch === undefined || sketch.cached() !== undefined) return OK;
+  sketch.cache(cardinalityOf(sketch));
+  view.setString(row, sketch.bytes, row.expiresAtMs);
+  return OK;
+}
+
 function debug(view: View, args: Args): Reply {
+  if (args.upper(1) === CACHE_COUNT) return cacheCount(view, args);
   const row = stringRowAt(view, args, 2);
   const sketch = sketchOf(view, row);
   if (sketch === undefined) throw new CommandError('ERR The specified key does not exist');

@@ -253,6 +253,20 @@ export class Wal {
     this.#policy = policy;
   }
 
+  get isSynced(): boolean {
+    return this.#live.every(({ durable, written }) => durable >= written);
+  }
+
+  /** Resolves when what is written now is synced. Unlike `syncAll` it does not wait for later writes. */
+  async sync(): Promise<void> {
+    for (const [walFile, target] of this.#live.map((each) => [each, each.written] as const)) {
+      while (walFile.durable < target && this.#live.includes(walFile)) {
+        if (this.failure !== undefined) throw this.failure;
+        await (this.#sync ?? this.#startSync());
+      }
+    }
+  }
+
   /** Resolves when everything up to now is synced, whatever the policy. */
   async syncAll(): Promise<void> {
     this.endGroup();
@@ -406,13 +420,15 @@ export class Wal {
       this.#setLate(false);
     } else if (this.#sync !== undefined) {
       this.#setLate(nowUs - this.#syncStartUs >= LATE_SYNC_US);
-    } else {
-      this.#syncStartUs = nowUs;
-      this.#sync = this.#syncWritten().finally(() => {
-        this.#sync = undefined;
-        this.#setLate(false);
-      });
-    }
+    } else void this.#startSync();
+  }
+
+  #startSync(): Promise<void> {
+    this.#syncStartUs = this.#options.clock.monotonicUs();
+    return (this.#sync = this.#syncWritten().finally(() => {
+      this.#sync = undefined;
+      this.#setLate(false);
+    }));
   }
 
   #setLate(isLate: boolean): void {

@@ -36,6 +36,13 @@ export class ClientCluster {
   /** The newest last; up to twice as many as are kept. */
   private writes: { readonly row: RowName; readonly version: Version }[] = [];
 
+  /** For WAITAOF: the writes since it last found all of them on a majority; Infinity: one of them is not in `writes`. */
+  private unsynced = 0;
+  /** One of those writes was below quorum. */
+  hasWeakWrites = false;
+  /** The two fields above begin anew with the next write. */
+  private isSynced = false;
+
   /** The level that the client asks for with the present command; undefined: none. */
   get named(): Level | undefined {
     return this.once ?? this.level;
@@ -53,6 +60,7 @@ export class ClientCluster {
     this.token = undefined;
     this.highest = ZERO_VERSION;
     this.highestWeak = ZERO_VERSION;
+    if (this.writes.length > 0 && !this.isSynced) this.noteUnlistedWrite();
     this.writes = [];
   }
 
@@ -98,7 +106,32 @@ export class ClientCluster {
 
   noteWrite(row: RowName, version: Version, isWeak: boolean): void {
     this.noteRead(row, version, isWeak);
+    this.countWrites(1);
+    if (isWeak) this.hasWeakWrites = true;
     if (this.writes.push({ row, version }) === 2 * WRITES_KEPT) this.writes = this.writes.slice(WRITES_KEPT);
+  }
+
+  /** Notes a write whose rows and versions are not known here, such as a transaction. */
+  noteUnlistedWrite(): void {
+    this.countWrites(Infinity);
+  }
+
+  /** Whether `lastWrites` lacks a write that WAITAOF must cover. */
+  get hasUnlistedWrites(): boolean {
+    return this.unsynced > WRITES_KEPT;
+  }
+
+  /** All writes so far are fsynced on a majority of their replicas. */
+  noteSynced(): void {
+    this.isSynced = true;
+  }
+
+  private countWrites(count: number): void {
+    if (this.isSynced) {
+      this.isSynced = this.hasWeakWrites = false;
+      this.unsynced = 0;
+    }
+    this.unsynced += count;
   }
 
   /** The highest versions of the rows written last. */

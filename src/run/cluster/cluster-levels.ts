@@ -96,6 +96,14 @@ export class ClusterLevels {
     return wanted > owners ? tooManyOwners(levelText(level), owners) : undefined;
   }
 
+  /** Whether neither the client, a policy nor the server asks for another level than quorum. */
+  isAlwaysQuorum({ cluster: { named } }: Client): boolean {
+    const isQuorum = (level: Level | undefined): boolean => level === undefined || level === QUORUM;
+    return (
+      isQuorum(named) && isQuorum(this.defaultLevel) && this.policies.every((each) => isQuorum(levelOfPolicy(each)))
+    );
+  }
+
   /** Whether the client's present command may run at a level that counts owners. */
   countsOwners({ cluster: { named } }: Client): boolean {
     if (named !== undefined) return ownersAskedFor(named) > 0;

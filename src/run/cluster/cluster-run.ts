@@ -212,6 +212,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
       (client.connection.portKind.isShard ? this.movedText(client, command, args) : undefined) ??
       (planned.kind === plan.ROW ? undefined : this.levelMistake(client, command, args));
     if (mistake !== undefined) return this.refuse(client, command, args, startUs, mistake);
+    if (planned.kind !== plan.ROW && isWrite(command)) client.cluster.noteUnlistedWrite();
     switch (planned.kind) {
       case plan.ROW: {
         const row = this.namedFor === args ? this.named : this.loneRowOf(client, args);
@@ -459,7 +460,10 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
     const command = this.host.table.resolve(words) as AnyCommand;
     const { planned } = this;
     planOf(command, words, planned);
-    if (planned.kind === plan.ROWS) return this.several.change(client, command, words, beyond);
+    if (planned.kind === plan.ROWS) {
+      client.cluster.noteUnlistedWrite();
+      return this.several.change(client, command, words, beyond);
+    }
     const run = this.part(client, command, words, planned.keyAt);
     this.levels.tellPolicies(this.handler);
     run.level = beyond(run.row) ?? QUORUM;

@@ -29,4 +29,6 @@ export interface SharedRows {
   metrics(): Readonly<Record<string, number>>;
   /** To be called periodically: other nodes may have taken permissions away. */
   followUsers(): Promise<void>;
+  /** Runs a command on the row that its words name, without counting it in the statistics. */
+  runUncounted(client: Client, words: Args): Promise<Reply>;
 }

@@ -1,0 +1,107 @@
+/**
+ * WAITAOF in a cluster: on how many replicas a connection's writes are certainly fsynced.
+ *
+ * ```
+ * ask the replicas of the connection's last writes who has them ─▶ ask every member to fsync its log ─▶ count, or repeat
+ * SYNC   the question and the answer are empty. The answer says that all that the member had written is fsynced.
+ * ```
+ *
+ * The count is a lower bound:
+ * - A write that the connection remembers counts the replicas that had it, and have answered SYNC since.
+ * - Other writes (transactions, and all but the last few) were acknowledged by a majority of their replicas, or by one at
+ *   a level below quorum. Any member that has not answered may be one of those.
+ * - A member that is recovering writes which it may have lost does not answer, nor does one of an earlier release.
+ */
+
+import { minOf } from '../../arrays.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { sleep, type Timers } from '../../env.ts';
+import type { LevelRun } from '../../repl/coordinator/level-run.ts';
+import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import { tallyOf } from '../../repl/register/quorum.ts';
+import type { Version } from '../../repl/register/version.ts';
+import type { Client } from '../client.ts';
+
+/** How long one round waits for replicas that lack a write, and the pause before the next round. */
+const HOLDERS_MS = 100;
+const PAUSE_MS = 100;
+
+export interface SyncedCopiesDeps {
+  readonly view: ClusterView;
+  readonly runs: Pick<LevelRun, 'holders' | 'nowMs'>;
+  readonly timers: Timers;
+  /** Makes a member, which may be this node, fsync its log. Resolves to false if it has not confirmed that in time. */
+  sync(member: MemberId): Promise<boolean>;
+}
+
+/** One call of WAITAOF. */
+export interface SyncWait {
+  /** The best result so far. */
+  copies: number;
+  /** Set by the caller when it has stopped waiting. */
+  readonly isOver: boolean;
+}
+
+export class SyncedCopies {
+  private readonly deps: SyncedCopiesDeps;
+
+  constructor(deps: SyncedCopiesDeps) {
+    this.deps = deps;
+  }
+
+  /** Raises `wait.copies` until it reaches `wanted`, or cannot grow any more. */
+  async count(client: Client, wanted: number, wait: SyncWait): Promise<void> {
+    while (!(await this.round(client, wanted, wait))) {
+      await sleep(this.deps.timers, PAUSE_MS);
+      if (wait.isOver || !client.connection.isOpen) return;
+    }
+  }
+
+  /** Returns false if another round may find more copies. */
+  private async round({ cluster }: Client, wanted: number, wait: SyncWait): Promise<boolean> {
+    const { view } = this.deps;
+    const holders = await Promise.all([...cluster.lastWrites()].map(([row, version]) => this.holdersOf(row, version)));
+    const members = view.topology?.members.map(({ id }) => id) ?? [];
+    const replicas = view.owners(0).current.length;
+    const majority = Math.floor(replicas / 2) + 1;
+    const acknowledged = cluster.hasWeakWrites ? 1 : majority;
+    const synced = new Set<MemberId>();
+    const raise = (): void => {
+      const silent = members.length - synced.size;
+      const ofListed = minOf(
+        holders.map((each) => each.filter((id) => synced.has(id)).length),
+        Math.min(replicas, synced.size),
+      );
+      const copies = cluster.hasUnlistedWrites ? Math.min(ofListed, acknowledged - silent) : ofListed;
+      if (!wait.isOver) wait.copies = Math.max(wait.copies, copies);
+    };
+    await new Promise<void>((resolve) => {
+      let open = members.length;
+      for (const member of members) {
+        void this.deps.sync(member).then((isSynced) => {
+          if (isSynced) synced.add(member);
+          raise();
+          if (--open === 0 || wait.copies >= wanted) resolve();
+        });
+      }
+    });
+    if (wait.copies >= majority && !wait.isOver) cluster.noteSynced();
+    const isComplete = synced.size === members.length && holders.every(({ length }) => length >= replicas);
+    return wait.copies >= wanted || isComplete;
+  }
+
+  /** The replicas that have this version of the row or a newer one, as far as they say so soon. */
+  private holdersOf(row: RowName, version: Version): Promise<MemberId[]> {
+    const { view, runs } = this.deps;
+    return new Promise((resolve) => {
+      runs.holders(row, version, runs.nowMs() + HOLDERS_MS, (mask, isLast) => {
+        const tally = tallyOf(view.owners(slotOfRow(row)));
+        const has = (id: MemberId): boolean => (mask & tally.bitOf(id)) !== 0;
+        const isDone = isLast || tally.members.every((id) => has(id) || (id !== view.self && !view.isHealthy(id)));
+        if (isDone) resolve(tally.members.filter(has));
+        return isDone;
+      });
+    });
+  }
+}

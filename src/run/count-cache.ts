@@ -1,0 +1,73 @@
+/**
+ * Stores the result of PFCOUNT in the HyperLogLog's header, as Redis does.
+ *
+ * PFCOUNT stays a read: it needs no majority for a write, and works on a full disk and while following a source. The
+ * header is updated afterwards by a separate write, which may be left out and whose outcome no client learns.
+ */
+
+import { Args } from '../commands/args.ts';
+import { CommandError } from '../commands/errors.ts';
+import { CACHE_COUNT, cacheCount } from '../commands/strings/hyperloglog.ts';
+import { monotonicMs, sleep } from '../env.ts';
+import { Miss } from '../repl/rows/miss.ts';
+import type { Client } from './client.ts';
+import { standInFor } from './no-connection.ts';
+import type { Server } from './server-state.ts';
+
+/** Writing 12 kB costs more than counting again, so a node does it only so often. */
+const MAX_WRITES_PER_SECOND = 100;
+
+/** The client's next command waits for the write, but no longer than this. */
+const MAX_DELAY_MS = 50;
+
+export class CountCache {
+  private readonly server: Server;
+  private secondEndsMs = 0;
+  private writes = 0;
+
+  constructor(server: Server) {
+    this.server = server;
+  }
+
+  /** PFCOUNT has found that the header of this key is stale. */
+  request(client: Client, key: Uint8Array): void {
+    // The write would abort the client's own transaction.
+    if (client.watched.length > 0) return;
+    if (client.afterRead !== undefined || !this.mayWriteAgain()) return;
+    const { env } = this.server;
+    const { database } = client;
+    const words = Args.of('pfdebug', CACHE_COUNT, key);
+    const written = Promise.resolve()
+      .then(() => this.write(client, database, words))
+      .catch((error: unknown) => env.log.debug('the count of a HyperLogLog was not stored', { reason: String(error) }));
+    client.afterRead = Promise.race([written, sleep(env.timers, MAX_DELAY_MS)]).then(() => {
+      client.afterRead = undefined;
+    });
+  }
+
+  private mayWriteAgain(): boolean {
+    const nowMs = monotonicMs(this.server.env.clock);
+    if (nowMs >= this.secondEndsMs) [this.secondEndsMs, this.writes] = [nowMs + 1000, 0];
+    return ++this.writes <= MAX_WRITES_PER_SECOND;
+  }
+
+  private async write(client: Client, database: number, words: Args): Promise<void> {
+    const { server } = this;
+    const { keyspace, rows, following, pause, busy } = server;
+    if (following.isOn || pause.mode !== 'none' || busy.isOn || keyspace.store.refusal !== undefined) return;
+    if (rows?.isShared === true) {
+      // At a level below quorum the newest write wins, and this one must not displace a client's.
+      if (rows.levels.isAlwaysQuorum(client))
+        await rows.runUncounted(standInFor(server, { isResp3: false, database }), words);
+      return;
+    }
+    const view = keyspace.newView();
+    view.begin(database, server.env.clock.wallMs());
+    try {
+      cacheCount(view, words);
+      keyspace.commit(view);
+    } catch (thrown) {
+      if (!(thrown instanceof Miss || thrown instanceof CommandError)) throw thrown;
+    }
+  }
+}
