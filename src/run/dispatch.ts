@@ -144,7 +144,11 @@ export class Dispatcher {
       return enqueue(server, client, command, args);
     }
     if (this.cluster?.mustWait(client, command, args) === true) return AFTER_PENDING;
-    const delay = server.observer.before(client, command, args) ?? client.afterRead ?? this.pace.untilWritable(command);
+    const delay =
+      server.observer.before(client, command, args) ??
+      client.afterRead ??
+      this.pace.untilWritable(command) ??
+      server.blocked.shared?.holdsBack(client, command, args);
     if (delay !== undefined || this.waitsForScript(client, command))
       return this.runLater(client, command, args.copy(), delay);
     return this.route(client, command, args);

@@ -64,6 +64,8 @@ export interface SharedWaits {
   readonly isShared: boolean;
   /** Parks the command and tries its rows; undefined: these words do not wait, or are invalid. */
   start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined;
+  /** Returns a promise if the command has to wait for a blocking read that arrived before it. */
+  holdsBack(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined;
   /** The row may have something for its waiters: tries them. */
   serve(row: string): void;
   /** A row was changed at some node, and now has this type (DELETED: it does not exist). */

@@ -15,6 +15,8 @@
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
  *   element arrives, a second change puts it back at the end where it was. It is lost only if this node ends in
  *   between or, which is logged, if the outcome of the second change is uncertain.
+ * - XREAD counts as blocked only once `$` has been replaced by an id (starting-points.ts). When its time is up it looks once more,
+ *   so it does not miss an entry whose notice was lost or late.
  * - If the time is up while a row is being tried, the client waits for the outcome, at most the request timeout.
  *
  * Invariant: a row that is being tried is marked in the table, and a waiter tries one row at a time.
@@ -28,12 +30,17 @@ import { Args } from '../../commands/args.ts';
 import { type BlockedClients, isNothing, type SharedWaits, Waiter } from './blocked-clients.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ClusterRun } from '../cluster/cluster-run.ts';
-import { WRONG_TYPE } from '../../commands/errors.ts';
+import type { Blocking } from '../../commands/command.ts';
+import { NO_SUCH_KEY, WRONG_TYPE } from '../../commands/errors.ts';
 import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../../commands/errors-cluster.ts';
 import { typeName } from '../../commands/key-row.ts';
-import { ErrorReply, type Reply, SimpleString } from '../../commands/reply.ts';
+import { ErrorReply, NULL_ARRAY, type Reply, SimpleString } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
+import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
+import type { Beyond } from '../cluster/cluster-levels.ts';
 import type { Server } from '../server-state.ts';
+import { queuedKeys } from '../transaction.ts';
+import { StartingPoints } from './starting-points.ts';
 
 /** How often to look for rows that are due to be polled, and the shortest and longest interval for a row. */
 const LOOK_MS = 100;
@@ -58,6 +65,14 @@ export const LEASE_MS = 10_000;
 const UNDO_TRIES = 20;
 const UNDO_WAIT_MS = 500;
 
+interface BlockingCommand {
+  readonly client: Client;
+  readonly command: AnyCommand;
+  /** A copy. */
+  readonly args: Args;
+  readonly beyond: Beyond;
+}
+
 interface Poll {
   atMs: number;
   everyMs: number;
@@ -72,6 +87,7 @@ export class ClusterWaits implements SharedWaits {
   private readonly polls = new Map<RowName, Poll>();
   /** Rows to be tried because their poll is due. */
   private readonly polled = new Set<RowName>();
+  private readonly startingPoints = new StartingPoints();
   private timer: Timer | undefined = undefined;
 
   /** `want`: asks the owners of rows to tell of their changes for LEASE_MS. */
@@ -95,9 +111,48 @@ export class ClusterWaits implements SharedWaits {
     if (keyCount > MAX_ROWS) return Promise.resolve(new ErrorReply(TOO_MANY_KEYS));
     const isMistaken = !isNothing(this.rows.onNoRows(client, command, args));
     if (isMistaken && command.blocks?.gone === undefined) return undefined;
+    const blocking = { client, command, args: args.copy(), beyond: this.rows.levels.beyondOf(client) };
+    return command.blocks?.waitWordsInCluster === undefined
+      ? this.wait(blocking, timeoutMs)
+      : this.read(blocking, timeoutMs);
+  }
+
+  holdsBack(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined {
+    if (this.startingPoints.isEmpty || command.access === 'read' || command.access === 'none') return undefined;
+    const database = this.server.keyspace.physicalDatabase(client.database);
+    const keys = queuedKeys(client, command, args);
+    return this.startingPoints.whenRead(keys.map((key) => rowNameOf(database, key, 0, key.length)));
+  }
+
+  /** Waits for what is added from now on. */
+  private async read(blocking: BlockingCommand, timeoutMs: number): Promise<Reply> {
+    const { client, command } = blocking;
+    const blocks = command.blocks as Required<Blocking>;
+    const rows = keyIndexes(command, blocking.args).map((i) => this.rows.rowAt(client.database, blocking.args, i));
+    let failure: Reply | undefined;
+    const ask = async (words: Args): Promise<Reply> => {
+      const reply = await this.rows.runUncounted(client, words);
+      if (reply instanceof ErrorReply && reply.message !== WRONG_TYPE && reply.message !== NO_SUCH_KEY) failure = reply;
+      return reply;
+    };
+    const args = await this.startingPoints.during(rows, blocks.waitWordsInCluster(blocking.args, ask));
+    if (failure !== undefined || !client.connection.isOpen) return failure ?? NULL_ARRAY;
+    const reply = await this.wait({ ...blocking, args }, timeoutMs);
+    if (!isNothing(reply) || !client.connection.isOpen) return reply;
+    const places = keyIndexes(command, args);
+    for (let from = 0; from < places.length; from += KEYS_AT_ONCE) {
+      const looks = places
+        .slice(from, from + KEYS_AT_ONCE)
+        .map((at) => this.rows.runUncounted(client, blocks.only(args, at)));
+      const found = (await Promise.all(looks)).find((each) => !isNothing(each));
+      if (found !== undefined) return found instanceof ErrorReply ? reply : found;
+    }
+    return reply;
+  }
+
+  private wait(blocking: BlockingCommand, timeoutMs: number): Promise<Reply> {
     return new Promise((answer) => {
-      const words = args.copy();
-      const waiter = new Waiter({ client, command, args: words, beyond: this.rows.levels.beyondOf(client), answer });
+      const waiter = new Waiter({ ...blocking, answer });
       waiter.isTrying = true;
       this.blocked.add(waiter, timeoutMs);
       this.look();
@@ -151,11 +206,7 @@ export class ClusterWaits implements SharedWaits {
   }
 
   private async firstPass(waiter: Waiter): Promise<void> {
-    const { blocks, client } = waiter;
-    if (blocks.waitWordsInCluster !== undefined) {
-      waiter.args = await blocks.waitWordsInCluster(waiter.args, (words) => this.rows.runUncounted(client, words));
-    }
-    const { places } = waiter;
+    const { blocks, places } = waiter;
     const skipsMissing = places.length > FEW_KEYS && blocks.gone === undefined;
     for (let from = 0; from < places.length && this.isWaiting(waiter); from += KEYS_AT_ONCE) {
       const some = places.slice(from, from + KEYS_AT_ONCE);
