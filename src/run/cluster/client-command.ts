@@ -19,7 +19,7 @@ import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowRead, RowReader } from '../../repl/coordinator/row-reader.ts';
 import type { DirectTask, SeriesRead } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
-import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import { isPast, modifiedOf } from '../../repl/coordinator/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun, WriteTask } from '../../repl/coordinator/level-run.ts';
 import type { SessionToken } from '../../repl/coordinator/session-token.ts';
@@ -186,8 +186,7 @@ export class ClientCommand
     this.follows = this.before;
     const hasJoined = this.isRead
       ? host.reader.read(row, this, (read) => this.found(read), this)
-      : host.handler.mayBeDirect(this.args) &&
-        host.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
+      : this.mayBeDirect() && host.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
     this.follows = undefined;
     return hasJoined;
   }
@@ -225,10 +224,17 @@ export class ClientCommand
 
   /** Runs the command as a change. `nowMs`: the coordinator's clock, if it was just read. */
   change(nowMs?: number): void {
-    const { handler, coordinator } = this.host;
-    const isBegun =
-      handler.mayBeDirect(this.args) && coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs);
+    const { coordinator } = this.host;
+    const isBegun = this.mayBeDirect() && coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs);
     if (!isBegun) this.changeAtCoordinator();
+  }
+
+  /** The event of a key that has expired comes from the key's coordinator, like all other events. */
+  private mayBeDirect(): boolean {
+    const { handler, coordinator } = this.host;
+    const { notify, env } = handler.server;
+    if (!handler.mayBeDirect(this.args)) return false;
+    return !notify.isOn || !isPast(coordinator.held(this.row)?.value, env.clock.wallMs());
   }
 
   private changeAtCoordinator(): void {

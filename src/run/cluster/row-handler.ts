@@ -131,7 +131,9 @@ export class RowHandler {
    * one node, its coordinator; and long words would make a state that is too long.
    */
   mayBeDirect({ starts, ends, count }: Args): boolean {
-    return !this.server.notify.isOn && (ends[count - 1] as number) - (starts[0] as number) <= DIRECT_WORD_BYTES;
+    return (
+      !this.server.notify.isOnForCommands && (ends[count - 1] as number) - (starts[0] as number) <= DIRECT_WORD_BYTES
+    );
   }
 
   /** Whether the last run met a row past its deadline that has to be deleted. */

@@ -61,6 +61,11 @@ export class NotifyFeed {
     return this.mask !== 0;
   }
 
+  /** Whether anybody asks for other events than those of expired and evicted keys. */
+  get isOnForCommands(): boolean {
+    return (this.mask & ~(eventClass.K | eventClass.E | eventClass.x | eventClass.e)) !== 0;
+  }
+
   /** Whether anybody asks for events and listens. */
   get isActive(): boolean {
     if (this.mask === 0) return false;

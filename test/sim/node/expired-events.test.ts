@@ -65,10 +65,10 @@ const FIELD_MEETINGS: Readonly<Record<string, (key: string) => Commands>> = {
 };
 
 /** Subscribes at every node; the map counts the events by key. */
-async function countEvents(stage: Stage, event: string): Promise<Map<string, number>> {
+async function countEvents(stage: Stage, event: string, flags: string): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
   for (const index of stage.machines.keys()) {
-    assert.equal(await stage.ask(index, 'CONFIG', 'SET', 'notify-keyspace-events', 'Exh'), '+OK');
+    assert.equal(await stage.ask(index, 'CONFIG', 'SET', 'notify-keyspace-events', flags), '+OK');
     const client = stage.connect(index, {
       onOpen: () => client.send([['SUBSCRIBE', `__keyevent@0__:${event}`]]),
       onReply: (_, raw) => {
@@ -99,7 +99,7 @@ for (const [nodes, hasJournal] of [
 ] as const) {
   void test(`one event for each expiry: ${nodes} nodes${hasJournal ? ', with a journal' : ''}`, async () => {
     const stage = await Stage.open({ nodes, seed: 1, appendfsync: 'everysec' });
-    const [ofKeys, ofFields] = [await countEvents(stage, 'expired'), await countEvents(stage, 'hexpired')];
+    const ofKeys = await countEvents(stage, 'expired', 'Ex');
     const keyOf = (name: string): string => (hasJournal ? `{one}${name}` : `{${name}}`);
     const expire = async (create: Commands, meeting: Commands): Promise<void> => {
       const opening = together(['INCR', '{one}a'], ['INCR', '{one}b']);
@@ -112,6 +112,7 @@ for (const [nodes, hasJournal] of [
       const key = keyOf(name);
       await expire([['SET', key, 'old', 'PX', String(TTL_MS)]], meeting(key, `${key}other`));
     }
+    const ofFields = await countEvents(stage, 'hexpired', 'Exh');
     for (const [name, meeting] of Object.entries(FIELD_MEETINGS)) {
       const key = keyOf(`hash ${name}`);
       const fill = ['HSET', key, 'old', 'v', 'lasting', 'v'];

@@ -49,6 +49,7 @@ for (const [nodes, tag] of [
 
 void test('on three nodes short writes share one round trip, and so do reads', async () => {
   const stage = await distantNodes(3);
+  assert.equal(await stage.ask(0, 'CONFIG', 'SET', 'notify-keyspace-events', 'Ex'), '+OK');
   for (const name of ['INCR', 'GET']) {
     const commands = sixteen((i) => [name, `key${i}`]);
     // The node first has to learn what the others know, and how long they take.
