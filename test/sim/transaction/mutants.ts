@@ -75,8 +75,8 @@ export const transactionMutants = {
   unlocksWhatIsUncertain: {
     why: 'an uncertain decision counts as none',
     file: 'repl/transactions/transaction.js',
-    find: "if (outcome.kind !== 'uncertain') {",
-    replace: 'if (outcome !== undefined) {',
+    find: '? await this.decidedBy(lock, deadlineMs) : proposed;',
+    replace: "? { kind: 'no-quorum' } : proposed;",
     seed: 472,
   },
   freesLaneEarly: {
