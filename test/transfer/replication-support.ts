@@ -178,6 +178,12 @@ export class SlotMove {
 
   private async setSlot(at: At, state: string, other: At): Promise<void> {
     const id = String(await ask(other, 'CLUSTER', 'MYID'));
-    assert.equal(await ask(at, 'CLUSTER', 'SETSLOT', this.slot, state, id), 'OK');
+    await until('CLUSTER SETSLOT is accepted', async () => {
+      const reply = String(await ask(at, 'CLUSTER', 'SETSLOT', this.slot, state, id));
+      assert.match(reply, /^(?:OK$|NOREPLICAS)/);
+      // Valkey waits for all connected replicas, and the follower may be paused.
+      if (reply !== 'OK') await ask(at, 'CLIENT', 'KILL', 'TYPE', 'replica');
+      return reply === 'OK';
+    });
   }
 }
