@@ -148,7 +148,7 @@ export class LmdbManifest implements ManifestStore {
     if (this.#pending > 0 || this.#failure !== undefined) return false;
     const key = `${VALUE}${name}`;
     try {
-      this.#database.transactionSync(() => void this.#database.putSync(key, recordOf(key, value)));
+      this.#database.transactionSync(() => this.#database.putSync(key, recordOf(key, value)));
     } catch {
       // `setValue` tells a full disk from a failed one.
       return false;

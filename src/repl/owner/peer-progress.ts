@@ -75,9 +75,11 @@ export class PeerProgress {
   /** Replaces the member's report. The bytes need to be valid only during the call. */
   take(name: NodeName, report: Uint8Array): void {
     const peer = this.peerOf(name);
+    peer.state = 'running';
+    // Members repeat their reports, in case this node has restarted.
+    if (Buffer.compare(report, peer.report) === 0) return;
     peer.report = copyOf(report);
     peer.isStored = false;
-    peer.state = 'running';
     if (this.writesBefore !== undefined) return;
     this.writesBefore = this.options.store.writeCount;
     this.options.timers.atTurnEnd(this.endTick);

@@ -2,8 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { powerLossWithJournal, stopDuringRecovery } from './recovery-schedules.ts';
-import { snapshotNeedsBothOwners, snapshotWithOwnerDown, youngSnapshot } from './snapshot-schedules.ts';
+import { useSlots } from './mutant-run.ts';
+
+// Two batches of a recovery, at a fraction of the cost of all slots.
+useSlots(2_048);
+const { powerLossWithJournal, stopDuringRecovery } = await import('./recovery-schedules.ts');
+const { snapshotNeedsBothOwners, snapshotWithOwnerDown, youngSnapshot } = await import('./snapshot-schedules.ts');
 
 const MORE_SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 0);
 
