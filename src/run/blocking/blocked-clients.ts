@@ -34,6 +34,7 @@ import { asFault } from '../handler-faults.ts';
 import type { Keyspace } from '../../repl/rows/keyspace.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import type { NotifyFeed } from '../pubsub/notify-feed.ts';
+import type { Pause } from '../pause.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { WaitTable } from './wait-table.ts';
 
@@ -57,6 +58,7 @@ interface WaitingServer {
   readonly keyspace: Keyspace;
   readonly observer: CommandObserver;
   readonly notify: NotifyFeed;
+  readonly pause: Pick<Pause, 'over'>;
 }
 
 /** Tries rows that are shared with other nodes (cluster-waits.ts). */
@@ -94,6 +96,8 @@ export class Waiter {
   readonly beyond: Beyond;
   readonly answer: (reply: Reply) => void;
   timer: Timer | undefined = undefined;
+  /** Tries its rows again when time alone may have made an element ready; `atMs` is on the monotonic clock. */
+  retry: { readonly atMs: number; readonly timer: Timer } | undefined = undefined;
   /** On the monotonic clock, in ms; Infinity: it waits for ever. */
   untilMs = Number.POSITIVE_INFINITY;
   /** A row is being tried at another node: the wait may end without an element only after that. */
@@ -164,8 +168,11 @@ export class BlockedClients {
     const timeoutMs = blocks?.timeoutMs(args);
     if (blocks === undefined || timeoutMs === undefined || !client.connection.isOpen) return undefined;
     const words = blocks.waitWords?.(view, args) ?? args.copy();
+    const readyInMs = blocks.readyInMs?.(view, args);
     return new Promise((answer) => {
-      this.add(new Waiter({ client, command, args: words, answer }), timeoutMs);
+      const waiter = new Waiter({ client, command, args: words, answer });
+      this.add(waiter, timeoutMs);
+      this.retryIn(waiter, readyInMs);
     });
   }
 
@@ -314,7 +321,10 @@ export class BlockedClients {
     try {
       const words = blocks.only(args, at);
       reply = command.run?.(view, words, client.context) as Reply;
-      if (isNothing(reply)) return;
+      if (isNothing(reply)) {
+        this.retryIn(waiter, blocks.readyInMs?.(view, words));
+        return;
+      }
       reply = ownBytes(reply);
       if (server.notify.isActive) server.notify.collect(view, command, words);
       isCommitting = true;
@@ -350,6 +360,21 @@ export class BlockedClients {
     });
   }
 
+  /** Tries the waiter's rows after this time, unless it will do so earlier. */
+  private retryIn(waiter: Waiter, delayMs: number | undefined): void {
+    if (delayMs === undefined) return;
+    const atMs = this.nowMs() + delayMs;
+    if (waiter.retry !== undefined && waiter.retry.atMs <= atMs) return;
+    waiter.retry?.timer.cancel();
+    const timer = this.server.env.timers.after(Math.min(Math.ceil(delayMs), MAX_TIMER_MS), () => {
+      waiter.retry = undefined;
+      void this.server.pause.over().then(() => {
+        if (this.table.waits(waiter)) for (const row of this.namesOf(waiter)) this.changed(row);
+      });
+    });
+    waiter.retry = { atMs, timer };
+  }
+
   /** Ends a waiter without an element, once the present try has brought none. */
   private endWithout(waiter: Waiter, reply: Reply): void {
     if (waiter.isTrying) waiter.ending ??= reply;
@@ -362,6 +387,7 @@ export class BlockedClients {
 
   private forget(waiter: Waiter): void {
     waiter.timer?.cancel();
+    waiter.retry?.timer.cancel();
     waiter.client.isWaiting = false;
     this.byClient.delete(waiter.client);
     waiter.client.connection.isBlocked = false;

@@ -36,26 +36,25 @@ void test('XADD IDMP may be retried at any node after UNCERTAIN, and after a res
 });
 
 for (const nodes of [1, 3]) {
-  if (nodes > 1)
-    void test(`a waiting XREADGROUP CLAIM gets an entry when it has become idle, or is released: ${nodes} nodes`, async () => {
-      const stage = await Stage.open({ nodes, seed: 1 });
-      const read = (consumer: string, idleMs: number): Promise<string | undefined> =>
-        stage.begin(nodes - 1, ...`XREADGROUP GROUP g ${consumer} BLOCK 0 CLAIM ${idleMs} STREAMS s >`.split(' '));
-      await stage.ask(0, 'XGROUP', 'CREATE', 's', 'g', '0', 'MKSTREAM');
-      // The first gets the new entry; the second, which already waits, gets it 1.5 s later.
-      const both = Promise.all([read('first', 1500), stage.loop.advance(10).then(() => read('second', 1500))]);
-      await stage.loop.advance(100);
-      await stage.ask(0, 'XADD', 's', '1-1', 'a', 'b');
-      const [fresh, claimed] = await stage.loop.settle(both);
-      assert.match(fresh ?? '', /:0 :0\]/);
-      const idleMs = Number(/:(\d+) :1\]/.exec(claimed ?? '')?.[1]);
-      assert.ok(idleMs >= 1500 && idleMs < (nodes === 1 ? 1600 : 2700), claimed);
+  void test(`a waiting XREADGROUP CLAIM gets an entry when it has become idle, or is released: ${nodes} nodes`, async () => {
+    const stage = await Stage.open({ nodes, seed: 1 });
+    const read = (consumer: string, idleMs: number): Promise<string | undefined> =>
+      stage.begin(nodes - 1, ...`XREADGROUP GROUP g ${consumer} BLOCK 0 CLAIM ${idleMs} STREAMS s >`.split(' '));
+    await stage.ask(0, 'XGROUP', 'CREATE', 's', 'g', '0', 'MKSTREAM');
+    // The first gets the new entry; the second, which already waits, gets it 1.5 s later.
+    const both = Promise.all([read('first', 1500), stage.loop.advance(10).then(() => read('second', 1500))]);
+    await stage.loop.advance(100);
+    await stage.ask(0, 'XADD', 's', '1-1', 'a', 'b');
+    const [fresh, claimed] = await stage.loop.settle(both);
+    assert.match(fresh ?? '', /:0 :0\]/);
+    const idleMs = Number(/:(\d+) :1\]/.exec(claimed ?? '')?.[1]);
+    assert.ok(idleMs >= 1500 && idleMs < (nodes === 1 ? 1600 : 2700), claimed);
 
-      const released = read('third', 3_600_000);
-      await stage.loop.advance(500);
-      assert.equal(await stage.ask(0, 'XNACK', 's', 'g', 'SILENT', 'IDS', '1', '1-1'), ':1');
-      assert.match((await stage.loop.settle(released)) ?? '', /1-1.* :1\]/);
-    });
+    const released = read('third', 3_600_000);
+    await stage.loop.advance(500);
+    assert.equal(await stage.ask(0, 'XNACK', 's', 'g', 'SILENT', 'IDS', '1', '1-1'), ':1');
+    assert.match((await stage.loop.settle(released)) ?? '', /1-1.* :1\]/);
+  });
 
   void test(`PFCOUNT stores its count in the header, unless the client watches keys: ${nodes} nodes`, async () => {
     const stage = await Stage.open({ nodes, seed: 1 });
