@@ -1,6 +1,7 @@
 /** Where messages stand among the replies of the client that gets them, and who gets none any more. */
 
 import assert from 'node:assert/strict';
+import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import { encodeCommand, RawClient } from '../support/raw-client.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
@@ -78,5 +79,33 @@ test('ACL LOG shows a client with the command that it was refused', async () => 
   await client.call('SET', 'k', 'v');
   await client.call('GET', 'k');
   assert.match(JSON.stringify(await other.call('ACL', 'LOG', '1')), /"client-info","id=[^"]* cmd=get user=bob /);
+  await client.close();
+});
+
+test('a tracking client is told that its redirect is broken as soon as the target has said QUIT', async () => {
+  const target = new RawClient(connect({ port: server.port, host: '127.0.0.1', allowHalfOpen: true }), 'text');
+  const id = String(await target.call('CLIENT', 'ID'));
+  const reader = await RawClient.connect({ port: server.port });
+  await reader.pipeline([
+    ['HELLO', 3],
+    ['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id],
+    ['GET', 'cached'],
+  ]);
+  await target.call('QUIT');
+  await other.call('SET', 'cached', 'new');
+  await reader.call('PING');
+  assert.match(reader.receivedBytes().toString(), /tracking-redir-broken/);
+  await Promise.all([reader.close(), target.close()]);
+});
+
+test('the ACL checks the keys of MIGRATE', async () => {
+  await other.call('ACL', 'SETUSER', 'mover', 'on', 'nopass', '~mine:*', '%R~*', '+@all');
+  const client = await RawClient.connect({ port: server.port });
+  await client.call('AUTH', 'mover', 'x');
+  const migrate = async (...words: string[]): Promise<string> =>
+    JSON.stringify(await client.call('MIGRATE', '127.0.0.1', server.port, ...words));
+  assert.match(await migrate('theirs', '1', '20000'), /NOPERM/);
+  assert.match(await migrate('', '1', '20000', 'KEYS', 'mine:1', 'theirs'), /NOPERM/);
+  assert.match(await migrate('', '1', '20000', 'KEYS', 'mine:1'), /NOKEY/);
   await client.close();
 });
