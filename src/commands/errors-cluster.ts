@@ -68,12 +68,16 @@ export function notEverywhere(level: string): string {
   return `NOQUORUM the change was made at a majority; fewer owners than level '${level}' asks for have it yet`;
 }
 
+const NOT_UPGRADED =
+  'ERR the node that coordinates this key runs an earlier release, which lacks this command; nothing was changed';
+
 /** Why a change or a read was not done. `too-large`: a collection that this node does not have. */
-export type Failure = 'no-quorum' | 'uncertain' | 'overloaded' | 'too-large';
+export type Failure = 'no-quorum' | 'uncertain' | 'overloaded' | 'too-large' | 'unknown-command';
 
 /** The error for a change. */
 export function failureText(failure: Failure): string {
   if (failure === 'no-quorum') return NO_QUORUM;
+  if (failure === 'unknown-command') return NOT_UPGRADED;
   if (failure === 'too-large') return TOO_LARGE_TO_READ;
   return failure === 'uncertain' ? UNCERTAIN : OVERLOADED;
 }

@@ -7,6 +7,7 @@
  * otherwise                                                      FORWARD to it; its answer is the outcome
  *   unsent, busy, or "not now"    certainly nothing happened: the next healthy owner
  *   answered                      as it says
+ *   unknown command               nothing happened: the node runs an earlier release
  *   learner reply                 as it says once this node's own copy is durable with that version (learner-reply.ts)
  *   postponed                     nothing happened: sent again (outcome/tracked-request.ts)
  *   no answer, failed, uncertain  a read is sent again; of a tracked write the outcome is found out (outcome/); else uncertain
@@ -22,7 +23,7 @@
  * - Forwarded changes under way are bounded.
  */
 
-import { pooledCopy } from '../../bytes.ts';
+import { pooledCopy, textOf } from '../../bytes.ts';
 import { monotonicMs, type Env, type Timer } from '../../env.ts';
 import type { Asker } from '../../cluster/bus-batch.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from '../../cluster/bus-method.ts';
@@ -72,7 +73,10 @@ const WAY_MS = 100;
 const READ_AGAIN_MS = 10;
 
 /** Nothing has happened, unless it is `uncertain`. */
-export type ForwardFailure = 'uncertain' | 'overloaded' | 'no-quorum';
+/** The text with which every release refuses a forwarded command that it does not have, before it runs anything. */
+export const UNKNOWN_COMMAND = 'a command that this node does not know';
+
+export type ForwardFailure = 'uncertain' | 'overloaded' | 'no-quorum' | 'unknown-command';
 
 /** A change on its way to the coordinator of its row. Exactly one of the methods is called, once. */
 export interface ForwardTask {
@@ -269,7 +273,10 @@ export class Forwarder implements Asker<Underway> {
       }
       this.remove(change);
       if (method === METHOD_BUSY || method === METHOD_ANSWERED) this.declined(change);
-      else this.giveUp(change);
+      else if (textOf(payload) === UNKNOWN_COMMAND) {
+        change.isOver = true;
+        change.task.failed('unknown-command');
+      } else this.giveUp(change);
     } else if (outcome.kind === 'unsent') {
       this.remove(change);
       this.declined(change);

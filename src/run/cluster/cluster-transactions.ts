@@ -426,6 +426,7 @@ class OpTask implements RowTask, ForwardTask {
   }
 
   failed(reason: ForwardFailure): void {
-    this.ended({ kind: reason });
+    // An operation on a row names no command.
+    this.ended({ kind: reason === 'unknown-command' ? 'uncertain' : reason });
   }
 }

@@ -18,6 +18,7 @@
  */
 
 import { pooledCopy, utf8 } from '../../bytes.ts';
+import { UNKNOWN_COMMAND } from '../../repl/coordinator/forward.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -52,8 +53,6 @@ const MAX_FREE_RUNS = 1024;
 
 /** Runs with room for more words than this are not kept. */
 const MAX_KEPT_WORDS = 64;
-
-const UNKNOWN_COMMAND = 'a command that this node does not know';
 
 export interface ForwardServerOptions {
   readonly handler: RowHandler;

@@ -96,14 +96,16 @@ export class ForwardedReads {
     for (;;) {
       const target = forwarder.coordinatorOf(slotOfRow(row));
       if (target === self) return undefined;
-      const outcome = await new Promise<ReturnType<typeof outcomeOf> | undefined>((resolve) => {
-        const task = {
-          answered: (bytes: Uint8Array, start: number, end: number) => resolve(outcomeOf(bytes, start, end)),
-          runHere: () => resolve(undefined),
-          failed: (kind: ForwardFailure) => resolve({ kind }),
-        };
-        forwarder.forward(target, row, payload, task, deadlineMs);
-      });
+      const outcome = await new Promise<ReturnType<typeof outcomeOf> | { kind: ForwardFailure } | undefined>(
+        (resolve) => {
+          const task = {
+            answered: (bytes: Uint8Array, start: number, end: number) => resolve(outcomeOf(bytes, start, end)),
+            runHere: () => resolve(undefined),
+            failed: (kind: ForwardFailure) => resolve({ kind }),
+          };
+          forwarder.forward(target, row, payload, task, deadlineMs);
+        },
+      );
       if (outcome === undefined) return undefined;
       if (outcome.kind === 'done') {
         if (isAlone) client.cluster.noteRead(row, outcome.version, takesAnyCopy);
