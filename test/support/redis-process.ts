@@ -11,7 +11,7 @@ export function redisServerVersion(): string | undefined {
 }
 
 /** What tests say when there is no redis-server. */
-export const REDIS_MISSING =
+const REDIS_MISSING =
   'redis-server 7 is not installed: the compatibility tests compare with it (Debian: apt-get install redis-server)';
 
 /** Starts redis-server without snapshots on disk. Throws `REDIS_MISSING` when it is not installed. */

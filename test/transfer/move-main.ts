@@ -41,7 +41,7 @@ const COUNTERS = 5_000;
 class Application {
   /** What each counter must be, by the replies. */
   readonly acknowledged = new Map<string, number>();
-  /** The longest time between two replies, while it was watched. */
+  /** The longest time between two acknowledgements, while it was watched. */
   longestMs = 0;
   writes = 0;
   refused = 0;
@@ -90,9 +90,11 @@ class Application {
             this.writes++;
           }
         }
-        const nowMs = performance.now();
-        if (this.lastMs > 0) this.longestMs = Math.max(this.longestMs, nowMs - this.lastMs);
-        this.lastMs = nowMs;
+        if (replies.some((reply) => !(reply instanceof RespError))) {
+          const nowMs = performance.now();
+          if (this.lastMs > 0) this.longestMs = Math.max(this.longestMs, nowMs - this.lastMs);
+          this.lastMs = nowMs;
+        }
       } catch {
         this.client = undefined;
       }
@@ -181,7 +183,7 @@ try {
     `${writes} writes acknowledged, ${missing} of ${application.acknowledged.size} counters behind; ${refused} refused`,
   );
   console.log(
-    `pause for the change: ${pauseMs.toFixed(0)} ms; longest time between two replies: ${longestMs.toFixed(0)} ms`,
+    `pause for the change: ${pauseMs.toFixed(0)} ms; longest time between two acknowledgements: ${longestMs.toFixed(0)} ms`,
   );
   isRight = code === 0 && missing === 0;
 } finally {
