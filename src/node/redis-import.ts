@@ -6,18 +6,14 @@
  * append-only file   ─► commands ─► node in a scratch directory ─► rows ─►
  * ```
  *
- * The commands of an append-only file were run long ago, so their node lives at the time when it was begun: otherwise a
- * key that has expired since would be gone before the commands that changed it. If all of it goes into a new directory,
- * that node's data is the result.
+ * As in Redis, nothing expires while an append-only file is replayed: a later command may renew a deadline that has
+ * passed by now. If the whole file goes into a new directory, the data of the replaying node is the result.
  */
 
 import { localSink } from '../transfer/local-sink.ts';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { latin1 } from '../bytes.ts';
-import { type Clock, type Env, removeTree } from '../env.ts';
-import { RdbFileReader } from '../rdb/file-reader.ts';
-import { FileWindow } from '../rdb/file-window.ts';
+import { removeTree } from '../env.ts';
 import { COMMON } from '../rdb/format.ts';
 import { WritePace } from '../run/write-pace.ts';
 import { EVERYTHING, FileImport, isWanted, type RowFilter } from '../transfer/file-import.ts';
@@ -28,7 +24,7 @@ import type { RemoteServer } from '../transfer/remote-server.ts';
 import { RowCommands } from '../transfer/row-commands.ts';
 import { rowsOf } from '../transfer/row-parts.ts';
 import type { RowCounts, RowOptions, RowSink } from '../transfer/row-sink.ts';
-import { readStart, type Source } from '../transfer/source-files.ts';
+import type { Source } from '../transfer/source-files.ts';
 import { beginFolder, finishFolder, type FolderParts, openFolder, stateOfFolder } from './folder-node.ts';
 import type { Node } from './node.ts';
 
@@ -48,9 +44,6 @@ export interface Imported {
   readonly refused: number;
 }
 
-/** What a start of the RDB file says of itself is within the first bytes. */
-const ABOUT_BYTES = 4096;
-
 /** Into a directory without a running server. Rejects with an error for the operator. */
 export async function importIntoFolder(
   parts: FolderParts,
@@ -68,16 +61,13 @@ export async function importIntoFolder(
   }
   const scratch = beginFolder(disk, directory);
   const isWhole = request.source.isAppendOnly && request.filter === EVERYTHING;
-  const clock = isWhole ? new FileClock(parts.env, request.source) : undefined;
-  const env = clock === undefined ? parts.env : { ...parts.env, clock };
-  const node = await openFolder({ ...parts, env }, scratch);
+  const node = await openFolder(parts, scratch);
   let imported: Imported;
   try {
     const run = new Import(parts, request);
-    imported =
-      clock !== undefined
-        ? await run.whole(node, clock)
-        : await run.into(localSink(node, request, { format: () => COMMON, isNew: true }));
+    imported = isWhole
+      ? await run.whole(node)
+      : await run.into(localSink(node, request, { format: () => COMMON, isNew: true }));
   } finally {
     await node.close();
   }
@@ -117,11 +107,12 @@ class Import {
   }
 
   /** Runs all of an append-only file on this node. */
-  async whole(node: Node, clock: FileClock): Promise<Imported> {
-    const sink = localSink(node, this.request, { format: () => COMMON, isNew: true });
+  async whole(node: Node): Promise<Imported> {
+    node.server.following.setHere(true);
+    const sink = localSink(node, { ...this.request, isOfSource: true }, { format: () => this.format, isNew: true });
     const stream = new LocalStream(node.server, node.dispatcher);
     stream.client.isSource = true;
-    const imported = await this.read(sink, EVERYTHING, { stream, clock });
+    const imported = await this.read(sink, EVERYTHING, stream);
     // What matters is what the commands have left.
     const { counts } = sink;
     counts.written = 0;
@@ -134,11 +125,7 @@ class Import {
     return imported;
   }
 
-  private async read(
-    sink: RowSink,
-    filter: RowFilter,
-    commands?: { readonly stream: LocalStream; readonly clock: FileClock },
-  ): Promise<Imported> {
+  private async read(sink: RowSink, filter: RowFilter, commands?: LocalStream): Promise<Imported> {
     const { source, say, everyMs, tell } = this.request;
     const { disk, clock } = this.parts.env;
     const totalBytes = source.files.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -149,9 +136,7 @@ class Import {
       filter,
       tell,
       advance: (bytes) => progress.advance(bytes),
-      ...(commands === undefined
-        ? {}
-        : { commands: commands.stream, reached: (wallMs: number) => commands.clock.reached(wallMs) }),
+      ...(commands === undefined ? {} : { commands }),
     });
     this.reading = reading;
     await reading.run(source);
@@ -163,10 +148,9 @@ class Import {
     const { env } = this.parts;
     const { request } = this;
     const scratch = join(tmpdir(), `kvorum-import-${Buffer.from(env.random.bytes(6)).toString('hex')}`);
-    const clock = new FileClock(env, request.source);
-    const node = await openFolder({ ...this.parts, env: { ...env, clock } }, scratch);
+    const node = await openFolder(this.parts, scratch);
     try {
-      const read = await this.whole(node, clock);
+      const read = await this.whole(node);
       request.say(`${request.source.path} is read; its keys are being written`);
       const startUs = env.clock.monotonicUs();
       if (request.filter === EVERYTHING) {
@@ -178,6 +162,7 @@ class Import {
         await sink.release();
       });
       await sink.drain();
+      sink.counts.leftOut += read.counts.leftOut;
       const seconds = read.seconds + (env.clock.monotonicUs() - startUs) / 1_000_000;
       return { ...read, seconds, counts: sink.counts };
     } finally {
@@ -185,41 +170,4 @@ class Import {
       removeTree(env.disk, scratch);
     }
   }
-}
-
-/** A clock that shows the time of an append-only file: when it was begun, and then when its commands were run. */
-class FileClock implements Clock {
-  private readonly clock: Clock;
-  private readMs: number;
-
-  constructor(env: Env, source: Source) {
-    this.clock = env.clock;
-    this.readMs = beginOf(env, source);
-  }
-
-  wallMs(): number {
-    return this.readMs;
-  }
-
-  monotonicUs(): number {
-    return this.clock.monotonicUs();
-  }
-
-  reached(wallMs: number): void {
-    if (wallMs > this.readMs) this.readMs = Math.min(wallMs, this.clock.wallMs());
-  }
-}
-
-function beginOf({ disk }: Env, { files }: Source): number {
-  const [first] = files;
-  if (first?.kind !== 'rdb') return 1;
-  const window = new FileWindow(ABOUT_BYTES);
-  const start = readStart(disk, first.path, ABOUT_BYTES);
-  window.room().set(start);
-  window.filled(start.length);
-  const reader = new RdbFileReader(window);
-  for (let item = reader.next(); item?.kind === 'about'; item = reader.next()) {
-    if (item.name === 'ctime') return Number(latin1(item.value)) * 1000;
-  }
-  return 1;
 }

@@ -168,7 +168,7 @@ function sizeOf(disk: Disk, path: string): number {
   }
 }
 
-export function readStart(disk: Disk, path: string, length: number): Uint8Array {
+function readStart(disk: Disk, path: string, length: number): Uint8Array {
   const file = disk.open(path, 'read');
   try {
     const bytes = new Uint8Array(length);

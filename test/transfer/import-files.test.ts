@@ -155,3 +155,18 @@ void test('the latest deadline that Redis can have is kept', async () => {
   assert.deepEqual(await load({ 'dump.rdb': rdb(`\xfc${'\xff'.repeat(7)}\x7f`, string('a')) }), whole('a'));
   assert.ok(Number(await client.call('TTL', 'a')) > 1e9);
 });
+
+void test('nothing expires while an append-only file is replayed, and relative deadlines count from now', async () => {
+  const base = rdb(`\xfa${text('ctime')}${text('1700000000')}`, `\xfc\x01${'\0'.repeat(7)}`, string('base'));
+  const changes = [
+    '#TS:1700000000\r\n',
+    commands('PERSIST base', 'SET renewed v PXAT 1000', 'PERSIST renewed', 'SET gone 1 PXAT 1000', 'INCR gone'),
+    commands('HSET hash f v', 'HPEXPIREAT hash 1000 FIELDS 1 f', 'HPERSIST hash FIELDS 1 f', 'SETEX relative 9000 v'),
+  ];
+  assert.deepEqual(await load({ 'x.aof': base + changes.join('') }), whole('base', 'hash', 'relative', 'renewed'));
+});
+
+void test('what an append-only file loses on its way into a server is counted', async () => {
+  const { keys, problems } = await load({ 'x.aof': `${commands('SET a v')}*3\r\n$3\r\nSET` });
+  assert.deepEqual([keys, problems], [['a'], 1]);
+});
