@@ -25,9 +25,6 @@ const EXPECTED = [CommandError, AssertionError, EngineError, DiskError, DamagedE
 /** Heap that a handler needs for each argument before it takes a step that the guard sees. */
 const ARGUMENT_BYTES = 200;
 
-/** Requests with fewer arguments need too little heap to measure it. */
-const MANY_ARGUMENTS = 10_000;
-
 /** The error of a whole command, EXEC or script that was abandoned. */
 export class HandlerFault extends CommandError {}
 
@@ -64,7 +61,7 @@ export function isFaultText(message: string): boolean {
 
 /** Throws `OutOfMemory` if the heap has no room for a handler with these arguments. */
 export function checkArguments({ count }: Args): void {
-  if (count >= MANY_ARGUMENTS) heapGuard.check(count * ARGUMENT_BYTES);
+  heapGuard.reserve(count * ARGUMENT_BYTES);
 }
 
 /**

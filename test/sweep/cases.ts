@@ -42,6 +42,7 @@ export const WORDS: Readonly<Record<string, string>> = {
   sort: 'table.sort(ARGV) return #ARGV',
   nest: 'local t = {} for i = 1, #ARGV do t = {t} end return t',
   cycle: 'local t = {} t[1] = t return t',
+  hoard: "for i = 1, 1e9 do pcall(redis.call, 'ZADD', KEYS[1], i, i) end",
   recurse: 'local function f(n) if n == 0 then return 0 end return 1 + f(n - 1) end return f(#ARGV)',
 };
 

@@ -49,10 +49,10 @@ void test('more arguments than fit on the stack', async () => {
 });
 
 void test('requests that outgrow a small heap are refused', async () => {
-  const sweep = new Sweep({ nodes: 1, size: 200_000, timeoutMs: 120_000, nodeFlags: ['--max-old-space-size=128'] });
+  const sweep = new Sweep({ nodes: 1, size: 200_000, timeoutMs: 120_000, nodeFlags: ['--max-old-space-size=96'] });
   try {
-    for (const text of ['MULTI ; {SET k# v ;} EXEC', 'MSET {k# v}', 'WATCH {k#}']) {
-      assert.match((await sweep.run(text)).detail, /^OOM /, text);
+    for (const text of ['MULTI ; {SET k# v ;} EXEC', 'MSET {k# v}', 'WATCH {k#}', 'EVAL @hoard 1 new']) {
+      assert.match((await sweep.run(text)).detail, /^OOM |not enough memory/, text);
     }
   } finally {
     await sweep.stop();

@@ -15,9 +15,8 @@ import type { Sliced } from '../sliced.ts';
 /** Elements of one reply: negative counts may ask for any number. */
 const PICKED_MAX = 10_000_000;
 
-/** Heap for an element of the reply, which is built in one step. Fewer than `MANY_PICKS` are not worth a measurement. */
+/** Heap for an element of the reply, which is built in one step. */
 const PICKED_BYTES = 200;
-const MANY_PICKS = 10_000;
 
 /** From this count on the reply is made in slices. */
 const SLICED_PICKS = 100;
@@ -40,7 +39,7 @@ export function* pickMany(from: Walkable, count: number, { random }: Context): S
   if (count >= 0) return yield* pickDifferent(from, count, random);
   if (-count > PICKED_MAX) throw new CommandError(`ERR at most ${PICKED_MAX} elements are returned at once`);
   const picked = yield* pickRepeated(from, -count, random);
-  if (picked.length >= MANY_PICKS) heapGuard.check(picked.length * PICKED_BYTES);
+  heapGuard.reserve(picked.length * PICKED_BYTES);
   return picked;
 }
 

@@ -6,6 +6,7 @@
 import { compareBytes, copyOf, EMPTY, latin1 } from '../../bytes.ts';
 import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
 import { type RowType, rowType } from '../../repl/rows/head.ts';
+import { heapGuard } from '../../repl/rows/heap-guard.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import type { View } from '../../repl/rows/view.ts';
 import type { Row } from '../../repl/rows/row.ts';
@@ -317,11 +318,15 @@ function cut<T>(elements: readonly T[], { skip, count }: SortOptions): readonly 
   return elements.slice(start, count < 0 ? undefined : start + count);
 }
 
+/** Heap for the value of one GET pattern for one element. */
+const LOOK_UP_BYTES = 200;
+
 function pointedTo(
   view: View,
   elements: readonly Uint8Array[],
   patterns: readonly SortPattern[],
 ): (Uint8Array | undefined)[] {
+  heapGuard.reserve(elements.length * patterns.length * LOOK_UP_BYTES);
   const pairs = elements.flatMap((element) => patterns.map((pattern) => ({ element, pattern })));
   return allOf(pairs, ({ element, pattern }) => lookUpPattern(view, pattern, element));
 }

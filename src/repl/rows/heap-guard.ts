@@ -23,6 +23,9 @@ export interface HeapGauge {
 /** Steps between two measurements, which take about 10 µs each. A step allocates a few hundred bytes. */
 const CHECK_STEPS = 8192;
 
+/** A smaller allocation is not worth a measurement. */
+const UNCHECKED_BYTES = 2_000_000;
+
 /** V8's limit includes the young generation, which cannot hold data for long. */
 const YOUNG_BYTES = 48 * 2 ** 20;
 
@@ -58,12 +61,17 @@ class HeapGuard {
     if (this.isOn && (this.steps += count) >= CHECK_STEPS) this.check();
   }
 
+  /** To be called before this much is allocated in one step. Throws `OutOfMemory`. */
+  reserve(bytes: number): void {
+    if (bytes >= UNCHECKED_BYTES) this.check(bytes);
+  }
+
   /** Throws `OutOfMemory` unless the heap has room for this many more bytes. */
   check(moreBytes = 0): void {
     this.steps = 0;
     const { gauge } = this;
     if (gauge === undefined) return;
-    const heapBytes = Math.max(gauge.heapLimitBytes - YOUNG_BYTES, gauge.heapLimitBytes / 2);
+    const heapBytes = usableHeapBytes(gauge.heapLimitBytes);
     if (gauge.memory().heapBytes + moreBytes <= heapBytes * COLLECT_SHARE) return;
     if (moreBytes < heapBytes * MAX_SHARE) gauge.collect();
     if (gauge.memory().heapBytes + moreBytes <= heapBytes * MAX_SHARE) return;
@@ -72,6 +80,10 @@ class HeapGuard {
 }
 
 export const heapGuard = new HeapGuard();
+
+export function usableHeapBytes(heapLimitBytes: number): number {
+  return Math.max(heapLimitBytes - YOUNG_BYTES, heapLimitBytes / 2);
+}
 
 export function mebibytes(bytes: number): string {
   return `${Math.round(bytes / 2 ** 20)} MiB`;

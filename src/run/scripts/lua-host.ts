@@ -24,6 +24,7 @@ import { createGlobals } from '../../lua/globals.ts';
 import { plainText } from '../../lua/lib-base.ts';
 import { run } from '../../lua/run-state.ts';
 import { first, type LuaFunction, LuaTable, type LuaValue, type Results } from '../../lua/values.ts';
+import { heapGuard, OutOfMemory } from '../../repl/rows/heap-guard.ts';
 import { Miss } from '../../repl/rows/miss.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
@@ -33,6 +34,9 @@ import { DeepCall, LuaRunState, placeOf } from './lua-run.ts';
 import { errorText, replyOf } from './lua-values.ts';
 import { SCRIPT_LIMIT_EXCEEDED, ScriptWatch, type WatchOptions } from './lua-watch.ts';
 import { WordWriter } from './lua-words.ts';
+
+/** Heap that compiling takes for each byte of source. */
+const COMPILE_BYTES = 60;
 
 export { type LibraryFunction, SCRIPT_FLAGS } from './lua-register.ts';
 
@@ -164,9 +168,11 @@ export class LuaHost {
   private chunkOf(body: Uint8Array, isLibrary: boolean, failure: string): Chunk {
     const name = isLibrary ? LIBRARY_CHUNK : SCRIPT_CHUNK;
     try {
+      heapGuard.reserve(body.length * COMPILE_BYTES);
       return new Chunk(latin1(body), { name, globals: this.globals, isLibrary });
     } catch (thrown) {
-      if (!(thrown instanceof LuaSyntaxError)) throw thrown;
+      if (thrown instanceof RangeError) throw new CommandError(`${failure}: the script is too complex`);
+      if (!(thrown instanceof LuaSyntaxError || thrown instanceof OutOfMemory)) throw thrown;
       throw new CommandError(`${failure}: ${thrown.message}`);
     }
   }

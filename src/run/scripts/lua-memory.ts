@@ -6,6 +6,7 @@
  * Only `RangeError`s are thrown; scripts may catch them.
  */
 
+import { usableHeapBytes } from '../../repl/rows/heap-guard.ts';
 import { type Machine, NO_MACHINE } from '../machine.ts';
 
 /** Bytes counted between two measurements, which take some 10 µs each. */
@@ -13,6 +14,9 @@ const LOOK_BYTES = 64 << 20;
 
 /** What a run may hold, if the JavaScript heap is at least twice as large. */
 const MOST_BYTES = 1 << 30;
+
+/** In a small heap, half of the limit would be most of what can hold data for long. */
+const MAX_USABLE_SHARE = 0.6;
 
 /** Share of the limit allowed after a collection; with more the next collection would be due at once. */
 const MOST_AFTER_COLLECTION = 0.75;
@@ -53,7 +57,11 @@ export class LuaMemory {
     const { gauge, made } = this;
     this.made = 0;
     if (!this.isActive) return;
-    const most = Math.min(MOST_BYTES, gauge.heapLimitBytes / 2);
+    const most = Math.min(
+      MOST_BYTES,
+      gauge.heapLimitBytes / 2,
+      usableHeapBytes(gauge.heapLimitBytes) * MAX_USABLE_SHARE,
+    );
     const used = usedBytes(gauge);
     this.before ??= used - made;
     // What was counted last may not be allocated yet.

@@ -12,6 +12,7 @@ import { Fatal, FormChange, LuaError } from '../../lua/errors.ts';
 import { placeText } from '../../lua/sites.ts';
 import { run, type Watch } from '../../lua/run-state.ts';
 import { CommandError } from '../../commands/errors.ts';
+import { heapGuard } from '../../repl/rows/heap-guard.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */
@@ -53,6 +54,8 @@ export class ScriptWatch implements Watch {
   private dueUs = 0;
   /** When it is ended where it cannot pause. */
   private endUs = 0;
+  /** The script has got an error for lack of memory, which it may have caught. */
+  private wasRefused = false;
   private measuredUs = 0;
   private startUs = 0;
   /** The processor's time after BRIEF_US; undefined: it was shorter so far. */
@@ -70,6 +73,7 @@ export class ScriptWatch implements Watch {
     this.isPausable = false;
     this.mayRest = mayRest;
     this.cpuUs = undefined;
+    this.wasRefused = false;
     this.memory.begin(options.machine, options.maxStringBytes());
     this.measuredUs = this.startUs = nowUs;
     this.endUs = limitMs > 0 ? nowUs + limitMs * 1000 : Number.POSITIVE_INFINITY;
@@ -145,7 +149,18 @@ export class ScriptWatch implements Watch {
       check();
     } catch (thrown) {
       if (!(thrown instanceof RangeError)) throw thrown;
+      if (this.wasRefused) endIfHeapIsFull();
+      this.wasRefused = true;
       throw new LuaError(placeText(run.site) + thrown.message, run.site);
     }
+  }
+}
+
+/** A script that catches its memory errors and keeps allocating is ended, whatever it catches. */
+function endIfHeapIsFull(): void {
+  try {
+    heapGuard.check();
+  } catch (thrown) {
+    throw new Fatal(thrown);
   }
 }
