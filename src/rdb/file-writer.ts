@@ -7,6 +7,7 @@
 import { Crc64 } from './crc64.ts';
 import { COMMON, type Format, magicOf } from './format.ts';
 import { FUNCTION_OPCODE } from './payload.ts';
+import { keepsProducers } from './stream.ts';
 import { canHold, formatOfValue, type RdbValue, writeValue } from './value.ts';
 import { RdbWriter } from './writer.ts';
 
@@ -41,7 +42,10 @@ export class RdbFileWriter {
     this.out.u8(FUNCTION_OPCODE).string(code);
   }
 
-  /** False: the format has no room for the deadlines of the fields, which are left out. Requires: no foreign value. */
+  /**
+   * Returns false if the format has no room for a hash's deadlines of fields or a stream's producers, which are left out.
+   * Requires: no foreign value.
+   */
   row(database: number, key: Uint8Array, expiresAtMs: number, value: RdbValue): boolean {
     const { out } = this;
     if (database !== this.database) out.u8(SELECT).length(database);
@@ -57,7 +61,7 @@ export class RdbFileWriter {
       .u8(bytes[0] as number)
       .string(key)
       .raw(bytes.subarray(1));
-    return canHold(this.format, value);
+    return value.kind === 'stream' ? keepsProducers(value.stream, this.format) : canHold(this.format, value);
   }
 
   /** What was written since the last call. */

@@ -139,6 +139,11 @@ export function formatOfStream({ groups, idempotency }: StreamImage): Format {
   return idempotency === undefined ? COMMON : REDIS_IDEMPOTENT;
 }
 
+/** Returns false if the format has no room for the stream's messages of idempotent producers. */
+export function keepsProducers(stream: StreamImage, format: Format): boolean {
+  return (stream.idempotency?.producers.length ?? 0) === 0 || formOf(stream, format) >= streamForm.IDEMPOTENT;
+}
+
 function formOf(stream: StreamImage, { dialect, version }: Format): number {
   const known = dialect === 'redis' ? Math.min(version, formatOfStream(stream).version) : COMMON.version;
   if (known >= REDIS_NACKED.version) return streamForm.RELEASED;

@@ -67,7 +67,8 @@ export async function exportRows(
         keys++;
         if (!writer.row(row.database, row.key, row.expiresAtMs, row.value)) {
           notWhole++;
-          tell(`${rowName(row)}: the deadlines of its fields are left out, since that server has none`);
+          const lost = row.value.kind === 'stream' ? 'its idempotent producers' : 'the deadlines of its fields';
+          tell(`${rowName(row)}: ${lost} are left out, since that server has none`);
         }
         return writer.waiting < CHUNK_BYTES ? undefined : write(writer.take());
       });

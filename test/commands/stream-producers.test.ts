@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { streamCommands } from '../../src/commands/streams/stream.ts';
+import { RdbFileWriter } from '../../src/rdb/file-writer.ts';
 import { formatFor } from '../../src/rdb/format.ts';
 import { dumpValue, payloadFormat, restoreValue } from '../../src/rdb/payload.ts';
 import { must } from '../../src/assert.ts';
@@ -82,7 +83,14 @@ test('DUMP and RESTORE keep producers and released entries, and older formats ke
     /"2-1".*"9223372036854775807"/,
   );
 
-  await runner.run('RESTORE', 'old', 0, dumpValue(must(restoreValue(payload), 'a value'), formatFor('redis', '7.0')));
+  const value = must(restoreValue(payload), 'a value');
+  for (const [format, isWhole] of [
+    [undefined, true],
+    [formatFor('redis', '8.0'), false],
+  ] as const) {
+    assert.equal(new RdbFileWriter(format, new Map()).row(0, Buffer.from('s'), 0, value), isWhole);
+  }
+  await runner.run('RESTORE', 'old', 0, dumpValue(value, formatFor('redis', '7.0')));
   assert.deepEqual(await runner.line('XPENDING old g'), [2, '1-1', '2-1', [['', '2']]]);
 });
 
