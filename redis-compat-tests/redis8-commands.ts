@@ -7,7 +7,8 @@ const HOUR_MS = 3_600_000;
 /** A stream that begins here gives the same ids to XADD * on every server. */
 const FUTURE_MS = 9_000_000_000_000;
 
-const DESCRIBED = `increx xnack xcfgset xidmprecord xadd xtrim xreadgroup xdelex xackdel msetex hexpire httl hexpiretime
+const DESCRIBED =
+  `increx xnack xcfgset xidmprecord xadd xtrim xreadgroup xdelex xackdel msetex zunion zinterstore hexpire httl hexpiretime
 hpersist hgetdel hgetex hsetex client|setinfo waitaof cluster|myshardid`.split(/\s/);
 
 const FIXED = `
@@ -84,6 +85,16 @@ MULTI
 EXEC
 XADD s IDMPAUTO p * c d a b
 XREAD CLAIM 1 STREAMS s 0
+XDELEX none IDS 1 x
+XDELEX n IDS 0 x
+XACKDEL s none IDS 1 x
+XDELEX s IDS 1 8-8 IDS 2 8-8 9-9
+ZADD y 1 a inf b
+ZADD z 5 a 7 c
+SADD t a c
+ZUNION 3 y z t WEIGHTS 2 3 0.5 AGGREGATE COUNT WITHSCORES
+ZINTERSTORE z 3 y z t AGGREGATE COUNT
+ZSCORE z a
 WAITAOF 2 0 0
 WAITAOF x 0 0
 WAITAOF 0 -1 0

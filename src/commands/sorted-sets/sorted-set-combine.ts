@@ -42,7 +42,7 @@ import { scoreAt } from './sorted-set-words.ts';
 import { stores } from '../events.ts';
 
 type Operation = 'union' | 'inter' | 'diff';
-type Aggregate = 'SUM' | 'MIN' | 'MAX';
+type Aggregate = 'SUM' | 'MIN' | 'MAX' | 'COUNT';
 
 /** Members encoded into a long reply in one slice: about a millisecond. */
 const WRITTEN_BETWEEN_RESTS = 3000;
@@ -74,7 +74,7 @@ export const sortedSetCombineCommands: readonly Command[] = [
 
 /** The rows of the table for the form that returns the result and the one that stores it. */
 function both(operation: Operation, what: string, complexity: string, storeSince: string): readonly Command[] {
-  const weights = operation === 'diff' ? '' : ' [WEIGHTS weight:i...] [AGGREGATE (SUM|MIN|MAX)]';
+  const weights = operation === 'diff' ? '' : ' [WEIGHTS weight:i...] [AGGREGATE (SUM|MIN|MAX|COUNT)]';
   return [
     sortedSetCommand({
       name: `z${operation}`,
@@ -173,7 +173,7 @@ function sourceAt(view: View, args: Args, i: number, inOneTurn: boolean): Source
 
 function aggregateAt(args: Args, i: number): Aggregate {
   const name = optionName(args, i);
-  if (name !== 'SUM' && name !== 'MIN' && name !== 'MAX') throw syntaxError();
+  if (name !== 'SUM' && name !== 'MIN' && name !== 'MAX' && name !== 'COUNT') throw syntaxError();
   return name;
 }
 
@@ -289,7 +289,7 @@ function* combineSliced(request: Request, operation: Operation): Sliced<Scored[]
 function total(sources: readonly Source[], aggregate: Aggregate, scores: readonly number[]): number {
   let score = 0;
   scores.forEach((each, i) => {
-    const weighted = weigh(sources[i] as Source, each);
+    const weighted = weigh(aggregate, sources[i] as Source, each);
     score = i === 0 ? weighted : aggregated(aggregate, score, weighted);
   });
   return score;
@@ -348,7 +348,7 @@ function* unionOfMany(walks: readonly UnitedWalk[], aggregate: Aggregate): Slice
     yield* eachStepSliced(steps, (key, value) => {
       const name = latin1(key);
       const known = byKey.get(name);
-      const weighed = weigh(source, scoreIn(source, value));
+      const weighed = weigh(aggregate, source, scoreIn(source, value));
       const score = known === undefined ? weighed : aggregated(aggregate, known.score, weighed);
       byKey.set(name, { member: known?.member ?? memberCopy(key), score });
     });
@@ -375,7 +375,7 @@ function takeLeast(walks: readonly UnitedWalk[], aggregate: Aggregate): Scored |
   for (const walk of walks) {
     const { source, steps } = walk;
     if (!walk.ahead || compareBytes(steps.key, least) !== 0) continue;
-    const weighed = weigh(source, scoreIn(source, steps.value));
+    const weighed = weigh(aggregate, source, scoreIn(source, steps.value));
     score = score === undefined ? weighed : aggregated(aggregate, score, weighed);
     walk.ahead = false;
   }
@@ -435,8 +435,9 @@ function scoreIn({ isSet }: Source, value: Uint8Array): number {
   return isSet ? 1 : scoreOf(value);
 }
 
-function weigh({ weight }: Source, score: number): number {
-  const weighted = weight * score;
+/** COUNT (Redis 8.8) adds up the weights, whatever the scores are. */
+function weigh(aggregate: Aggregate, { weight }: Source, score: number): number {
+  const weighted = aggregate === 'COUNT' ? weight : weight * score;
   return Number.isNaN(weighted) ? 0 : weighted;
 }
 

@@ -62,33 +62,35 @@ export function policyOf(name: string): DeletionPolicy | undefined {
 
 interface Deletion {
   readonly policy: DeletionPolicy;
-  readonly ids: readonly StreamId[];
+  /** Indexes of the words with the ids, which Redis parses only if the stream and the group exist. */
+  readonly places: readonly number[];
 }
 
 /** Parses the words from `from` on: a policy, and IDS with a number, in any order. */
 function deletionOf(args: Args, from: number): Deletion {
   let policy: DeletionPolicy | undefined;
-  let ids: StreamId[] | undefined;
+  let places: number[] | undefined;
   for (let i = from; i < args.count; i++) {
     const name = optionName(args, i);
     const named = policyOf(name);
     if (named !== undefined && policy === undefined) policy = named;
-    else if (name === 'IDS' && ids === undefined && i + 1 < args.count) {
+    else if (name === 'IDS' && i + 1 < args.count) {
       const count = parseSafeInteger(args.bytes, args.starts[i + 1] as number, args.ends[i + 1] as number);
       if (!(count >= 1)) throw new CommandError(BAD_COUNT);
       if (i + 2 + count > args.count) throw new CommandError(OTHER_COUNT);
-      ids = Array.from({ length: count }, (_, n) => idAt(args, i + 2 + n));
+      places = Array.from({ length: count }, (_, n) => i + 2 + n);
       i += 1 + count;
     } else throw syntaxError();
   }
-  if (ids === undefined) throw syntaxError();
-  return { policy: policy ?? 'KEEPREF', ids };
+  if (places === undefined) throw syntaxError();
+  return { policy: policy ?? 'KEEPREF', places };
 }
 
 function deleteEntries(view: View, args: Args): Reply {
-  const { policy, ids } = deletionOf(args, 2);
   const stream = streamAt(view, args);
-  if (stream === undefined) return ids.map(() => NOTHING);
+  const { policy, places } = deletionOf(args, 2);
+  if (stream === undefined) return places.map(() => NOTHING);
+  const ids = places.map((i) => idAt(args, i));
   const groups = policy === 'KEEPREF' ? [] : Group.all(stream);
   const replies = ids.map((id) => deleteOne(stream, groups, id, policy));
   for (const group of groups) group.saveReleases();
@@ -102,11 +104,12 @@ function deleteOne(stream: Stream, groups: readonly Group[], id: StreamId, polic
 }
 
 function acknowledgeAndDelete(view: View, args: Args): Reply {
-  const { policy, ids } = deletionOf(args, 3);
   const stream = streamAt(view, args);
+  const { policy, places } = deletionOf(args, 3);
   const groups = stream === undefined ? [] : Group.all(stream);
   const own = groups.find(({ name }) => compareBytes(name, args.at(2)) === 0);
-  if (stream === undefined || own === undefined) return ids.map(() => NOTHING);
+  if (stream === undefined || own === undefined) return places.map(() => NOTHING);
+  const ids = places.map((i) => idAt(args, i));
   const replies = ids.map((id) => {
     const pending = own.pendingAt(id);
     if (pending === undefined) return NOTHING;
