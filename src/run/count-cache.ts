@@ -8,11 +8,13 @@
 import { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import { CACHE_COUNT, cacheCount } from '../commands/strings/hyperloglog.ts';
-import { monotonicMs, sleep } from '../env.ts';
+import { type Env, monotonicMs, sleep } from '../env.ts';
+import type { Keyspace } from '../repl/rows/keyspace.ts';
 import { Miss } from '../repl/rows/miss.ts';
-import type { Client } from './client.ts';
+import type { Client, DataServer } from './client.ts';
+import type { SharedRows } from './cluster/shared-rows.ts';
 import { standInFor } from './no-connection.ts';
-import type { Server } from './server-state.ts';
+import type { Pause } from './pause.ts';
 
 /** Writing 12 kB costs more than counting again, so a node does it only so often. */
 const MAX_WRITES_PER_SECOND = 100;
@@ -20,12 +22,21 @@ const MAX_WRITES_PER_SECOND = 100;
 /** The client's next command waits for the write, but no longer than this. */
 const MAX_DELAY_MS = 50;
 
+/** What it needs of the server. */
+interface CountingServer extends DataServer {
+  readonly env: Env;
+  readonly keyspace: Keyspace;
+  readonly rows: SharedRows | undefined;
+  readonly pause: Pick<Pause, 'mode'>;
+  readonly busy: { readonly isOn: boolean };
+}
+
 export class CountCache {
-  private readonly server: Server;
+  private readonly server: CountingServer;
   private secondEndsMs = 0;
   private writes = 0;
 
-  constructor(server: Server) {
+  constructor(server: CountingServer) {
     this.server = server;
   }
 
