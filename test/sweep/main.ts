@@ -14,6 +14,8 @@ if a server ends. Errors that name a limit or a timeout are shown as refused.
   --match REGEX  only these cases
   --multi        run the cases within MULTI and EXEC
   --heap MIB     the heap of each server
+  --set 'NAME VALUE'
+                 a directive for each server, such as a longer request-timeout on a busy machine; may be repeated
   --timeout S    for each case (120)
 `;
 
@@ -25,6 +27,7 @@ const { values } = commandLine(
       size: { type: 'string', default: '200000' },
       match: { type: 'string', default: '' },
       multi: { type: 'boolean', default: false },
+      set: { type: 'string', multiple: true, default: [] },
       heap: { type: 'string' },
       timeout: { type: 'string', default: '120' },
     },
@@ -42,6 +45,7 @@ for (const nodes of values.nodes === undefined ? [1, 3] : [Number(values.nodes)]
     nodes,
     size: Number(values.size),
     timeoutMs: Number(values.timeout) * 1000,
+    flags: values.set.flatMap((directive) => `--${directive}`.split(' ')),
     inMulti: values.multi,
     nodeFlags: values.heap === undefined ? [] : [`--max-old-space-size=${values.heap}`],
   });

@@ -19,6 +19,8 @@ export interface SweepOptions {
   /** Runs each case within MULTI and EXEC, where no command is sliced. */
   readonly inMulti?: boolean;
   readonly nodeFlags?: readonly string[];
+  /** For each server. */
+  readonly flags?: readonly string[];
 }
 
 export interface Outcome {
@@ -113,8 +115,8 @@ export class Sweep {
   }
 
   private async start(): Promise<void> {
-    const { nodes, nodeFlags = [] } = this.options;
-    const options = { nodeFlags, flags: ['--enable-debug-command', 'yes'] };
+    const { nodes, nodeFlags = [], flags = [] } = this.options;
+    const options = { nodeFlags, flags: ['--enable-debug-command', 'yes', ...flags] };
     this.nodes = nodes === 1 ? [await startKvorum(options)] : (await startCluster({ nodes, ...options })).nodes;
   }
 
