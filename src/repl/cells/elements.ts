@@ -306,6 +306,7 @@ export class Elements {
 
   private stage(tag: number, key: Uint8Array, value: Uint8Array | undefined, stored: boolean): void {
     heapGuard.step(2);
+    heapGuard.grew(this.staged.length + 1);
     const change: StagedElement = { tag, key, value, stored };
     // Most commands change one element: an array that is pushed to reserves room for many.
     if (this.staged.length === 0) this.staged = [change];

@@ -23,6 +23,8 @@ export interface HeapGauge {
 /** Steps between two measurements, which take about 10 µs each. A step allocates a few hundred bytes. */
 const CHECK_STEPS = 8192;
 
+const CHECK_LENGTH = 2048;
+
 /** A smaller allocation is not worth a measurement. */
 const UNCHECKED_BYTES = 2_000_000;
 
@@ -59,6 +61,11 @@ class HeapGuard {
   /** Throws `OutOfMemory`. */
   step(count = 1): void {
     if (this.isOn && (this.steps += count) >= CHECK_STEPS) this.check();
+  }
+
+  /** A list of rows or staged changes has grown to this length. Unlike steps, that outlasts the pauses of a script. */
+  grew(length: number): void {
+    if (this.isOn && length % CHECK_LENGTH === 0) this.check();
   }
 
   /** To be called before this much is allocated in one step. Throws `OutOfMemory`. */

@@ -499,7 +499,7 @@ export class View {
     if (this.rowCount < this.rows.length) this.rows[this.rowCount] = row;
     else this.rows.push(row);
     this.rowCount++;
-    heapGuard.step(4);
+    heapGuard.grew(this.rowCount);
   }
 
   private keepRows(stays: (row: Row) => boolean): void {
