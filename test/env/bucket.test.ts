@@ -193,7 +193,9 @@ void test('the bucket is part of the host name or of the path, as the addressing
   const fetched = context.mock.method(globalThis, 'fetch', () => Promise.resolve(new Response('content')));
   const urlWith = async (name: string, variables: Record<string, string>): Promise<unknown> => {
     await bucketOf({ AWS_ACCESS_KEY_ID: 'me', AWS_SECRET_ACCESS_KEY: 's', ...variables }, name, 'f').read('k');
-    return (fetched.mock.calls.at(-1)?.arguments[0] as URL).href;
+    const url = fetched.mock.calls.at(-1)?.arguments[0];
+    assert.ok(url instanceof URL);
+    return url.href;
   };
   const store = { AWS_ENDPOINT_URL: 'http://store.test:9000' };
   const virtual = { AWS_S3_ADDRESSING_STYLE: 'virtual' };
