@@ -27,7 +27,7 @@ import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { RowJournals } from '../coordinator/coordinator-world.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
 import type { Owner } from '../owner/owner.ts';
-import { isSystemRow, journalRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
+import { isInSystem, journalRowOf, type RowName, slotOfRow } from '../register/owner-message.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
 import { memberWithActor, type Version, ZERO_VERSION } from '../register/version.ts';
 import type { HashTrees } from '../repair/hash-trees.ts';
@@ -223,7 +223,8 @@ export class Journals implements RowJournals {
 
   /** Takes a change of a row that a journal covers; false: none does, or it is for its coordinator to wait. */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean {
-    if (isSystemRow(row)) return false;
+    // A flush marker cannot be part of an entry. Its PREPARE has the journal closed.
+    if (isInSystem(row)) return false;
     const slot = slotOfRow(row);
     const kept = this.kept.size === 0 ? undefined : this.keptAt(slot);
     if (kept !== undefined) {
