@@ -19,6 +19,7 @@ const COMPANY_CHANCES: Readonly<Record<CompanyName, number>> = {
   tokens: 0.1,
   queues: 0.1,
   streams: 0.1,
+  flushes: 0.12,
 };
 
 export function nodesOfCombination(seed: number): number {

@@ -38,6 +38,7 @@ import { Talker } from './talker.ts';
 import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
+import { FlushesCompany } from './flushes-company.ts';
 import { ListingsCompany } from './listings-company.ts';
 import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
@@ -92,6 +93,7 @@ const companyOf = {
   pipelines: PipelinesCompany,
   tallies: TalliesCompany,
   listings: ListingsCompany,
+  flushes: FlushesCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */

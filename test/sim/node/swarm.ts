@@ -23,7 +23,8 @@ export type CompanyName =
   | (typeof laterCompanies)[number]
   | 'pipelines'
   | 'tallies'
-  | 'listings';
+  | 'listings'
+  | 'flushes';
 
 /** Faults that take several steps: see episodes.ts. */
 export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority';
