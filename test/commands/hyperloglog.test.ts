@@ -116,10 +116,12 @@ describe('hyperloglog', () => {
     const runner = new CommandRunner(hyperloglogCommands);
     assert.equal(await runner.line('PFADD a x y z'), 1);
     assert.equal(await runner.line('PFADD a x y z'), 0);
-    const before = await runner.line('GET a');
+    const uncounted = String(await runner.line('GET a'));
     await runner.line('PFCOUNT a');
+    const counted = `${uncounted.slice(0, 8)}\x03${'\0'.repeat(7)}${uncounted.slice(16)}`;
+    assert.equal(await runner.line('GET a'), counted, 'PFCOUNT changes the cached count alone');
     await runner.line('PFMERGE b a');
-    assert.equal(await runner.line('GET a'), before);
+    assert.equal(await runner.line('GET a'), counted);
     runner.store.chill();
     assert.equal(await runner.line('PFCOUNT a b nothing'), 3);
     assert.equal(await runner.line('PFSELFTEST'), 'OK');

@@ -440,35 +440,41 @@ void test('a reader whose lane goes on between its two looks shows what was writ
   assert.equal(Buffer.from(outcome.state.subarray(-3)).toString(), 'new');
 });
 
-void test('an uncertain decision keeps its lane until it is known, and is then carried out', async () => {
-  const world = new World();
-  const transactions = new Transactions(world);
-  const { change } = world;
-  let failed = false;
-  world.change = async (row, op) => {
-    if (op.kind !== 'decide' || failed) return change.call(world, row, op);
-    failed = true;
-    // It was made all the same.
-    world.apply(row, op);
-    return { kind: 'uncertain' };
-  };
-  const outcome = await transactions.run({
-    rows: new Map([
-      [ROW, []],
-      [OTHER, []],
-    ]),
-    deadlineMs: 2000,
-    body: () =>
-      new Map([
-        [ROW, stateOf('new')],
-        [OTHER, stateOf('new')],
+for (const [name, answeredMs, expected] of [
+  ['an uncertain decision is read from its lane, and the client is told the outcome', 0, 'committed'],
+  ['an uncertain decision keeps its lane until it is known, and is then carried out', 2000, 'uncertain'],
+] as const) {
+  void test(name, async () => {
+    const world = new World();
+    const transactions = new Transactions(world);
+    const { change } = world;
+    let failed = false;
+    world.change = async (row, op) => {
+      if (op.kind !== 'decide' || failed) return change.call(world, row, op);
+      // It was made all the same.
+      world.apply(row, op);
+      failed = true;
+      world.timeMs = Math.max(world.timeMs, answeredMs);
+      return { kind: 'uncertain' };
+    };
+    const outcome = await transactions.run({
+      rows: new Map([
+        [ROW, []],
+        [OTHER, []],
       ]),
+      deadlineMs: 2000,
+      body: () =>
+        new Map([
+          [ROW, stateOf('new')],
+          [OTHER, stateOf('new')],
+        ]),
+    });
+    assert.equal(outcome, expected);
+    for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
+    for (const row of [ROW, OTHER]) assert.ok(!isLockedState(world.rows.get(row)?.state));
+    assert.equal(transactions.pending, 0);
   });
-  assert.equal(outcome, 'uncertain');
-  for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
-  for (const row of [ROW, OTHER]) assert.ok(!isLockedState(world.rows.get(row)?.state));
-  assert.equal(transactions.pending, 0);
-});
+}
 
 void test('a node that has started again leaves the decisions of its last life alone: rows may still need them', async () => {
   const world = new World();

@@ -188,7 +188,8 @@ export class CommandRunner {
   private env(): Env {
     return {
       clock: { wallMs: () => this.nowMs, monotonicUs: () => this.nowMs * 1000 },
-      timers: { after: unused, every: unused, atTurnEnd: unused },
+      // Time stands still, so no timeout ever fires.
+      timers: { after: () => ({ cancel: () => {} }), every: unused, atTurnEnd: unused },
       random: { next: () => this.randoms.shift() ?? 0.5, bytes: (length) => new Uint8Array(length) },
       disk: undefined as unknown as Env['disk'],
       network: undefined as unknown as Env['network'],
