@@ -32,6 +32,8 @@ void test('rows that a full disk lacks are copied once it has space, and nobody 
     for (let i = 0; i < KEYS; i++) assert.equal(await stage.ask(i % 3, 'SET', `key:${i}`, value), '+OK');
   };
   await write('before');
+  // A disk of capacity 0 refuses even allocated blocks, so the node must be idle: it still stores its peers' progress reports.
+  await stage.loop.advance(3_000);
   const { disk } = must(stage.machines[0], 'a machine');
   disk.capacityBytes = 0;
   await stage.loop.advance(3_000);

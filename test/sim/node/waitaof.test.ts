@@ -19,7 +19,8 @@ async function cutPower(stage: Stage): Promise<void> {
 for (const nodes of [1, 3]) {
   void test(`with appendfsync no, a power failure loses writes unless WAITAOF has answered: ${nodes} nodes`, async () => {
     const lost = { waited: 0, unwaited: 0 };
-    for (const seed of nodes === 1 ? [1, 2, 3] : [1]) {
+    // The simulated disk keeps a random part of what was not synced, so a seed may lose nothing.
+    for (let seed = 1; seed <= 10 && (seed <= (nodes === 1 ? 3 : 1) || lost.unwaited === 0); seed++) {
       for (const how of ['waited', 'unwaited'] as const) {
         const stage = await Stage.open({ nodes, seed, appendfsync: 'no' });
         await stage.loop.advance(3000);
