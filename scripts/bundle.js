@@ -17,8 +17,8 @@ const bundle = join(dist, 'bundle');
 /** Beside it, so that addresses stay true: what is cut short is never taken for a bundle. */
 const outdir = join(dist, 'bundle.new');
 
-/** Files of dist/src. What one of them imports on demand is added. */
-const entries = new Set(['main-program.js']);
+/** Files of dist/src/program. What one of them imports on demand is added. */
+const entries = new Set(['program.js']);
 
 /** In Node.js this global is a getter, which is called at every use. */
 const GLOBALS = 'const { Buffer } = globalThis;';
@@ -49,7 +49,7 @@ const constantClasses = {
 await rm(outdir, { recursive: true, force: true });
 for (const entry of entries) {
   await build({
-    input: join(dist, 'src', entry),
+    input: join(dist, 'src/program', entry),
     platform: 'node',
     tsconfig: false,
     plugins: [ownFiles, constantClasses],

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
 /**
- * Starts the program (main-program.ts), from a bundle of all its modules if that is current: reading each of them takes longer than
+ * Starts the program (program/program.ts), from a bundle of all its modules if that is current: reading each of them takes longer than
  * all else that a node does until it serves.
  */
 
 import { currentBundle } from './env/bundle.ts';
 
 const bundle = currentBundle();
-if (bundle === undefined) await import('./main-program.ts');
+if (bundle === undefined) await import('./program/program.ts');
 else await import(bundle);

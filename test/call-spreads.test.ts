@@ -108,5 +108,9 @@ void test('no array of unknown length is spread into the arguments of a call', (
       const text = readFileSync(join(source, path), 'utf8');
       return /\.\.\.|\.apply\(/.test(text) ? offendingLines(text).map((line) => `src/${path}:${line}`) : [];
     });
-  assert.deepEqual(problems, [], `Pass the array itself, or use src/arrays.ts or Args.ofList:\n${problems.join('\n')}`);
+  assert.deepEqual(
+    problems,
+    [],
+    `Pass the array itself, or use src/util/arrays.ts or Args.ofList:\n${problems.join('\n')}`,
+  );
 });

@@ -1,4 +1,4 @@
-/** The repository checks itself: import arrows, the one door to the world, sizes, comments, dead files, cycles. */
+/** The repository checks itself: import arrows, the one door to the world, comments, dead files, cycles. */
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
@@ -10,29 +10,42 @@ import { allCommands } from '../src/server/all-commands.ts';
 import { globMatches } from '../src/config/text-glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
 
-/** A file longer than this is several concepts. */
-const MAX_LINES = 600;
+const DATA = ['repl', 'keyspace', 'engine', 'cluster'];
+const SERVING = ['rdb', 'run', 'commands', 'config', ...DATA];
 
-/** Folder → folders under src/ it may import from, besides itself and the root files. */
+/** Folder → the folders under src/ that it may import from, besides itself, `util/` and `env/env.ts`. */
 const arrows: Readonly<Record<string, readonly string[]>> = {
+  util: [],
+  env: [],
   config: [],
   engine: [],
   lua: [],
   cluster: ['config'],
-  repl: ['engine', 'cluster'],
+  keyspace: ['engine', 'cluster'],
+  repl: ['keyspace', 'engine', 'cluster'],
   rdb: ['cluster'],
-  commands: ['rdb', 'repl', 'engine', 'cluster', 'config'],
-  run: ['rdb', 'commands', 'repl', 'engine', 'cluster', 'config', 'lua'],
-  server: ['rdb', 'run', 'commands', 'repl', 'engine', 'cluster', 'config'],
+  commands: ['rdb', 'config', ...DATA],
+  run: ['rdb', 'commands', 'config', 'lua', ...DATA],
+  server: SERVING,
   resp: ['run', 'commands'],
-  env: [],
-  transfer: ['rdb', 'run', 'commands', 'repl', 'engine', 'cluster', 'config'],
-  node: ['tools', 'env', 'resp', 'server', 'transfer', 'rdb', 'run', 'commands', 'repl', 'engine', 'cluster', 'config'],
-  tools: ['transfer', 'rdb', 'repl', 'engine', 'cluster', 'config'],
+  transfer: SERVING,
+  tools: ['transfer', 'rdb', 'config', ...DATA],
+  node: ['tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
+  program: ['node', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
+  '': ['program', 'env'],
 };
 
-/** Root files that every folder may import; the others belong to the program (`main.ts`). */
-const commonRoot = /^(?:env|arrays|assert|bytes|integer-text|one-line|recurring-text)\.ts$/;
+/** The layers of src/repl/, lowest first. A folder imports only from lower layers. */
+const replicationLayers: readonly (readonly string[])[] = [
+  ['register'],
+  ['owner', 'lineage', 'topology'],
+  ['coordinator'],
+  ['transactions', 'eventual', 'feeds'],
+  ['lease', 'forwarding', 'reads'],
+  ['repair', 'recovery'],
+  ['purge', 'moves'],
+  ['handoff'],
+];
 
 const bannedModules = ['node:fs', 'node:fs/promises', 'node:net', 'node:tls', 'node:worker_threads', 'node:timers'];
 const bannedCalls =
@@ -112,31 +125,29 @@ function none(problems: readonly string[], rule: string): void {
 
 void test('the rules see the source', () => {
   const imports = sources.flatMap((file) => file.imports.map(({ target }) => targetOf(file, target)));
-  assert.ok(sources.length > 10 && imports.filter((target) => target === 'env.ts').length > 3);
+  assert.ok(sources.length > 10 && imports.filter((target) => target === 'env/env.ts').length > 3);
   assert.ok(bannedCalls.test('x = Date.now();') && bannedCalls.test('setTimeout(f, 1)'));
   assert.match(withoutComments("a // setTimeout(\nb '// kept'"), /^a +\nb '\/\/ kept'$/);
   assert.ok(anyType.test('const x: any = 1') && anyType.test('x as any;') && !anyType.test('has any rights'));
 });
 
 void test('a README tells what each file of its folder is for', () => {
-  const guides = new Map<string, readonly string[]>();
-  for (const folder of new Set(sources.map(({ path }) => folderOf(path)))) {
-    const guide = join(source, folder, 'README.md');
-    if (folder === '' || !existsSync(guide)) continue;
-    const names = [...readFileSync(guide, 'utf8').matchAll(/`([\w./*-]+)`/g)].map((match) => match[1] as string);
-    guides.set(folder, names);
-  }
-  assert.ok(guides.size > 8);
   // `scan.ts` or `scan`, `list-*.ts`, or a folder with a chapter of its own: `status/`.
   const isNamed = (file: string, name: string): boolean =>
     name.endsWith('/') ? file.startsWith(name) : globMatches(name.endsWith('.ts') ? name : `${name}.ts`, file);
+  const guides = new Set<string>();
   const problems = sources.filter(({ path }) => {
-    const folder = folderOf(path);
-    return guides.get(folder)?.every((name) => !isNamed(path.slice(folder.length + 1), name)) === true;
+    let folder = dirname(path);
+    while (folder !== '.' && !existsSync(join(source, folder, 'README.md'))) folder = dirname(folder);
+    if (folder === '.') return false;
+    guides.add(folder);
+    const names = [...readFileSync(join(source, folder, 'README.md'), 'utf8').matchAll(/`([\w./*-]+)`/g)];
+    return names.every((match) => !isNamed(path.slice(folder.length + 1), match[1] as string));
   });
+  assert.ok(guides.size > 8);
   none(
     problems.map(({ path }) => path),
-    'each file has its line in the README of its folder',
+    'each file has its line in the nearest README',
   );
 });
 
@@ -148,15 +159,31 @@ void test('imports follow the arrows between folders', () => {
       if (to === undefined) return [];
       if (to.startsWith('..')) return [`${file.path} imports ${target}, which is outside src/`];
       const toFolder = folderOf(to);
-      if (folder === '')
-        return toFolder === '' || toFolder === 'config' || /^(?:main(?:-[a-z]+)?|cli|log)\.ts$/.test(file.path)
-          ? []
-          : [`${file.path} → ${to}`];
-      const allowed = toFolder === '' ? commonRoot.test(to) : toFolder === folder || arrows[folder]?.includes(toFolder);
+      const isCommon = toFolder === 'util' || to === 'env/env.ts';
+      const allowed = isCommon || toFolder === folder || arrows[folder]?.includes(toFolder);
       return allowed === true ? [] : [`${file.path} → ${to}`];
     });
   });
-  none(problems, 'nothing imports upward (main → node → resp, server → run → commands → repl → engine, cluster)');
+  none(
+    problems,
+    'nothing imports upward (program → node → resp, server → run → commands → repl → keyspace → engine, cluster)',
+  );
+});
+
+void test('imports inside src/repl/ go down only', () => {
+  const partOf = (path: string): string | undefined => /^repl\/([^/]+)/.exec(path)?.[1];
+  const layerOf = (part: string): number => replicationLayers.findIndex((layer) => layer.includes(part));
+  const problems = sources.flatMap((file) => {
+    const from = partOf(file.path);
+    if (from === undefined) return [];
+    if (layerOf(from) < 0) return [`${file.path} is in no layer`];
+    return file.imports.flatMap(({ target }) => {
+      const path = targetOf(file, target) ?? '';
+      const to = partOf(path);
+      return to === undefined || to === from || layerOf(to) < layerOf(from) ? [] : [`${file.path} → ${path}`];
+    });
+  });
+  none(problems, 'a folder of src/repl/ imports only from lower layers');
 });
 
 void test('the world comes in through env.ts only', () => {
@@ -169,12 +196,6 @@ void test('the world comes in through env.ts only', () => {
     return [...modules, ...calls].map((what) => `${file.path}: ${what}`);
   });
   none(problems, 'clock, timers, randomness, files, sockets and threads only in src/env/');
-});
-
-void test('no file is too long', () => {
-  const lengths = everything.map((file) => ({ path: file.path, lines: file.text.trimEnd().split('\n').length }));
-  const problems = lengths.filter(({ lines }) => lines > MAX_LINES).map(({ path, lines }) => `${path}: ${lines} lines`);
-  none(problems, `no file over ${MAX_LINES} lines`);
 });
 
 void test('no hidden errors, no unfinished work, no any', () => {

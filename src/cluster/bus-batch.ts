@@ -17,8 +17,8 @@
  * so a slow request does not hold back the answers to others.
  */
 
-import { assert } from '../assert.ts';
-import { compareRanges } from '../bytes.ts';
+import { assert } from '../util/assert.ts';
+import { compareRanges } from '../util/bytes.ts';
 import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 import { UNKNOWN, type BusOutcome, type Outgoing } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from './bus-method.ts';

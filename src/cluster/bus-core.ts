@@ -26,8 +26,8 @@
  *   turn).
  */
 
-import { assert } from '../assert.ts';
-import { EMPTY } from '../bytes.ts';
+import { assert } from '../util/assert.ts';
+import { EMPTY } from '../util/bytes.ts';
 import { BusQueue } from './bus-queue.ts';
 import {
   MAX_FRAME_BYTES,

@@ -7,7 +7,7 @@
  * - Damaged data closes the connection, since the start of the next frame is unknown.
  */
 
-import type { Connection, ConnectionEvents } from '../env.ts';
+import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { DamagedError } from './byte-cursor.ts';
 import { encodeFrame, FrameReader, MAX_FRAME_BYTES, messageType, type FrameWriter, type Message } from './frame.ts';

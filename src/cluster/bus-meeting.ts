@@ -23,7 +23,7 @@
  */
 
 import { parseHostPort } from '../config/cluster-options.ts';
-import type { Connection, ConnectionEvents, Log, Network, Random, TlsIdentity } from '../env.ts';
+import type { Connection, ConnectionEvents, Log, Network, Random, TlsIdentity } from '../env/env.ts';
 import type { Outgoing, BusOutcome } from './bus-core.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { BusLink, type LinkOwner } from './bus-link.ts';

@@ -24,16 +24,16 @@ export const busMethod = {
   COUNT: 20,
   /** A notice with a message for subscribers: run/pubsub/pubsub-feed.ts. */
   PUBLISH: 22,
-  /** Notices: a node wants to hear of changes of rows, and is told of one: repl/coordinator/row-interest.ts. */
+  /** Notices: a node wants to hear of changes of rows, and is told of one: repl/feeds/row-interest.ts. */
   WANT_ROWS: 23,
   ROW_CHANGED: 24,
-  /** An owner that may have forgotten writes asks the others: repl/owner/slot-recovery.ts. */
+  /** An owner that may have forgotten writes asks the others: repl/recovery/slot-recovery.ts. */
   RECALL: 25,
   /** A node's subscriptions: run/pubsub/pubsub-survey.ts. */
   SURVEY: 26,
   /** Rows that every node follows have changed: read them again, then answer: run/cluster/system-rows.ts. */
   REREAD: 27,
-  /** A node asks to be told of all rows that are written, and a notice of some: repl/coordinator/change-feed.ts. */
+  /** A node asks to be told of all rows that are written, and a notice of some: repl/feeds/change-feed.ts. */
   FOLLOW: 28,
   ROWS_WRITTEN: 29,
   /** An owner copies a large collection from another one: repl/owner/copy-source.ts. */
@@ -44,27 +44,27 @@ export const busMethod = {
   SCRIPTS: 32,
   /** Can the member connect to this port of the asker? node/shard-reach.ts */
   REACH: 33,
-  /** A node that starts tells of its run: is a later one known? repl/owner/known-runs.ts */
+  /** A node that starts tells of its run: is a later one known? repl/recovery/known-runs.ts */
   RUN: 34,
   /** What an owner has in a slot, as hashes: repl/repair/tree-answers.ts */
   TREE: 35,
-  /** Owners agree that deleted rows may be removed: repl/repair/purge.ts */
+  /** Owners agree that deleted rows may be removed: repl/purge/purge.ts */
   PURGE: 36,
-  /** Rows of a slot that change together: repl/journal/journals.ts */
+  /** Rows of a slot that change together: repl/lease/journals.ts */
   JOURNAL: 37,
   /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
   TAKES_DIRECT: 38,
-  /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/coordinator/parked-writes.ts */
+  /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/handoff/parked-writes.ts */
   TAKES_EVENTUAL: 39,
   /** LIST or COUNT with the locked rows, for clients: repl/owner/client-lists.ts */
   CLIENT_LIST: 44,
-  /** What became of a forwarded write: repl/outcome/outcomes.ts. Its greeting stands for CLIENT_LIST and LOST_WRITE too. */
+  /** What became of a forwarded write: repl/forwarding/outcomes.ts. Its greeting stands for CLIENT_LIST and LOST_WRITE too. */
   OUTCOME: 45,
-  /** A write has lost to one that the asked node made during a partition: repl/coordinator/lost-writes.ts */
+  /** A write has lost to one that the asked node made during a partition: repl/eventual/lost-writes.ts */
   LOST_WRITE: 46,
   /** As RECALL, without waiting for journals: repl/owner/recall-message.ts */
   RECALL_HELD: 48,
-  /** A notice of how far a node has written: repl/owner/write-progress.ts */
+  /** A notice of how far a node has written: repl/recovery/write-progress.ts */
   PROGRESS: 57,
   /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
   TAKES_SERIES: 49,

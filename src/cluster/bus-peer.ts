@@ -7,8 +7,8 @@
  * - `isHealthy` only with a link to a node of the same cluster that was heard within UNHEALTHY_MS of listening.
  */
 
-import { must } from '../assert.ts';
-import { EMPTY, utf8 } from '../bytes.ts';
+import { must } from '../util/assert.ts';
+import { EMPTY, utf8 } from '../util/bytes.ts';
 import { ArrivedBatch, type Asker, Batch, Bundle, CALLBACK, type Ended, endedOf, isBatched } from './bus-batch.ts';
 import {
   BusCore,

@@ -15,9 +15,9 @@
  * - Until it has proven the secret, a caller costs no more than one small frame for two seconds.
  */
 
-import { assert } from '../assert.ts';
-import { EMPTY, textOf, utf8 } from '../bytes.ts';
-import type { Env, Listener, Timer, TlsIdentity } from '../env.ts';
+import { assert } from '../util/assert.ts';
+import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
+import type { Env, Listener, Timer, TlsIdentity } from '../env/env.ts';
 import { type ArrivedBatch, type Asker, type Bundle, CALLBACK, type Ended } from './bus-batch.ts';
 import { UNSENT, type Inbound, type Outgoing } from './bus-core.ts';
 import { BusCounters } from './bus-counters.ts';

@@ -3,9 +3,9 @@
  * never goes past the end, and never allocates more than what is there: anything else is damage.
  */
 
-import { assert } from '../assert.ts';
-import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from '../bytes.ts';
-import { recurringText } from '../recurring-text.ts';
+import { assert } from '../util/assert.ts';
+import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from '../util/bytes.ts';
+import { recurringText } from '../util/recurring-text.ts';
 import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 
 /** Bytes that do not follow their format: their sender is broken or foreign. */

@@ -18,8 +18,8 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { assert } from '../assert.ts';
-import { compareRanges, EMPTY, equalBytes } from '../bytes.ts';
+import { assert } from '../util/assert.ts';
+import { compareRanges, EMPTY, equalBytes } from '../util/bytes.ts';
 import { readU32, readU64, writeU32, writeU64 } from './big-endian.ts';
 import { DamagedError } from './byte-cursor.ts';
 

@@ -26,7 +26,7 @@
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { copyOf, EMPTY } from '../bytes.ts';
+import { copyOf, EMPTY } from '../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import type { NodeName } from './swim-message.ts';
 

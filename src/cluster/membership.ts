@@ -14,7 +14,7 @@
  * that process: it is an older copy that was put back.
  */
 
-import { monotonicMs, type Env, type Timer } from '../env.ts';
+import { monotonicMs, type Env, type Timer } from '../env/env.ts';
 import type { Arrival, Bus } from './bus.ts';
 import { busMethod } from './bus-method.ts';
 import { DamagedError } from './byte-cursor.ts';

@@ -22,7 +22,7 @@
  * Pure and deterministic: the same members and the same table give the same result on every node.
  */
 
-import { assert, must } from '../assert.ts';
+import { assert, must } from '../util/assert.ts';
 import type { Member, MemberId } from './member.ts';
 import { Ring, slotsNearest } from './ring.ts';
 import { fairShares, rackName, type Shares } from './share.ts';

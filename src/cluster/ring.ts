@@ -8,7 +8,7 @@
  * go.
  */
 
-import { assert } from '../assert.ts';
+import { assert } from '../util/assert.ts';
 import type { Member, MemberId } from './member.ts';
 import { SLOT_COUNT } from './slot.ts';
 

@@ -16,7 +16,7 @@
  * nothing is left over; anything else is a `DamagedError`.
  */
 
-import { unreachable } from '../assert.ts';
+import { unreachable } from '../util/assert.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import { MAX_KNOWN } from './swim-config.ts';
 import type { MemberStatus, News, NodeName, SwimMessage } from './swim-message.ts';

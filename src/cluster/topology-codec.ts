@@ -21,8 +21,8 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { AssertionError } from '../assert.ts';
-import { copyOf, textOf, utf8 } from '../bytes.ts';
+import { AssertionError } from '../util/assert.ts';
+import { copyOf, textOf, utf8 } from '../util/bytes.ts';
 import { readU32 } from './big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import type { Member, MemberId } from './member.ts';

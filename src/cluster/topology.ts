@@ -12,7 +12,7 @@
  * Pure: documents are immutable values, and a slot whose owners do not change keeps its `Owners` object.
  */
 
-import { assert, unreachable } from '../assert.ts';
+import { assert, unreachable } from '../util/assert.ts';
 import type { Member, MemberId } from './member.ts';
 import { distinctOwners, sameMembers, sameOwners, type Owners } from './owners.ts';
 import { planTable, type SlotTable } from './placement.ts';

@@ -1,4 +1,4 @@
-import { monotonicMs, type Env, type Timer } from '../env.ts';
+import { monotonicMs, type Env, type Timer } from '../env/env.ts';
 
 /** The timer of a state machine that says when it wants to be woken (`wakeAtMs`). */
 export class WakeTimer {

@@ -1,4 +1,4 @@
-import { type Bytes, Copier, EMPTY, latin1, textOf, Viewer } from '../bytes.ts';
+import { type Bytes, Copier, EMPTY, latin1, textOf, Viewer } from '../util/bytes.ts';
 
 const viewer = new Viewer();
 const copier = new Copier();

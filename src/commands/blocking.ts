@@ -3,8 +3,8 @@
  * their types: blocking-list.ts, blocking-sorted-set.ts.
  */
 
-import { latin1 } from '../bytes.ts';
-import type { RowType } from '../repl/rows/head.ts';
+import { latin1 } from '../util/bytes.ts';
+import type { RowType } from '../keyspace/rows/head.ts';
 import { Args } from './args.ts';
 import type { Blocking } from './command.ts';
 import { CommandError } from './errors.ts';

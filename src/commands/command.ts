@@ -4,9 +4,9 @@
  */
 
 import type { Config } from '../config/config.ts';
-import type { Random } from '../env.ts';
-import type { RowType } from '../repl/rows/head.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { Random } from '../env/env.ts';
+import type { RowType } from '../keyspace/rows/head.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from './args.ts';
 import type { ErrorReply, Reply } from './reply.ts';
 import type { EventRule } from './events.ts';
@@ -153,7 +153,7 @@ export interface CommandRow {
   readonly flags: readonly CommandFlag[];
   readonly keys?: KeyRange | KeyFinder;
   readonly access: Access;
-  /** The command is about this key of the system database (repl/rows/row-key.ts). */
+  /** The command is about this key of the system database (keyspace/rows/row-key.ts). */
   readonly systemRow?: Uint8Array;
   /**
    * It runs other commands, which have events, keys and statistics of their own: those that MULTI has queued, or the

@@ -6,8 +6,8 @@
  * `expired` for one that was past its deadline, `hexpired` for a hash with such fields.
  */
 
-import type { StagedElement } from '../repl/cells/elements.ts';
-import type { Row } from '../repl/rows/row.ts';
+import type { StagedElement } from '../keyspace/cells/elements.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
 
 /** Classes of events, by their letters in `notify-keyspace-events`. */

@@ -1,8 +1,8 @@
 /** What handlers for keys of any type share. */
 
-import { rowType, type RowType } from '../repl/rows/head.ts';
-import type { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
+import { rowType, type RowType } from '../keyspace/rows/head.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
 import type { Command, CommandDoc, Context, KeyRange } from './command.ts';
 import { CommandError, INDEX_OUT_OF_RANGE, NOT_32_BITS, NOT_AN_INTEGER } from './errors.ts';

@@ -1,6 +1,6 @@
 /** Integers in the words of commands, and sums of them: see integer-text.ts. */
 
-import { pooledBytes, writeLatin1 } from '../bytes.ts';
+import { pooledBytes, writeLatin1 } from '../util/bytes.ts';
 import { CommandError, NOT_AN_INTEGER } from './errors.ts';
 import type { Args } from './args.ts';
 import {
@@ -11,7 +11,7 @@ import {
   parseInt64,
   parseSafeInteger,
   writeWhole,
-} from '../integer-text.ts';
+} from '../util/integer-text.ts';
 
 export { clampToSafe, INT64_MAX, INT64_MIN, parseInt64, parseSafeInteger };
 

@@ -1,6 +1,6 @@
 /** Options that several commands share: expiry, and names of options. */
 
-import type { Bytes } from '../bytes.ts';
+import type { Bytes } from '../util/bytes.ts';
 import type { Args } from './args.ts';
 import { CommandError, invalidExpire, SYNTAX_ERROR } from './errors.ts';
 import { clampToSafe, INT64_MAX, INT64_MIN, int64Of } from './number.ts';

@@ -10,7 +10,7 @@
  * | the classes below | as each says | |
  */
 
-import { copyOf } from '../bytes.ts';
+import { copyOf } from '../util/bytes.ts';
 import type { BulksReply } from './collections/bulks-reply.ts';
 
 export type Reply =

@@ -1,8 +1,8 @@
 /** Work in slices, so that long work does not block the event loop: see `runSliced` of command.ts. */
 
-import { turnEnd, type Timers } from '../env.ts';
-import { heapGuard } from '../repl/rows/heap-guard.ts';
-import { Miss } from '../repl/rows/miss.ts';
+import { turnEnd, type Timers } from '../env/env.ts';
+import { heapGuard } from '../keyspace/rows/heap-guard.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
 
 /** Work in slices: yields a promise to wait for the disk, and `undefined` to let others run. */
 export type Sliced<T> = Generator<Promise<void> | undefined, T>;

@@ -13,7 +13,7 @@
  * group.
  */
 
-import { assert } from '../assert.ts';
+import { assert } from '../util/assert.ts';
 
 export type ArgumentType =
   | 'string'

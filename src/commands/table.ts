@@ -5,7 +5,7 @@
  * characters may collide, which the comparison that follows sorts out.
  */
 
-import { assert } from '../assert.ts';
+import { assert } from '../util/assert.ts';
 import type { Args } from './args.ts';
 import { type Command, type CommandRow, isWrite, type KeyFinder, type KeyRange } from './command.ts';
 

@@ -8,8 +8,8 @@
  * Lines are read as bytes, one character each (latin1), and words are then text that keeps any bytes (byte-text.ts).
  */
 
-import type { Disk } from '../env.ts';
-import { DiskError } from '../env.ts';
+import type { Disk } from '../env/env.ts';
+import { DiskError } from '../env/env.ts';
 import { bytesOfText, textOfBytes } from './byte-text.ts';
 import { matchingPaths } from './path-glob.ts';
 

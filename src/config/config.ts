@@ -5,7 +5,7 @@
  * whoever keeps a copy of a value is informed of changes by `onChange`.
  */
 
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import { cautionsOf } from './cautions.ts';
 import {
   ConfigError,

@@ -154,7 +154,7 @@ const EVICTION_POLICIES = [
   'noeviction',
 ] as const;
 
-/** The one after them is the system's: SYSTEM_DATABASE of repl/rows/row-key.ts. */
+/** The one after them is the system's: SYSTEM_DATABASE of keyspace/rows/row-key.ts. */
 const MAX_DATABASES = 255;
 
 /** Redis takes any `hz` and keeps it within these. */

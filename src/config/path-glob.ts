@@ -1,6 +1,6 @@
 /** The files that a pattern stands for, as glob(3) finds them for the `include` of Redis. */
 
-import { type Disk, DiskError } from '../env.ts';
+import { type Disk, DiskError } from '../env/env.ts';
 import { globMatches } from './text-glob.ts';
 
 const WILDCARD = /[*?[]/;

@@ -3,7 +3,7 @@
  * authorities of the system. A file is empty for a moment whenever it is written anew, so that must be an error.
  */
 
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import { ConfigError, readText } from './config-file.ts';
 
 /** How the label of a block ends. */

@@ -7,7 +7,7 @@
  * the values of included files, which are not written.
  */
 
-import { pushAll } from '../arrays.ts';
+import { pushAll } from '../util/arrays.ts';
 import { type ConfigText, parseLine, quoteWord } from './config-file.ts';
 import { type Option, parseGiven } from './option.ts';
 

@@ -3,7 +3,7 @@
  * runs: new connections of clients follow, those between nodes after a restart.
  */
 
-import type { TlsVersion } from '../env.ts';
+import type { TlsVersion } from '../env/env.ts';
 import { choice, integer, OptionError, text, words, yesNo } from './option.ts';
 
 const INT_MAX = 2 ** 31 - 1;

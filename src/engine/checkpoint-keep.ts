@@ -11,7 +11,7 @@
  */
 
 import { dirname } from 'node:path';
-import { turnEnd, type Disk, type Log, type Timers } from '../env.ts';
+import { turnEnd, type Disk, type Log, type Timers } from '../env/env.ts';
 import type { Store } from './store.ts';
 
 /** Files removed in one turn; each may take the file system a millisecond. */

@@ -6,7 +6,7 @@
  * leaves a directory without a manifest, which does not open as a store.
  */
 
-import { turnEnd, type Disk, type Timers } from '../env.ts';
+import { turnEnd, type Disk, type Timers } from '../env/env.ts';
 import type { ManifestState, ManifestStore } from './manifest/manifest.ts';
 import { tablePath } from './table/format.ts';
 import type { Version } from './manifest/version.ts';

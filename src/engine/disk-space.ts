@@ -5,7 +5,7 @@
  * A full disk takes a few more writes that only delete: they free space once they are in tables.
  */
 
-import { DiskError, type Env, type Timer } from '../env.ts';
+import { DiskError, type Env, type Timer } from '../env/env.ts';
 
 /** How often free disk space is checked. */
 const SPACE_INTERVAL_MS = 1000;

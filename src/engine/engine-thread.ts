@@ -5,7 +5,7 @@
  * module whose default export is `engineThread({ createFilter, prefix })`.
  */
 
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import { runCompaction, type CompactJob, type CompactResult } from './compaction/compaction.ts';
 import { runFlush, type FlushJob, type FlushResult } from './compaction/flush.ts';
 import { runTouch, type TouchJob, type TouchResult } from './memtable/memory-ahead.ts';

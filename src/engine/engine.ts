@@ -9,9 +9,9 @@
  * - What a snapshot or cursor can see survives flushes and compactions until it is released.
  */
 
-import { assert, must } from '../assert.ts';
-import { turnEnd } from '../env.ts';
-import { DiskError } from '../env.ts';
+import { assert, must } from '../util/assert.ts';
+import { turnEnd } from '../env/env.ts';
+import { DiskError } from '../env/env.ts';
 import { GROUP_HEADER_BYTES } from './log/arena.ts';
 import type { ArenaPool } from './memtable/arena-pool.ts';
 import { writeCheckpoint } from './checkpoint.ts';

@@ -1,6 +1,6 @@
 /** Numbers of the engine for INFO and metrics, by stable name: bytes, counts and microseconds. */
 
-import { maxOf } from '../arrays.ts';
+import { maxOf } from '../util/arrays.ts';
 import type { Generation } from './memtable/flusher.ts';
 import type { Memtable } from './memtable/memtable.ts';
 import type { Tree } from './compaction/tree.ts';

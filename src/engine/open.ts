@@ -3,7 +3,7 @@
  * before manifest and WALs were found valid.
  */
 
-import type { Random } from '../env.ts';
+import type { Random } from '../env/env.ts';
 import { Arena } from './log/arena.ts';
 import { ArenaPool } from './memtable/arena-pool.ts';
 import { EngineError } from './engine-error.ts';

@@ -1,6 +1,6 @@
 /** What an engine is opened with, and the limits of the engine with their defaults. */
 
-import type { Clock, Disk, Log, Random, Threads, Timers } from '../env.ts';
+import type { Clock, Disk, Log, Random, Threads, Timers } from '../env/env.ts';
 import { defaultPickerOptions } from './compaction/picker.ts';
 import type { PickerOptions } from './compaction/picker.ts';
 import type { EngineError } from './engine-error.ts';

@@ -1,6 +1,6 @@
 /** Sequences that live snapshots and cursors use: what they see must survive flushes and compactions. */
 
-import { must } from '../assert.ts';
+import { must } from '../util/assert.ts';
 
 export class Pins {
   readonly #counts = new Map<number, number>();

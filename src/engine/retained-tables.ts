@@ -1,6 +1,6 @@
 /** A version of the store whose tables somebody copies while the store goes on. */
 
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import type { VersionReader } from './manifest/version-reader.ts';
 import type { RetainedTables } from './store.ts';
 import { tablePath } from './table/format.ts';

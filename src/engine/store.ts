@@ -8,7 +8,7 @@
  * Requires: one writer, on one event loop. Keys of at least one byte.
  */
 
-import type { Bytes } from '../bytes.ts';
+import type { Bytes } from '../util/bytes.ts';
 import type { Placed } from './manifest/version.ts';
 
 /** The result of a look-up or a cursor step. */

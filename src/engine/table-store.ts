@@ -1,7 +1,7 @@
 /** A store that is only read: the tables of a backup, wherever they are. Nothing is written, nor compacted. */
 
-import type { Clock, Disk, Timers } from '../env.ts';
-import { turnEnd } from '../env.ts';
+import type { Clock, Disk, Timers } from '../env/env.ts';
+import { turnEnd } from '../env/env.ts';
 import { MergeCursor } from './cursor/cursor.ts';
 import { NO_RECORDS } from './cursor/merge-iterator.ts';
 import { EngineError } from './engine-error.ts';

@@ -3,8 +3,8 @@
  * bits, so that every safe integer fits; a number takes 1 to 8 bytes.
  */
 
-import { assert } from '../assert.ts';
-import { copyOf } from '../bytes.ts';
+import { assert } from '../util/assert.ts';
+import { copyOf } from '../util/bytes.ts';
 
 /** Most bytes that `writeVarint` writes. */
 export const MAX_VARINT_BYTES = 8;

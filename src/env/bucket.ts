@@ -3,7 +3,7 @@
  * credentials come from the caller, never from an address in the network. Fulfils `Bucket` of tools/backup/.
  */
 
-import { messageOf } from '../env.ts';
+import { messageOf } from './env.ts';
 import { AwsV4Signer } from 'aws4fetch';
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream, openAsBlob } from 'node:fs';

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs';
 
 /** Its address. undefined: it was not made, or the compiler has run since. */
 export function currentBundle(): string | undefined {
-  const bundle = new URL('../../bundle/main-program.js', import.meta.url);
+  const bundle = new URL('../../bundle/program.js', import.meta.url);
   const madeMs = changedMs(bundle);
   // A package has no notes of the compiler.
   const isCurrent = madeMs !== undefined && madeMs >= (changedMs(new URL('../../.tsbuildinfo', import.meta.url)) ?? 0);

@@ -31,8 +31,8 @@ import {
 } from 'node:fs';
 import { constants as systemConstants } from 'node:os';
 import { dirname, resolve } from 'node:path';
-import { assert } from '../assert.ts';
-import { DiskError, type Disk, type DiskFile, messageOf } from '../env.ts';
+import { assert } from '../util/assert.ts';
+import { DiskError, type Disk, type DiskFile, messageOf } from './env.ts';
 
 /** The owner reads and writes, the group reads, others have no access: data may contain secrets. */
 const FILE_MODE = 0o640;

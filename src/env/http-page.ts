@@ -2,7 +2,7 @@
 
 import { createServer } from 'node:http';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import type { LoopDelay } from '../env.ts';
+import type { LoopDelay } from './env.ts';
 
 export interface HttpPage {
   /** `/metrics`. */

@@ -9,7 +9,7 @@
  * is opened to append, so it may be cut to nothing at any time (logrotate's copytruncate).
  */
 
-import { messageOf } from '../env.ts';
+import { messageOf } from './env.ts';
 import { closeSync, fstatSync, mkdirSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 

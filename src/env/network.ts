@@ -20,7 +20,7 @@ import {
   type SocketConstructorOpts,
 } from 'node:net';
 import { Server as TlsServer, TLSSocket } from 'node:tls';
-import { assert } from '../assert.ts';
+import { assert } from '../util/assert.ts';
 import {
   type Connection,
   type ConnectionEvents,
@@ -30,7 +30,7 @@ import {
   type TlsServerIdentity,
   type TlsIdentity,
   messageOf,
-} from '../env.ts';
+} from './env.ts';
 import { makeWayForSocket } from './socket-file.ts';
 import { checkedContextOf, connectTls, createTlsServer, namesInCertificate } from './tls.ts';
 

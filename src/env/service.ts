@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { unlinkSync, writeFileSync } from 'node:fs';
-import { type Log, messageOf } from '../env.ts';
+import { type Log, messageOf } from './env.ts';
 
 /** Why `path` cannot be written; undefined: it has the process id. */
 export function writePidFile(path: string): string | undefined {

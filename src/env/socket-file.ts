@@ -1,6 +1,6 @@
 /** Socket files that a process has left behind: after a crash the file is there, and nobody can listen on it. */
 
-import { messageOf } from '../env.ts';
+import { messageOf } from './env.ts';
 import { lstatSync, mkdirSync, unlinkSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname } from 'node:path';

@@ -5,8 +5,8 @@
 
 import { constants, getPriority, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
-import { must } from '../assert.ts';
-import type { Disk } from '../env.ts';
+import { must } from '../util/assert.ts';
+import type { Disk } from './env.ts';
 import { NodeDisk } from './disk.ts';
 import { shapeThrown, type Outcome, type ThreadMessage, type ThreadStart } from './threads.ts';
 

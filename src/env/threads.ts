@@ -6,8 +6,8 @@
  */
 
 import { Worker } from 'node:worker_threads';
-import { assert, must } from '../assert.ts';
-import { DiskError, type Thread, type Threads } from '../env.ts';
+import { assert, must } from '../util/assert.ts';
+import { DiskError, type Thread, type Threads } from './env.ts';
 
 /** An error on its way back from a thread: structured cloning would drop code and path. */
 export interface ThrownShape {

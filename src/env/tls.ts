@@ -10,7 +10,7 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
-import type { Connection, TlsServerIdentity, TlsIdentity } from '../env.ts';
+import type { Connection, TlsServerIdentity, TlsIdentity } from './env.ts';
 
 /** Time limit for the handshake: when all clients reconnect at once, each waits for those before it. */
 const HANDSHAKE_MS = 10_000;

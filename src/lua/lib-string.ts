@@ -1,6 +1,6 @@
 /** The library `string`. Texts have one character per byte. */
 
-import { JOINED_TEXT, latin1 } from '../bytes.ts';
+import { JOINED_TEXT, latin1 } from '../util/bytes.ts';
 import {
   argumentError,
   calling,

@@ -1,6 +1,6 @@
 /** The variables of a chunk: where each name is visible, and what it means there. */
 
-import { must } from '../assert.ts';
+import { must } from '../util/assert.ts';
 import type { Expression, FunctionBody, Local, Target, Variable } from './syntax.ts';
 
 /** As in Lua, for each function. */

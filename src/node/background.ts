@@ -4,9 +4,9 @@
  */
 
 import { EngineError } from '../engine/engine-error.ts';
-import { turnEnd, type Timer } from '../env.ts';
+import { turnEnd, type Timer } from '../env/env.ts';
 import type { Server } from '../run/server-state.ts';
-import type { Hlc } from '../repl/register/hlc.ts';
+import type { Hlc } from '../keyspace/versions/hlc.ts';
 
 /** A higher `hz` has no effect, as in Redis. */
 const MAX_HZ = 500;

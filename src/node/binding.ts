@@ -1,6 +1,6 @@
 /** The addresses of `bind`, for clients and for the bus. */
 
-import type { Log } from '../env.ts';
+import type { Log } from '../env/env.ts';
 
 export interface Binding {
   readonly host: string;

@@ -4,7 +4,7 @@
  * data directory was put back.
  *
  * ```
- * durable value "healing"  not empty: a damaged table was being healed (repl/repair/damaged-tables.ts), as "lost records"
+ * durable value "healing"  not empty: a damaged table was being healed (repl/recovery/damaged-tables.ts), as "lost records"
  * durable value "boot"   empty: everything acknowledged is on disk
  *                        "lost records": written by `kvorum repair`
  *                        "older copy": other members know of a later run
@@ -22,10 +22,10 @@ import type { DurableValues } from '../cluster/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import type { FsyncPolicy } from '../engine/store.ts';
-import type { Env } from '../env.ts';
-import { localKey } from '../repl/rows/row-key.ts';
-import { BOOT, LOST_RECORDS } from '../repl/owner/slot-recovery.ts';
-import { HEALING } from '../repl/repair/damaged-tables.ts';
+import type { Env } from '../env/env.ts';
+import { localKey } from '../keyspace/rows/row-key.ts';
+import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
+import { HEALING } from '../repl/recovery/damaged-tables.ts';
 
 /** Written last: once it is durable, everything is. */
 const STOP_KEY = localKey('stop');

@@ -4,12 +4,12 @@
  */
 
 import { busMethod } from '../cluster/bus-method.ts';
-import { type Env, monotonicMs } from '../env.ts';
-import { ChangeFeed } from '../repl/coordinator/change-feed.ts';
-import { ChangeFollower } from '../repl/coordinator/change-follower.ts';
-import { RowInterest } from '../repl/coordinator/row-interest.ts';
-import type { Hlc } from '../repl/register/hlc.ts';
-import { keyOfHead } from '../repl/rows/row-key.ts';
+import { type Env, monotonicMs } from '../env/env.ts';
+import { ChangeFeed } from '../repl/feeds/change-feed.ts';
+import { ChangeFollower } from '../repl/feeds/change-follower.ts';
+import { RowInterest } from '../repl/feeds/row-interest.ts';
+import type { Hlc } from '../keyspace/versions/hlc.ts';
+import { keyOfHead } from '../keyspace/rows/row-key.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { Server } from '../run/server-state.ts';
 import type { MemberCalls } from './cluster-calls.ts';

@@ -9,12 +9,12 @@
  */
 
 import { resolve } from 'node:path';
-import { pushAll } from '../arrays.ts';
+import { pushAll } from '../util/arrays.ts';
 import { OptionError } from '../config/option.ts';
 import { tlsOptionNames } from '../config/tls-options.ts';
 import { hasShardPorts } from '../cluster/cluster-id.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
-import { type Listener, type Log, type TlsServerIdentity, messageOf } from '../env.ts';
+import { type Listener, type Log, type TlsServerIdentity, messageOf } from '../env/env.ts';
 import { type ShardPorts, shardPortsOf, toldPorts } from './cluster-config.ts';
 import { listenOnAll } from './binding.ts';
 import { clientTls, followCertificates } from './tls.ts';

@@ -3,13 +3,13 @@
  * those that arrive.
  */
 
-import { copyOf, utf8 } from '../bytes.ts';
+import { copyOf, utf8 } from '../util/bytes.ts';
 import type { Answer, Arrival, Bus, RequestHandler } from '../cluster/bus.ts';
 import { METHOD_ANSWERED, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import type { Outgoing } from '../cluster/bus-core.ts';
 import { priority } from '../cluster/frame.ts';
-import { monotonicMs, type Env } from '../env.ts';
+import { monotonicMs, type Env } from '../env/env.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 /** How long to wait for the answer of another member, in ms. */

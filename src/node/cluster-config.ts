@@ -4,7 +4,7 @@ import type { Config } from '../config/config.ts';
 import { AUTO_PORT, BUS_PORT_OFFSET, formatHostPort, SHARD_PORT_OFFSET } from '../config/cluster-options.ts';
 import { hasShardPorts } from '../cluster/cluster-id.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
-import type { Random } from '../env.ts';
+import type { Random } from '../env/env.ts';
 import { bindingsOf } from './binding.ts';
 import { ownAddress } from './machine.ts';
 import { isBusTls } from './tls.ts';

@@ -1,14 +1,14 @@
-/** Connects the search for lost writes (repl/coordinator/lost-writes.ts) to the bus. */
+/** Connects the search for lost writes (repl/eventual/lost-writes.ts) to the bus. */
 
-import { copyOf } from '../bytes.ts';
+import { copyOf } from '../util/bytes.ts';
 import type { AbleMembers } from '../cluster/able-members.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
-import type { Env } from '../env.ts';
+import type { Env } from '../env/env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import type { Ledger } from '../repl/coordinator/ledger.ts';
-import { LostWrites } from '../repl/coordinator/lost-writes.ts';
+import type { Ledger } from '../repl/eventual/ledger.ts';
+import { LostWrites } from '../repl/eventual/lost-writes.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 

@@ -3,7 +3,7 @@
 import type { Membership } from '../cluster/membership.ts';
 import type { Known, MemberStatus, NodeName } from '../cluster/swim-message.ts';
 import type { Topology } from '../cluster/topology.ts';
-import type { Env, Timer } from '../env.ts';
+import type { Env, Timer } from '../env/env.ts';
 import { busAddress, type TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 /** Slots move in batches: they are there when none has moved for so long. */

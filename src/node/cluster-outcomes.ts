@@ -1,11 +1,11 @@
-/** Connects a node's `Outcomes` (repl/outcome/) to the bus and to its rows. */
+/** Connects a node's `Outcomes` (repl/forwarding/) to the bus and to its rows. */
 
-import { copyOf } from '../bytes.ts';
+import { copyOf } from '../util/bytes.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
-import type { Env } from '../env.ts';
-import { Outcomes } from '../repl/outcome/outcomes.ts';
-import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
+import type { Env } from '../env/env.ts';
+import { Outcomes } from '../repl/forwarding/outcomes.ts';
+import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Identity } from './identity.ts';

@@ -1,25 +1,25 @@
 /** The part of a node that has all owners hold the same rows: repl/repair/, wired to the rest of the node. */
 
-import { latin1, utf8 } from '../bytes.ts';
+import { latin1, utf8 } from '../util/bytes.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { distinctOwners } from '../cluster/owners.ts';
 import type { Engine } from '../engine/engine.ts';
 import { EngineError } from '../engine/engine-error.ts';
-import { type Env, monotonicMs } from '../env.ts';
+import { type Env, monotonicMs } from '../env/env.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import type { Hints } from '../repl/coordinator/hints.ts';
-import type { Ledger } from '../repl/coordinator/ledger.ts';
-import type { AskMember } from '../repl/coordinator/row-lists.ts';
+import type { Hints } from '../repl/handoff/hints.ts';
+import type { Ledger } from '../repl/eventual/ledger.ts';
+import type { AskMember } from '../repl/reads/row-lists.ts';
 import { AntiEntropy } from '../repl/repair/anti-entropy.ts';
 import { encodeOwed, OwedRows } from '../repl/repair/owed-rows.ts';
 import { type SlotRange, slotRanges } from '../repl/owner/slot-list.ts';
 import { ownsAll } from '../repl/owner/owner-endpoint.ts';
-import { DamagedTables } from '../repl/repair/damaged-tables.ts';
-import { FreedSpace } from '../repl/repair/freed-space.ts';
-import { GoneRows } from '../repl/repair/gone-rows.ts';
+import { DamagedTables } from '../repl/recovery/damaged-tables.ts';
+import { FreedSpace } from '../repl/purge/freed-space.ts';
+import { GoneRows } from '../repl/purge/gone-rows.ts';
 import {
   decodePurgeRequest,
   encodeFloors,
@@ -27,22 +27,22 @@ import {
   type PurgeRequest,
   type StepAnswer,
   stepAnswer,
-} from '../repl/repair/purge.ts';
-import { SharedFlush } from '../repl/repair/shared-flush.ts';
-import { SlotFloors } from '../repl/repair/slot-floors.ts';
+} from '../repl/purge/purge.ts';
+import { SharedFlush } from '../repl/purge/shared-flush.ts';
+import { SlotFloors } from '../repl/purge/slot-floors.ts';
 import { visitRows } from '../repl/owner/slot-walk.ts';
-import { type RowName, slotOfRow } from '../repl/register/owner-message.ts';
-import { ceilingVersion, type Version } from '../repl/register/version.ts';
-import { LateHints } from '../repl/repair/late-hints.ts';
-import { HashTrees } from '../repl/repair/hash-trees.ts';
+import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import { ceilingVersion, type Version } from '../keyspace/versions/version.ts';
+import { LateHints } from '../repl/handoff/late-hints.ts';
+import { HashTrees } from '../repl/owner/hash-trees.ts';
 import { RowDeficit } from '../repl/repair/row-deficit.ts';
 import { decodeTreeRequest, encodeTreeRequest, TreeAnswers, type TreeRequest } from '../repl/repair/tree-answers.ts';
 import { TreeBuilder } from '../repl/repair/tree-builder.ts';
 import type { RepairControl, RepairReport } from '../repl/repair/repair-control.ts';
 import { RANGE_SLOTS, TreeComparison } from '../repl/repair/tree-comparison.ts';
-import { WeakWrites } from '../repl/repair/weak-writes.ts';
+import { WeakWrites } from '../repl/purge/weak-writes.ts';
 import type { Owner } from '../repl/owner/owner.ts';
-import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
+import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 const TREE_TIMEOUT_MS = 5_000;

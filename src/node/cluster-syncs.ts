@@ -1,6 +1,6 @@
 /** Asks and answers the bus method SYNC, for WAITAOF (run/cluster/synced-copies.ts). */
 
-import { EMPTY, utf8 } from '../bytes.ts';
+import { EMPTY, utf8 } from '../util/bytes.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { syncStore } from '../engine/store.ts';

@@ -7,13 +7,13 @@
  * ```
  */
 
-import { textOf } from '../bytes.ts';
+import { textOf } from '../util/bytes.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import type { Policy } from '../cluster/policy.ts';
 import type { Engine } from '../engine/engine.ts';
-import { SlotMoves } from '../repl/owner/slot-moves.ts';
-import type { Version } from '../repl/register/version.ts';
+import { SlotMoves } from '../repl/moves/slot-moves.ts';
+import type { Version } from '../keyspace/versions/version.ts';
 import { Rebalancer } from '../repl/topology/rebalancer.ts';
 import { type Entry, RESTORED_POLICIES, TopologyJoin } from '../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';

@@ -3,14 +3,14 @@
  * decides nothing but their order, and which method of the bus belongs to which.
  */
 
-import { EMPTY } from '../bytes.ts';
+import { EMPTY } from '../util/bytes.ts';
 import { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import { aboutOf, Membership } from '../cluster/membership.ts';
 import { ClusterWaits, LEASE_MS } from '../run/blocking/cluster-waits.ts';
-import type { ExpectedRows } from '../repl/rows/expected-rows.ts';
+import type { ExpectedRows } from '../keyspace/rows/expected-rows.ts';
 import type { ClusterHost } from '../run/cluster/cluster-host.ts';
 import { ClusterFacade } from '../run/cluster/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
@@ -21,8 +21,8 @@ import { answerCursor, askForCursor } from '../run/cluster/scan-cursors.ts';
 import { answerSurvey } from '../run/pubsub/pubsub-survey.ts';
 import type { Config } from '../config/config.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
-import { must } from '../assert.ts';
-import { sleep, type Timer, type TlsIdentity, turnEnd } from '../env.ts';
+import { must } from '../util/assert.ts';
+import { sleep, type Timer, type TlsIdentity, turnEnd } from '../env/env.ts';
 import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-config.ts';
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
@@ -37,11 +37,11 @@ import { callFormer, formerAddress, duplicateText } from './duplicate-node.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
 import type { Owner } from '../repl/owner/owner.ts';
-import { Journals } from '../repl/journal/journals.ts';
-import { RowLists } from '../repl/coordinator/row-lists.ts';
+import { Journals } from '../repl/lease/journals.ts';
+import { RowLists } from '../repl/reads/row-lists.ts';
 import type { Entry } from '../repl/topology/topology-join.ts';
 import { busAddress, TopologyKeeper } from '../repl/topology/topology-keeper.ts';
-import { ceilingVersion } from '../repl/register/version.ts';
+import { ceilingVersion } from '../keyspace/versions/version.ts';
 
 /** How long a stopping node may take to finish the changes that it coordinates, and how often it checks. */
 const FINISH_TIMEOUT_MS = 1_000;

@@ -11,8 +11,8 @@ import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import type { DurableValues } from '../cluster/durable-values.ts';
 import { priority } from '../cluster/frame.ts';
 import { decodeTopology } from '../cluster/topology-codec.ts';
-import { monotonicMs, type Env } from '../env.ts';
-import { EMPTY } from '../bytes.ts';
+import { monotonicMs, type Env } from '../env/env.ts';
+import { EMPTY } from '../util/bytes.ts';
 import { busAddress, TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 
 /** How long a node whose address has changed waits for a process at the old one, if the call is not refused. */

@@ -11,7 +11,7 @@ import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { isWalName } from '../engine/log/wal.ts';
 import { UNFINISHED_COPY } from '../engine/open.ts';
 import { tableNumber } from '../engine/table/format.ts';
-import { type Disk, type Env, removeTree } from '../env.ts';
+import { type Disk, type Env, removeTree } from '../env/env.ts';
 import { NO_MACHINE } from '../run/machine.ts';
 import { Node } from './node.ts';
 

@@ -4,9 +4,9 @@
 
 import type { DurableValues } from '../cluster/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
-import type { Env } from '../env.ts';
-import { CLOCK_CEILING, Hlc } from '../repl/register/hlc.ts';
-import { actorOf } from '../repl/register/version.ts';
+import type { Env } from '../env/env.ts';
+import { CLOCK_CEILING, Hlc } from '../keyspace/versions/hlc.ts';
+import { actorOf } from '../keyspace/versions/version.ts';
 
 export interface Identity {
   readonly hlc: Hlc;

@@ -8,10 +8,10 @@ import { decodeTopology } from '../cluster/topology-codec.ts';
 import type { Engine } from '../engine/engine.ts';
 import { lookup } from '../engine/store.ts';
 import { isCorruption } from '../engine/engine-error.ts';
-import type { Log } from '../env.ts';
-import { HEALING } from '../repl/repair/damaged-tables.ts';
-import { RECOUNT } from '../repl/rows/recount.ts';
-import { localKey } from '../repl/rows/row-key.ts';
+import type { Log } from '../env/env.ts';
+import { HEALING } from '../repl/recovery/damaged-tables.ts';
+import { RECOUNT } from '../keyspace/rows/recount.ts';
+import { localKey } from '../keyspace/rows/row-key.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 
 /** Runs a part of the start, again and again while a damaged table is in its way that can be replaced. */

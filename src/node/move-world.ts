@@ -1,11 +1,11 @@
-/** What the moves of slots need of the node (repl/owner/slot-move.ts). */
+/** What the moves of slots need of the node (repl/moves/slot-move.ts). */
 
-import type { Env } from '../env.ts';
+import type { Env } from '../env/env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import { ChosenCopies } from '../repl/owner/chosen-copies.ts';
-import { MovePace } from '../repl/owner/move-pace.ts';
+import { ChosenCopies } from '../repl/moves/chosen-copies.ts';
+import { MovePace } from '../repl/moves/move-pace.ts';
 import type { Owner } from '../repl/owner/owner.ts';
-import type { SlotMoveWorld } from '../repl/owner/slot-move.ts';
+import type { SlotMoveWorld } from '../repl/moves/slot-move.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 /** A row of a moving slot that is not settled after this time is tried again. */

@@ -17,7 +17,7 @@ import type { EngineError } from '../engine/engine-error.ts';
 import type { EngineOptions } from '../engine/options.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
-import { turnEnd, type Env, type Log, type LoopDelay, type Timer } from '../env.ts';
+import { turnEnd, type Env, type Log, type LoopDelay, type Timer } from '../env/env.ts';
 import { BootMark } from './boot.ts';
 import { NodeCluster } from './cluster.ts';
 import { metricsPage } from '../server/metrics/metrics-page.ts';
@@ -25,12 +25,12 @@ import { ClientListeners } from './client-listeners.ts';
 import { type Background, startBackground } from './background.ts';
 import { type Identity, identify } from './identity.ts';
 import { takeOverUsers } from './users.ts';
-import { CLOCK_CEILING } from '../repl/register/hlc.ts';
-import { Keyspace } from '../repl/rows/keyspace.ts';
-import { KeyspaceState } from '../repl/rows/keyspace-state.ts';
+import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
+import { Keyspace } from '../keyspace/rows/keyspace.ts';
+import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { mending, readOwnRows } from './mend-at-start.ts';
-import { RECOUNT, recountRows } from '../repl/rows/recount.ts';
-import { rowFilterState } from '../repl/rows/row-filter-state.ts';
+import { RECOUNT, recountRows } from '../keyspace/rows/recount.ts';
+import { rowFilterState } from '../keyspace/rows/row-filter-state.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import { Transfer } from '../transfer/follow/transfer.ts';
 import { outgoingTls } from './tls.ts';
@@ -41,7 +41,7 @@ import { defaultSessionLimits, type SessionLimits } from '../resp/limits.ts';
 const SHUTDOWN_GRACE_MS = 5_000;
 
 /** The module that flushes and compacts, compiled next to this one. */
-const ROW_THREAD = import.meta.url.replace(/node\/node(\.\w+)$/, 'repl/rows/row-thread$1');
+const ROW_THREAD = import.meta.url.replace(/node\/node(\.\w+)$/, 'keyspace/rows/row-thread$1');
 
 export interface NodeOptions {
   readonly env: Env;

@@ -1,11 +1,11 @@
 /** What a node must know of its own rows before it becomes a member of a cluster. */
 
 import type { Engine } from '../engine/engine.ts';
-import type { Env } from '../env.ts';
-import { MAX_STATE_BYTES } from '../repl/owner/row-state.ts';
-import type { Keyspace } from '../repl/rows/keyspace.ts';
-import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from '../repl/rows/keyspace-state.ts';
-import { localKey } from '../repl/rows/row-key.ts';
+import type { Env } from '../env/env.ts';
+import { MAX_STATE_BYTES } from '../keyspace/state/row-state.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
+import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
+import { localKey } from '../keyspace/rows/row-key.ts';
 import { findLargeRow } from '../repl/topology/large-rows.ts';
 
 export class OwnRows {

@@ -4,7 +4,7 @@
  */
 
 import { dirname, join } from 'node:path';
-import { removeTree } from '../env.ts';
+import { removeTree } from '../env/env.ts';
 import { WritePace } from '../run/write-pace.ts';
 import { REDIS_VERSION } from '../run/server-state.ts';
 import { copyStore } from '../tools/copy-store.ts';

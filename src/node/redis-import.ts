@@ -13,7 +13,7 @@
 import { localSink } from '../transfer/local-sink.ts';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { removeTree } from '../env.ts';
+import { removeTree } from '../env/env.ts';
 import { COMMON } from '../rdb/format.ts';
 import { WritePace } from '../run/write-pace.ts';
 import { EVERYTHING, FileImport, isWanted, type RowFilter } from '../transfer/file-import.ts';

@@ -1,15 +1,15 @@
 /**
  * Methods RUN and PROGRESS on the bus: members tell each other of their runs and of how far they have written, so that an older
- * copy of a data directory never votes (repl/owner/roll-call.ts).
+ * copy of a data directory never votes (repl/recovery/roll-call.ts).
  */
 
-import { EMPTY } from '../bytes.ts';
+import { EMPTY } from '../util/bytes.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { Engine } from '../engine/engine.ts';
-import { monotonicMs, type Env } from '../env.ts';
+import { monotonicMs, type Env } from '../env/env.ts';
 import {
   decodeRun,
   decodeRunAnswer,
@@ -17,13 +17,13 @@ import {
   encodeRunAnswer,
   KnownRuns,
   type Witnessed,
-} from '../repl/owner/known-runs.ts';
-import { OwnRuns } from '../repl/owner/own-runs.ts';
+} from '../repl/recovery/known-runs.ts';
+import { OwnRuns } from '../repl/recovery/own-runs.ts';
 import type { Owner } from '../repl/owner/owner.ts';
-import { PeerProgress } from '../repl/owner/peer-progress.ts';
-import { RollCall, type RunAnswer } from '../repl/owner/roll-call.ts';
-import { decodeProgress, WriteProgress } from '../repl/owner/write-progress.ts';
-import type { KeyspaceState } from '../repl/rows/keyspace-state.ts';
+import { PeerProgress } from '../repl/recovery/peer-progress.ts';
+import { RollCall, type RunAnswer } from '../repl/recovery/roll-call.ts';
+import { decodeProgress, WriteProgress } from '../repl/recovery/write-progress.ts';
+import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Identity } from './identity.ts';

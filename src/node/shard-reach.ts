@@ -16,13 +16,13 @@
  * earlier release do not answer.
  */
 
-import { EMPTY, textOf, utf8 } from '../bytes.ts';
+import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
 import type { Answer, Arrival } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import { ByteReader, ByteWriter } from '../cluster/byte-cursor.ts';
 import type { DurableValues } from '../cluster/durable-values.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
-import type { ConnectionEvents, Env, Timer } from '../env.ts';
+import type { ConnectionEvents, Env, Timer } from '../env/env.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 

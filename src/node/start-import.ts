@@ -3,7 +3,7 @@
  * first. It loads what Redis would: the append-only file with `appendonly yes`, else the RDB file. The files stay.
  */
 
-import { messageOf } from '../env.ts';
+import { messageOf } from '../env/env.ts';
 import { join, resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { EVERYTHING } from '../transfer/file-import.ts';

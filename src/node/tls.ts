@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { readText } from '../config/config-file.ts';
 import { readPem } from '../config/pem.ts';
-import type { Disk, Env, Timer, TlsServerIdentity, TlsIdentity } from '../env.ts';
+import type { Disk, Env, Timer, TlsServerIdentity, TlsIdentity } from '../env/env.ts';
 
 /** How often the files are read, if `tls-auto-reload-interval` does not say it. */
 const RELOAD_SECONDS = 10;

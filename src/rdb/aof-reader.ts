@@ -9,7 +9,7 @@
  * ```
  */
 
-import { latin1 } from '../bytes.ts';
+import { latin1 } from '../util/bytes.ts';
 import type { FileWindow } from './file-window.ts';
 
 /** The files of an append-only directory, in the order in which they apply. */

@@ -13,7 +13,7 @@
  */
 
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import { equalBytes, latin1 } from '../bytes.ts';
+import { equalBytes, latin1 } from '../util/bytes.ts';
 import type { FileWindow } from './file-window.ts';
 import { type Dialect, type Format, formatOf, formatOfMagic, MAGIC_BYTES, NEWEST } from './format.ts';
 import { moduleName, skipModuleParts } from './foreign.ts';

@@ -21,7 +21,7 @@
  */
 
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import { INT64_MAX, INT64_MIN, parseInt64 } from '../integer-text.ts';
+import { INT64_MAX, INT64_MIN, parseInt64 } from '../util/integer-text.ts';
 
 const END = 0xff;
 const HEADER_BYTES = 6;

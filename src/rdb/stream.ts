@@ -29,11 +29,11 @@
  * without a consumer gets the one without a name, as which XPENDING shows it.
  */
 
-import { pushAll } from '../arrays.ts';
-import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../bytes.ts';
+import { pushAll } from '../util/arrays.ts';
+import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../util/bytes.ts';
 import { readU64, writeU64 } from '../cluster/big-endian.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import { clampToSafe, parseInt64 } from '../integer-text.ts';
+import { clampToSafe, parseInt64 } from '../util/integer-text.ts';
 import { COMMON, type Format, REDIS_IDEMPOTENT, REDIS_NACKED } from './format.ts';
 import { readListpack, writeListpack } from './listpack.ts';
 import type { RdbReader } from './reader.ts';

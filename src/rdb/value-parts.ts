@@ -1,6 +1,6 @@
 /** Reads a large collection of an RDB file part by part. */
 
-import { compareBytes } from '../bytes.ts';
+import { compareBytes } from '../util/bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import type { RdbRow } from './row.ts';
 import type { Dialect } from './format.ts';

@@ -4,7 +4,7 @@
  * messages of idempotent producers, which each server forgets by its own clock.
  */
 
-import { compareBytes } from '../bytes.ts';
+import { compareBytes } from '../util/bytes.ts';
 import type { GroupImage, StreamImage } from './stream.ts';
 import type { RdbValue } from './value.ts';
 

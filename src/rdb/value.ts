@@ -25,9 +25,9 @@
  * Valkey's 22 for hashes with field deadlines.
  */
 
-import { minOf } from '../arrays.ts';
-import { assert } from '../assert.ts';
-import { latin1 } from '../bytes.ts';
+import { minOf } from '../util/arrays.ts';
+import { assert } from '../util/assert.ts';
+import { latin1 } from '../util/bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './listpack.ts';
 import type { RdbReader } from './reader.ts';

@@ -11,8 +11,8 @@
  * ```
  */
 
-import { assert } from '../assert.ts';
-import { parseSafeInteger } from '../integer-text.ts';
+import { assert } from '../util/assert.ts';
+import { parseSafeInteger } from '../util/integer-text.ts';
 import { compressLzf } from './lzf.ts';
 
 export const INT8 = 0xc0;

@@ -5,7 +5,7 @@
  * and leaves the rest to the garbage collector.
  */
 
-import { must } from '../assert.ts';
+import { must } from '../util/assert.ts';
 import { POOL_LARGEST_BYTES, POOL_MAX_BYTES, POOL_SMALLEST_BYTES } from './limits.ts';
 
 const SMALLEST_SHIFT = Math.log2(POOL_SMALLEST_BYTES);

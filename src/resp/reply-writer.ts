@@ -5,7 +5,7 @@
  * spans chunks; only the payload of a long bulk string is in a chunk of its own.
  */
 
-import { assert } from '../assert.ts';
+import { assert } from '../util/assert.ts';
 import { BulksReply } from '../commands/collections/bulks-reply.ts';
 import {
   BigNumberReply,

@@ -22,7 +22,7 @@
  * - After BROKEN nothing is parsed any more.
  */
 
-import { assert } from '../assert.ts';
+import { assert } from '../util/assert.ts';
 import { Args } from '../commands/args.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import { splitInline } from './inline-words.ts';

@@ -7,7 +7,7 @@
  */
 
 import { ErrorReply } from '../commands/reply.ts';
-import type { Connection, ConnectionEvents, Env, Listener, Network } from '../env.ts';
+import type { Connection, ConnectionEvents, Env, Listener, Network } from '../env/env.ts';
 import { BufferPool } from './buffer-pool.ts';
 import { type ClientConnection, ClientTraffic, type PortKind } from '../run/client-connection.ts';
 import type { CommandPort, Release } from './command-port.ts';

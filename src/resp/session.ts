@@ -15,8 +15,8 @@
 import { Args } from '../commands/args.ts';
 import { AfterPending, PendingReply } from '../run/pending-reply.ts';
 import { ErrorReply, ownBytes, PushReply, QUEUED, Replies, type Reply } from '../commands/reply.ts';
-import { assert } from '../assert.ts';
-import type { Connection, ConnectionEvents } from '../env.ts';
+import { assert } from '../util/assert.ts';
+import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';
 import type { CommandPort } from './command-port.ts';

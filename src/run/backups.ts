@@ -14,9 +14,9 @@
 
 import type { DurableValues } from '../cluster/durable-values.ts';
 import type { Topology } from '../cluster/topology.ts';
-import { sleep, type Env, type Timer } from '../env.ts';
+import { sleep, type Env, type Timer } from '../env/env.ts';
 import type { RetainedTables, Store } from '../engine/store.ts';
-import { CLOCK_CEILING } from '../repl/register/hlc.ts';
+import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import type { Pause } from './pause.ts';
 
 /** For how long tables are kept for somebody who says nothing. */
@@ -60,7 +60,7 @@ export interface BackupsOptions {
 }
 
 export class Backups {
-  /** This node may have forgotten acknowledged writes, and has not got all of them back yet (owner/slot-recovery.ts). */
+  /** This node may have forgotten acknowledged writes, and has not got all of them back yet (recovery/slot-recovery.ts). */
   mayLackWrites = false;
   private readonly options: BackupsOptions;
   private readonly taken = new Map<string, Taken>();

@@ -3,7 +3,7 @@
 import type { Args } from '../commands/args.ts';
 import type { Client } from './client.ts';
 import { topicKind } from './pubsub/pubsub-topics.ts';
-import type { Clock } from '../env.ts';
+import type { Clock } from '../env/env.ts';
 import type { CommandStats } from './observe/command-stats.ts';
 
 /** Kinds that TYPE of CLIENT LIST and KILL know. */

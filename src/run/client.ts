@@ -1,8 +1,8 @@
 /** A client as commands see it: the state that they read and change, and what else their handlers may use. */
 
 import type { Config } from '../config/config.ts';
-import type { Env, Random } from '../env.ts';
-import type { RowMark } from '../repl/rows/row.ts';
+import type { Env, Random } from '../env/env.ts';
+import type { RowMark } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { Command, Context, KeyFrequencies } from '../commands/command.ts';
 import type { ScanTokens } from '../commands/keys/scan-tokens.ts';

@@ -8,9 +8,9 @@
 import { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import { CACHE_COUNT, cacheCount } from '../commands/strings/hyperloglog.ts';
-import { type Env, monotonicMs, sleep } from '../env.ts';
-import type { Keyspace } from '../repl/rows/keyspace.ts';
-import { Miss } from '../repl/rows/miss.ts';
+import { type Env, monotonicMs, sleep } from '../env/env.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
 import type { Client, DataServer } from './client.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import { standInFor } from './no-connection.ts';

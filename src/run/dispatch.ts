@@ -11,15 +11,15 @@
  * pause to end) takes the slow path, with a copy of its words. So does a long-running script: see busy-script.ts.
  */
 
-import { pushAll } from '../arrays.ts';
+import { pushAll } from '../util/arrays.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
-import { turnEnd } from '../env.ts';
-import { LongChange, LongRun } from '../repl/cells/long-change.ts';
-import { heapGuard } from '../repl/rows/heap-guard.ts';
-import { Miss } from '../repl/rows/miss.ts';
-import type { View } from '../repl/rows/view.ts';
-import { PausedView, ScriptInTheWay } from '../repl/rows/paused-view.ts';
-import type { Keyspace } from '../repl/rows/keyspace.ts';
+import { turnEnd } from '../env/env.ts';
+import { LongChange, LongRun } from '../keyspace/cells/long-change.ts';
+import { heapGuard } from '../keyspace/rows/heap-guard.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import { PausedView, ScriptInTheWay } from '../keyspace/rows/paused-view.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import type { Args } from '../commands/args.ts';
 import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';

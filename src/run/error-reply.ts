@@ -1,7 +1,7 @@
 import { CommandError } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { EngineError } from '../engine/engine-error.ts';
-import { DiskError, type Log } from '../env.ts';
+import { DiskError, type Log } from '../env/env.ts';
 import { refusedWrites } from './refusals.ts';
 
 /** The error reply for what a handler or the store threw. Throws anything else again, which ends the process. */

@@ -5,16 +5,16 @@
  * half done, however. So the whole command, EXEC or script is abandoned, and the client gets one error.
  */
 
-import { AssertionError } from '../assert.ts';
+import { AssertionError } from '../util/assert.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import type { Args } from '../commands/args.ts';
 import { BulksReply } from '../commands/collections/bulks-reply.ts';
 import { CommandError } from '../commands/errors.ts';
 import { EntriesReply, MapReply, PairsReply, type Reply, SetReply } from '../commands/reply.ts';
 import { EngineError } from '../engine/engine-error.ts';
-import { DiskError, type Log } from '../env.ts';
-import { heapGuard, mebibytes, OutOfMemory } from '../repl/rows/heap-guard.ts';
-import { WholeDatabase } from '../repl/rows/row-source.ts';
+import { DiskError, type Log } from '../env/env.ts';
+import { heapGuard, mebibytes, OutOfMemory } from '../keyspace/rows/heap-guard.ts';
+import { WholeDatabase } from '../keyspace/rows/row-source.ts';
 import { WholeWanted } from './scripts/script-wholes.ts';
 
 export const INTERNAL_ERROR = 'ERR the command was abandoned after an internal error; see the server log';

@@ -1,8 +1,8 @@
 /** What a read leaves behind: its hits and misses are counted, and rows of this node alone that it found past their deadline end. */
 
 import { EngineError } from '../engine/engine-error.ts';
-import type { Row } from '../repl/rows/row.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Server } from './server-state.ts';
 
 /** True: a row was past its deadline. */

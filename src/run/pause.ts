@@ -6,7 +6,7 @@
  * then.
  */
 
-import type { Env, Timer } from '../env.ts';
+import type { Env, Timer } from '../env/env.ts';
 
 export type PauseMode = 'none' | 'write' | 'all';
 

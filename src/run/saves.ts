@@ -9,9 +9,9 @@
 import { join, resolve } from 'node:path';
 import { CheckpointKeep } from '../engine/checkpoint-keep.ts';
 import type { Config } from '../config/config.ts';
-import type { Env } from '../env.ts';
+import type { Env } from '../env/env.ts';
 import type { Machine } from './machine.ts';
-import type { Keyspace } from '../repl/rows/keyspace.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 
 /** What `kvorum export` leaves if it is killed, and files for clients that were not sent. */
 const HALF_FILE = /^(?:temp-[0-9a-f]{8}|sync-[0-9a-f]{12})\.rdb$/;

@@ -1,11 +1,11 @@
 /** What all connections share: the state that commands, the dispatcher and INFO see. */
 
-import { latin1 } from '../bytes.ts';
+import { latin1 } from '../util/bytes.ts';
 import { Config } from '../config/config.ts';
-import type { Clock, Env } from '../env.ts';
+import type { Clock, Env } from '../env/env.ts';
 import type { RepairControl } from '../repl/repair/repair-control.ts';
-import type { Keyspace } from '../repl/rows/keyspace.ts';
-import { keyOfHead } from '../repl/rows/row-key.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
+import { keyOfHead } from '../keyspace/rows/row-key.ts';
 import type { DurableValues } from '../cluster/durable-values.ts';
 import { Backups } from './backups.ts';
 import { BlockedClients } from './blocking/blocked-clients.ts';

@@ -5,10 +5,10 @@
  * not even after a crash. WATCH remembers each row's modification version, and EXEC compares.
  */
 
-import { latin1 } from '../bytes.ts';
-import type { View } from '../repl/rows/view.ts';
-import { OutOfMemory } from '../repl/rows/heap-guard.ts';
-import { isRowChanged } from '../repl/rows/row.ts';
+import { latin1 } from '../util/bytes.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import { OutOfMemory } from '../keyspace/rows/heap-guard.ts';
+import { isRowChanged } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand, WatchedKey } from './client.ts';
 import { CommandError } from '../commands/errors.ts';

@@ -1,8 +1,8 @@
 /** Writes wait while flush and compaction are too far behind to take them, and long changes leave them room. */
 
 import type { Store } from '../engine/store.ts';
-import { sleep, type Timers, turnEnd } from '../env.ts';
-import type { TurnHost } from '../repl/cells/long-change.ts';
+import { sleep, type Timers, turnEnd } from '../env/env.ts';
+import type { TurnHost } from '../keyspace/cells/long-change.ts';
 import { isWrite } from '../commands/command.ts';
 import type { AnyCommand } from './client.ts';
 

@@ -8,7 +8,7 @@
  * begin with # are skipped. Words are separated by one blank, and there are no quotes.
  */
 
-import { textOf } from '../bytes.ts';
+import { textOf } from '../util/bytes.ts';
 import { bytesOfText } from '../config/byte-text.ts';
 import { readLines, replaceFile } from '../config/config-file.ts';
 import { AclUser, joinSelectors } from '../run/acl/acl-user.ts';

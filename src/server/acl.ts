@@ -1,8 +1,8 @@
 /** ACL: users and their permissions. They are stored in a row: see acl-users.ts. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import { bytesOfText } from '../config/byte-text.ts';
-import { DiskError, messageOf } from '../env.ts';
+import { DiskError, messageOf } from '../env/env.ts';
 import { givesAllChannels, readAclFile, writeAclFile } from './acl-file.ts';
 import { AclUser, joinSelectors, type Denial } from '../run/acl/acl-user.ts';
 import { DEFAULT_USER, linesOf, parseUser, USERS_KEY } from '../run/acl/acl-users.ts';
@@ -13,7 +13,7 @@ import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, NOT_AN_INTEGER, wrongArity } from '../commands/errors.ts';
 import { ErrorReply, MapReply, OK, type Reply, SetReply } from '../commands/reply.ts';
 import { INT64_MIN } from '../commands/number.ts';
-import { SYSTEM_DATABASE } from '../repl/rows/row-key.ts';
+import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { ADMIN, container, integerOf, OPEN, plainRow, wrongSubcommand } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
 import { usage } from '../commands/syntax-words.ts';

@@ -6,7 +6,7 @@
 import { encodeTopology } from '../cluster/topology-codec.ts';
 import { encodeTable } from '../engine/manifest/manifest.ts';
 import type { RetainedTables } from '../engine/store.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { CommandFlag } from '../commands/command.ts';
 import { CommandError } from '../commands/errors.ts';

@@ -1,6 +1,6 @@
 /** CLIENT: information about connections, and control over them. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { killClients, listClients } from './client-kill.ts';
 import { clientLine, redirectOf } from '../run/client-list.ts';

@@ -1,6 +1,6 @@
 /** CLIENT KILL and CLIENT LIST: the filters that select clients. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { Client } from '../run/client.ts';
 import { clientLine, type ClientType, clientType, typeOf } from '../run/client-list.ts';

@@ -8,8 +8,8 @@ import { BUS_PORT_OFFSET } from '../config/cluster-options.ts';
 import { SLOT_COUNT, slotOf } from '../cluster/slot.ts';
 import type { Topology } from '../cluster/topology.ts';
 import { TopologyError } from '../repl/topology/topology-register.ts';
-import type { View } from '../repl/rows/view.ts';
-import { scanStep } from '../repl/rows/row-scan.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import { scanStep } from '../keyspace/rows/row-scan.ts';
 import type { Args } from '../commands/args.ts';
 import type { Client } from '../run/client.ts';
 import {

@@ -1,6 +1,6 @@
 /** COMMAND: the command table itself, for clients. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { categoriesOf } from '../commands/categories.ts';
 import { commandDoc } from './command-docs.ts';

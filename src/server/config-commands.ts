@@ -1,9 +1,9 @@
 /** CONFIG: the options of the node, read and changed while it runs. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import { bytesOfText, isText, textOfBytes } from '../config/byte-text.ts';
 import { ConfigError, ConfigSetError } from '../config/config.ts';
-import { DiskError } from '../env.ts';
+import { DiskError } from '../env/env.ts';
 import { aclLines } from './acl-file.ts';
 import { DEFAULT_USER } from '../run/acl/acl-users.ts';
 import type { Args } from '../commands/args.ts';

@@ -1,6 +1,6 @@
 /** PING ECHO AUTH HELLO SELECT QUIT RESET READONLY READWRITE ASKING: commands about the client's own connection. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { Client } from '../run/client.ts';
 import { modeFor } from './sentinel.ts';

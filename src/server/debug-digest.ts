@@ -2,10 +2,10 @@
 
 import { createHash } from 'node:crypto';
 
-import { scanStep } from '../repl/rows/row-scan.ts';
-import { Miss } from '../repl/rows/miss.ts';
-import type { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
+import { scanStep } from '../keyspace/rows/row-scan.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerContext } from './server-command.ts';
 import { dumpValue } from '../rdb/payload.ts';

@@ -1,7 +1,7 @@
 /** DEBUG: the parts that test suites of clients and applications use. Nothing here crashes or corrupts the node. */
 
-import type { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import { isLoopback } from './client-registry.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -1,8 +1,8 @@
 /** Functions that the server keeps: FCALL, FCALL_RO, FUNCTION. */
 
-import { concatBytes, copyOf } from '../bytes.ts';
+import { concatBytes, copyOf } from '../util/bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { CommandFlag, Run } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -4,11 +4,11 @@
  * measurement if there is one, else the sample.
  */
 
-import { bytesOf } from '../bytes.ts';
+import { bytesOf } from '../util/bytes.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError, SYNTAX_ERROR } from '../commands/errors.ts';
 import { DoubleReply, MapReply, OK, type Reply } from '../commands/reply.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { HotKeys, HotKeySession, SessionOptions } from '../run/observe/hot-keys.ts';
 import type { TopKey } from '../run/observe/top-keys.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';

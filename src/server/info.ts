@@ -1,6 +1,6 @@
 /** INFO: the state of the server, in sections. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { isAtSentinelPort, isReadyCheck, sentinelFields } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

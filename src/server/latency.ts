@@ -1,6 +1,6 @@
 /** LATENCY: slow events, and histograms of command times. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError } from '../commands/errors.ts';

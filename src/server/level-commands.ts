@@ -5,15 +5,15 @@
  * node refuses levels that ask for more owners.
  */
 
-import { compareBytes } from '../bytes.ts';
+import { compareBytes } from '../util/bytes.ts';
 import { levelText, ONE, QUORUM } from '../repl/coordinator/level.ts';
-import { MAX_LEDGER_ENTRIES } from '../repl/coordinator/ledger.ts';
-import { versionText } from '../repl/register/version.ts';
-import { keyOfHead } from '../repl/rows/row-key.ts';
-import { decodeRowState } from '../repl/owner/row-state.ts';
+import { MAX_LEDGER_ENTRIES } from '../repl/eventual/ledger.ts';
+import { versionText } from '../keyspace/versions/version.ts';
+import { keyOfHead } from '../keyspace/rows/row-key.ts';
+import { decodeRowState } from '../keyspace/state/row-state.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import { SessionToken } from '../repl/coordinator/session-token.ts';
-import type { View } from '../repl/rows/view.ts';
+import { SessionToken } from '../repl/eventual/session-token.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import { orderOf } from '../run/cluster/pipeline-order.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -1,13 +1,13 @@
 /** MEMORY: memory of the process, and of single keys. */
 
-import { ELEMENT } from '../repl/cells/elements.ts';
-import type { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
+import { ELEMENT } from '../keyspace/cells/elements.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { clientMemory } from './info-sections.ts';
-import { headFlag, rowType } from '../repl/rows/head.ts';
-import { HEAD_OVERHEAD } from '../repl/rows/row-key.ts';
+import { headFlag, rowType } from '../keyspace/rows/head.ts';
+import { HEAD_OVERHEAD } from '../keyspace/rows/row-key.ts';
 import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
 import { INT64_MIN } from '../commands/number.ts';
 import { container, integerOf, plainRow, syntaxError } from './server-row.ts';

@@ -1,6 +1,6 @@
 /** MONITOR: from now on the connection shows every command that runs. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { OK, type Reply } from '../commands/reply.ts';

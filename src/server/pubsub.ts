@@ -1,7 +1,7 @@
 /** Publish and subscribe: SUBSCRIBE and similar commands, PUBLISH, SPUBLISH, PUBSUB. */
 
-import { latin1 } from '../bytes.ts';
-import type { View } from '../repl/rows/view.ts';
+import { latin1 } from '../util/bytes.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { asksEveryNode } from '../run/cluster/shard.ts';
 import { isStandIn } from '../run/no-connection.ts';

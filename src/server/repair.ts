@@ -6,7 +6,7 @@ import { CommandError } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import type { SlotRange } from '../repl/owner/slot-list.ts';
 import type { RangeReport, RepairControl } from '../repl/repair/repair-control.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { ADMIN, container, plainRow, type PlainRow } from './server-row.ts';
 

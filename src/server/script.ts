@@ -1,6 +1,6 @@
 /** Commands for Lua scripts: EVAL and variants, SCRIPT. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { CommandDoc, CommandTip, KeyFinder } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -5,13 +5,13 @@
  * The other nodes are named as its replicas, for applications that read from replicas. When a member is lost, `+switch-master` tells subscribers to ask again.
  */
 
-import { utf8 } from '../bytes.ts';
+import { utf8 } from '../util/bytes.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
-import type { Timer } from '../env.ts';
+import type { Timer } from '../env/env.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import { MapReply, NULL_ARRAY, type Reply, SimpleString } from '../commands/reply.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Client } from '../run/client.ts';
 import { topicKind } from '../run/pubsub/pubsub-topics.ts';
 import type { Server } from '../run/server-state.ts';

@@ -1,7 +1,7 @@
 /** TIME LASTSAVE SAVE BGSAVE BGREWRITEAOF SHUTDOWN ROLE WAIT REPLICAOF FAILOVER SYNC MODULE LOLWUT. */
 
-import { messageOf } from '../env.ts';
-import type { View } from '../repl/rows/view.ts';
+import { messageOf } from '../env/env.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, NOT_AN_INTEGER } from '../commands/errors.ts';

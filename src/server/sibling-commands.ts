@@ -5,8 +5,8 @@
  * having seen everything at its coordinator. GET shows one of the values, the same at every node.
  */
 
-import { decodeContext, encodeContext } from '../repl/register/causal-context.ts';
-import { rowType } from '../repl/rows/head.ts';
+import { decodeContext, encodeContext } from '../keyspace/versions/causal-context.ts';
+import { rowType } from '../keyspace/rows/head.ts';
 import {
   joinVectors,
   liveValues,
@@ -14,9 +14,9 @@ import {
   removeSiblings,
   type VersionVector,
   writeSibling,
-} from '../repl/register/siblings.ts';
-import type { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
+} from '../keyspace/versions/siblings.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, WRONG_TYPE } from '../commands/errors.ts';

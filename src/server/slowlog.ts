@@ -1,6 +1,6 @@
 /** SLOWLOG: the slow commands. */
 
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { CommandFlag } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -1,7 +1,7 @@
 /** CLIENT TRACKING, CLIENT CACHING, CLIENT GETREDIR, CLIENT TRACKINGINFO. */
 
-import { latin1 } from '../bytes.ts';
-import type { View } from '../repl/rows/view.ts';
+import { latin1 } from '../util/bytes.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { redirectOf } from '../run/client-list.ts';
 import type { ServerContext } from './server-command.ts';

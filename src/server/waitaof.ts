@@ -5,7 +5,7 @@ import { CommandError, NOT_AN_INTEGER } from '../commands/errors.ts';
 import { INT64_MIN } from '../commands/number.ts';
 import type { Reply } from '../commands/reply.ts';
 import { syncStore } from '../engine/store.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { ServerContext } from './server-command.ts';
 import { integerOf, type PlainRow } from './server-row.ts';
 

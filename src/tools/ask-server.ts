@@ -1,6 +1,6 @@
 /** A client of a running server, for tools. */
 
-import type { Network, Timers, TlsIdentity } from '../env.ts';
+import type { Network, Timers, TlsIdentity } from '../env/env.ts';
 import { RemoteServer } from '../transfer/remote-server.ts';
 
 /** A reply of RESP2, except errors. */

@@ -6,13 +6,13 @@
  * newer than those below; that a start could read the WALs; and it reports files that belong to nothing.
  */
 
-import { bytesText } from '../bytes.ts';
+import { bytesText } from '../util/bytes.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { isCopyOf } from '../engine/manifest/copy.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { tableName } from '../engine/table/format.ts';
 import { verifyTable } from '../engine/table/scan.ts';
-import { type Log, messageOf } from '../env.ts';
+import { type Log, messageOf } from '../env/env.ts';
 import { checkLevelOrder } from './level-order.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { counted, dataFiles, type ToolParts } from './tool.ts';

@@ -8,16 +8,16 @@
  * is changed in the source, not even LMDB's lock file.
  */
 
-import { bytesText } from '../bytes.ts';
+import { bytesText } from '../util/bytes.ts';
 import { dirname } from 'node:path';
 import { UNFINISHED_COPY } from '../engine/open.ts';
 import type { ManifestState, ManifestStore } from '../engine/manifest/manifest.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { tableName, tablePath } from '../engine/table/format.ts';
 import { verifyTable } from '../engine/table/scan.ts';
-import { DiskError, type Disk, type DiskFile, type Log, messageOf } from '../env.ts';
-import { CLOCK_CEILING } from '../repl/register/hlc.ts';
-import { RECOUNT } from '../repl/rows/recount.ts';
+import { DiskError, type Disk, type DiskFile, type Log, messageOf } from '../env/env.ts';
+import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
+import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { dataFiles, type ToolParts } from './tool.ts';
 

@@ -3,12 +3,12 @@
  * Damage is reported in place and does not end the dump; nothing is changed.
  */
 
-import { messageOf } from '../env.ts';
+import { messageOf } from '../env/env.ts';
 import { kind } from '../engine/log/record.ts';
 import { tableName, type TableMeta } from '../engine/table/format.ts';
 import { describeTable } from '../engine/table/describe.ts';
 import { TableScan } from '../engine/table/scan.ts';
-import { textOf, bytesText } from '../bytes.ts';
+import { textOf, bytesText } from '../util/bytes.ts';
 import { counted, dataFiles, printable, type ToolParts } from './tool.ts';
 import { readWalFile, type WalFileContent } from './wal-file.ts';
 

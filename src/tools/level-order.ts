@@ -3,11 +3,11 @@
  * below. All levels are walked in parallel, in key order.
  */
 
-import { compareRanges } from '../bytes.ts';
+import { compareRanges } from '../util/bytes.ts';
 import { tableName, type TableMeta } from '../engine/table/format.ts';
 import { TableScan } from '../engine/table/scan.ts';
 import type { Version } from '../engine/manifest/version.ts';
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import { printable } from './tool.ts';
 
 export interface LevelOrderOptions {

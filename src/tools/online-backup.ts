@@ -3,7 +3,7 @@
  * rows gets time to fetch them first.
  */
 
-import { sleep, type Network, type Timers, type TlsIdentity } from '../env.ts';
+import { sleep, type Network, type Timers, type TlsIdentity } from '../env/env.ts';
 import { ServerClient } from './ask-server.ts';
 import { RemoteError } from '../transfer/remote-server.ts';
 import { copyStore, type Copied } from './copy-store.ts';

@@ -1,6 +1,6 @@
 /** Shows the progress of long work: a bar on a terminal, nothing elsewhere. */
 
-import { bytesText } from '../bytes.ts';
+import { bytesText } from '../util/bytes.ts';
 import { Presets, SingleBar } from 'cli-progress';
 import { type Progress } from './tool.ts';
 

@@ -1,6 +1,6 @@
 /** A disk that pretends to write, but discards everything: to try out what a start would do. */
 
-import type { Disk, DiskFile } from '../env.ts';
+import type { Disk, DiskFile } from '../env/env.ts';
 
 class ReadOnlyFile implements DiskFile {
   readonly path: string;

@@ -10,14 +10,14 @@
  *   consecutive WALs up to the newest are kept. This may include tables that the old manifest no longer named, so
  *   recently deleted keys may reappear. The named values of the manifest (the node's identity) are lost.
  *
- * If anything was lost, named values tell the next start to count the rows anew (repl/rows/recount.ts), and in a cluster
+ * If anything was lost, named values tell the next start to count the rows anew (keyspace/rows/recount.ts), and in a cluster
  * to fetch what may be missing from the other owners (node/boot.ts).
  *
  * Repairing twice changes nothing, and an interrupted repair is finished by the next one: each step is durable before
  * the next one begins.
  */
 
-import { bytesText } from '../bytes.ts';
+import { bytesText } from '../util/bytes.ts';
 import { runCompaction } from '../engine/compaction/compaction.ts';
 import { CopiedManifest } from '../engine/manifest/copy.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
@@ -29,9 +29,9 @@ import { type LostKeys, salvageTable } from '../engine/table/salvage.ts';
 import { verifyTable } from '../engine/table/scan.ts';
 import { fromWire, toWire } from '../engine/compaction/table-wire.ts';
 import { LEVELS, type Placed } from '../engine/manifest/version.ts';
-import { messageOf, silentLog } from '../env.ts';
-import { RECOUNT } from '../repl/rows/recount.ts';
-import { BOOT, LOST_RECORDS } from '../repl/owner/slot-recovery.ts';
+import { messageOf, silentLog } from '../env/env.ts';
+import { RECOUNT } from '../keyspace/rows/recount.ts';
+import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { copiedState, renewedValues } from './restore-manifest.ts';
 import { counted, dataFiles, LOST_DIRECTORY, printable, type DataFiles, type ToolParts } from './tool.ts';

@@ -11,8 +11,8 @@ import { isCopyName, readCopy, type ReadCopy } from '../engine/manifest/copy.ts'
 import type { ManifestState } from '../engine/manifest/manifest.ts';
 import { tablePath } from '../engine/table/format.ts';
 import { describeTable } from '../engine/table/describe.ts';
-import type { Disk } from '../env.ts';
-import { CEILING_STEP_MS, CLOCK_CEILING, STAMPS_PER_MS } from '../repl/register/hlc.ts';
+import type { Disk } from '../env/env.ts';
+import { CEILING_STEP_MS, CLOCK_CEILING, STAMPS_PER_MS } from '../keyspace/versions/hlc.ts';
 import { dataFiles } from './tool.ts';
 import { liveWals } from './wal-repair.ts';
 

@@ -1,7 +1,7 @@
 /** The command lines `kvorum backup` and `kvorum restore`. */
 
-import { bytesText } from '../bytes.ts';
-import { messageOf, type TlsIdentity } from '../env.ts';
+import { bytesText } from '../util/bytes.ts';
+import { messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Config, ConfigError } from '../config/config.ts';

@@ -1,7 +1,7 @@
 /** The command lines of the tools: `kvorum check DIR`, `kvorum dump DIR [--records]`, `kvorum repair DIR`. */
 
-import { messageOf } from '../env.ts';
-import { unreachable } from '../assert.ts';
+import { messageOf } from '../env/env.ts';
+import { unreachable } from '../util/assert.ts';
 import { check } from './check.ts';
 import { dump } from './dump.ts';
 import { repair } from './repair.ts';

@@ -5,7 +5,7 @@
  * Requires: no server has the directory open; the caller holds its lock.
  */
 
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import { tableNumber } from '../engine/table/format.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { isWalName } from '../engine/log/wal.ts';

@@ -2,7 +2,7 @@
 
 import { parseArgs } from 'node:util';
 import { type PemKind, readPem } from '../config/pem.ts';
-import { type Disk, messageOf, type TlsIdentity } from '../env.ts';
+import { type Disk, messageOf, type TlsIdentity } from '../env/env.ts';
 import type { RowFilter } from '../transfer/file-import.ts';
 import type { ServerAddress } from '../transfer/remote-server.ts';
 

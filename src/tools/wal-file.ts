@@ -4,7 +4,7 @@ import { crc32c } from '@node-rs/crc32';
 import { FILE_HEADER_BYTES, GROUP_HEADER_BYTES, groupFlag, readFileHeader, wideWord } from '../engine/log/arena.ts';
 import type { FileHeader } from '../engine/log/arena.ts';
 import { recordAt, type RecordPlace } from '../engine/log/record.ts';
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 
 export interface WalGroup {
   readonly offset: number;

@@ -2,7 +2,7 @@
 
 import { GROUP_HEADER_BYTES } from '../engine/log/arena.ts';
 import type { FileHeader } from '../engine/log/arena.ts';
-import type { Disk } from '../env.ts';
+import type { Disk } from '../env/env.ts';
 import { counted, dataFiles, LOST_DIRECTORY } from './tool.ts';
 import { readWalFile, type WalFileContent } from './wal-file.ts';
 

@@ -1,9 +1,9 @@
 /** Compares two servers or clusters: numbers of keys, each key's type, content and deadline, and the functions. */
 
-import { equalBytes, textOf } from '../bytes.ts';
-import type { Env } from '../env.ts';
-import { sleep } from '../env.ts';
-import { oneLine } from '../one-line.ts';
+import { equalBytes, textOf } from '../util/bytes.ts';
+import type { Env } from '../env/env.ts';
+import { sleep } from '../env/env.ts';
+import { oneLine } from '../util/one-line.ts';
 import type { RowFilter } from './file-import.ts';
 import { differenceOf } from './key-difference.ts';
 import type { RemoteDataset } from './remote-dataset.ts';

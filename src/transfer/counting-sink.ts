@@ -1,6 +1,6 @@
 /** Counts rows by their type, and writes nothing. */
 
-import type { Clock } from '../env.ts';
+import type { Clock } from '../env/env.ts';
 import type { RdbRow } from '../rdb/row.ts';
 import { isTaken, RowCounts, type RowOptions, type RowSink } from './row-sink.ts';
 

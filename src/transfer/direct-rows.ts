@@ -6,12 +6,12 @@
 import type { RdbRow } from '../rdb/row.ts';
 import { fillRow } from '../commands/keys/rdb-row.ts';
 import { whenDurable } from '../engine/store.ts';
-import { Miss } from '../repl/rows/miss.ts';
-import type { Keyspace } from '../repl/rows/keyspace.ts';
-import type { RowSource } from '../repl/rows/row-source.ts';
-import { View } from '../repl/rows/view.ts';
-import type { Row } from '../repl/rows/row.ts';
-import type { TurnHost } from '../repl/cells/long-change.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
+import type { RowSource } from '../keyspace/rows/row-source.ts';
+import { View } from '../keyspace/rows/view.ts';
+import type { Row } from '../keyspace/rows/row.ts';
+import type { TurnHost } from '../keyspace/cells/long-change.ts';
 import type { Server } from '../run/server-state.ts';
 import { isTaken, type RowCounts, rowName, type RowOptions, type RowSink } from './row-sink.ts';
 

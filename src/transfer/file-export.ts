@@ -1,10 +1,10 @@
 /** Writes all rows of a node into an RDB file. Requires: nobody writes to the node meanwhile. */
 
-import type { Disk, DiskFile } from '../env.ts';
+import type { Disk, DiskFile } from '../env/env.ts';
 import { Crc64 } from '../rdb/crc64.ts';
 import { RdbFileWriter } from '../rdb/file-writer.ts';
 import { type Format, magicOf } from '../rdb/format.ts';
-import type { TurnHost } from '../repl/cells/long-change.ts';
+import type { TurnHost } from '../keyspace/cells/long-change.ts';
 import type { Server } from '../run/server-state.ts';
 import { eachLocalRow, libraryCodesOf, type LocalRow } from './local-rows.ts';
 import { rowName } from './row-sink.ts';

@@ -1,13 +1,13 @@
 /** Reads the files of a source (source-files.ts) and hands over what is in them. */
 
-import { latin1 } from '../bytes.ts';
+import { latin1 } from '../util/bytes.ts';
 import { globMatches } from '../commands/glob.ts';
-import { type Disk, type DiskFile, messageOf } from '../env.ts';
+import { type Disk, type DiskFile, messageOf } from '../env/env.ts';
 import { AofReader } from '../rdb/aof-reader.ts';
 import { RdbFileReader, type RdbItem } from '../rdb/file-reader.ts';
 import { FileWindow } from '../rdb/file-window.ts';
 import type { Format } from '../rdb/format.ts';
-import { SYSTEM_DATABASE } from '../repl/rows/row-key.ts';
+import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
 import { rowName, type RowOptions, type RowSink } from './row-sink.ts';
 import type { Source, SourceFile } from './source-files.ts';

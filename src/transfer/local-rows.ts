@@ -3,10 +3,10 @@
 import { valueOfRow } from '../commands/keys/rdb-row.ts';
 import { libraryCodes } from '../run/scripts/function-libraries.ts';
 import type { RdbValue } from '../rdb/value.ts';
-import type { TurnHost } from '../repl/cells/long-change.ts';
-import { Miss } from '../repl/rows/miss.ts';
-import { scanStep } from '../repl/rows/row-scan.ts';
-import type { View } from '../repl/rows/view.ts';
+import type { TurnHost } from '../keyspace/cells/long-change.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
+import { scanStep } from '../keyspace/rows/row-scan.ts';
+import type { View } from '../keyspace/rows/view.ts';
 import type { Server } from '../run/server-state.ts';
 
 export interface LocalRow {

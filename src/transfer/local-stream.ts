@@ -1,9 +1,9 @@
 /** Runs commands on this node as if a client had sent them in a pipeline; in a cluster many are under way at once. */
 
-import { latin1 } from '../bytes.ts';
-import { assert } from '../assert.ts';
+import { latin1 } from '../util/bytes.ts';
+import { assert } from '../util/assert.ts';
 import { Args } from '../commands/args.ts';
-import { turnEnd } from '../env.ts';
+import { turnEnd } from '../env/env.ts';
 import { CommandError } from '../commands/errors.ts';
 import { ErrorReply, NullArray, ownBytes, type Reply } from '../commands/reply.ts';
 import { QUORUM } from '../repl/coordinator/level.ts';

@@ -6,7 +6,7 @@
 import { wordsOf } from './command-stream.ts';
 import { CommandError } from '../commands/errors.ts';
 import { OK, type Reply, SimpleString } from '../commands/reply.ts';
-import { sleep, type TlsIdentity, messageOf } from '../env.ts';
+import { sleep, type TlsIdentity, messageOf } from '../env/env.ts';
 import { type Format, formatFor } from '../rdb/format.ts';
 import { dumpValue, restoreValue } from '../rdb/payload.ts';
 import { canHold } from '../rdb/value.ts';

@@ -1,7 +1,7 @@
 /** Tells how far long work has come: keys, bytes and time left. */
 
-import { bytesText } from '../bytes.ts';
-import { type Clock, monotonicMs } from '../env.ts';
+import { bytesText } from '../util/bytes.ts';
+import { type Clock, monotonicMs } from '../env/env.ts';
 
 /** What is said at most so often. */
 const FIRST_MS = 2_000;

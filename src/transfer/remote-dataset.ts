@@ -2,7 +2,7 @@
 
 import { slotOf } from '../cluster/slot.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
-import type { Network } from '../env.ts';
+import type { Network } from '../env/env.ts';
 import { restoreValue } from '../rdb/payload.ts';
 import { EVERYTHING, type RowFilter } from './file-import.ts';
 import { type ClusterShard, mastersAt } from './follow/source-shards.ts';

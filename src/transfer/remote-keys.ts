@@ -1,7 +1,7 @@
 /** Walks over the keys of a server elsewhere, with their payloads. */
 
 import { wordsOf } from './command-stream.ts';
-import { latin1 } from '../bytes.ts';
+import { latin1 } from '../util/bytes.ts';
 import { restoreFunctions } from '../rdb/payload.ts';
 import type { RowFilter } from './file-import.ts';
 import { RemoteError, type RemoteReply, type RemoteServer } from './remote-server.ts';

@@ -2,7 +2,7 @@
 
 import { formatHostPort } from '../config/cluster-options.ts';
 import { createRequire } from 'node:module';
-import { type Connection, type ConnectionEvents, type Network, type TlsIdentity, messageOf } from '../env.ts';
+import { type Connection, type ConnectionEvents, type Network, type TlsIdentity, messageOf } from '../env/env.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
 
 interface ReplyParser {

@@ -3,8 +3,8 @@
  * RESTORE makes the first one, and the commands of its type add the others.
  */
 
-import { copyOf, latin1 } from '../bytes.ts';
-import { type Clock, type Env, sleep, type Timers } from '../env.ts';
+import { copyOf, latin1 } from '../util/bytes.ts';
+import { type Clock, type Env, sleep, type Timers } from '../env/env.ts';
 import type { RdbRow } from '../rdb/row.ts';
 import type { Format } from '../rdb/format.ts';
 import { dumpValue, payloadOf } from '../rdb/payload.ts';

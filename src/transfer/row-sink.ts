@@ -1,7 +1,7 @@
 /** Takes the rows of an RDB file, and counts what becomes of them. */
 
-import { latin1 } from '../bytes.ts';
-import { oneLine } from '../one-line.ts';
+import { latin1 } from '../util/bytes.ts';
+import { oneLine } from '../util/one-line.ts';
 import type { RdbRow } from '../rdb/row.ts';
 
 export interface RowSink {

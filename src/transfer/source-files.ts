@@ -1,8 +1,8 @@
 /** Which files of Redis or Valkey somebody means: an RDB file, an append-only file, or the directory of one or of both. */
 
 import { basename, dirname, join } from 'node:path';
-import { latin1 } from '../bytes.ts';
-import { DiskError, type Disk, messageOf } from '../env.ts';
+import { latin1 } from '../util/bytes.ts';
+import { DiskError, type Disk, messageOf } from '../env/env.ts';
 import { type AofManifest, parseManifest } from '../rdb/aof-reader.ts';
 import { RdbFileReader } from '../rdb/file-reader.ts';
 import { FileWindow } from '../rdb/file-window.ts';

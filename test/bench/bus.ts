@@ -13,7 +13,7 @@ import { busMethod } from '../../src/cluster/bus-method.ts';
 import { Bus } from '../../src/cluster/bus.ts';
 import { priority } from '../../src/cluster/frame.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
-import type { Connection, ConnectionEvents, Env, Network } from '../../src/env.ts';
+import type { Connection, ConnectionEvents, Env, Network } from '../../src/env/env.ts';
 import { fixed, machine, markdownTable, rate } from './statistics.ts';
 import { commandLine } from '../support/command-line.ts';
 

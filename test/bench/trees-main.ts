@@ -3,7 +3,7 @@
  * Each SIGUSR2 prints `trees: WRITES MICROSECONDS` since the last one.
  */
 
-import { HashTrees } from '../../src/repl/repair/hash-trees.ts';
+import { HashTrees } from '../../src/repl/owner/hash-trees.ts';
 
 /** What takes longer was interrupted by another process. */
 const LONGEST_MS = 0.1;
@@ -29,4 +29,4 @@ process.on('SIGUSR2', () => {
   sum.writes = sum.ms = 0;
 });
 
-await import('../../src/main-program.ts');
+await import('../../src/program/program.ts');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { latin1, utf8 } from '../../src/bytes.ts';
+import { latin1, utf8 } from '../../src/util/bytes.ts';
 import { ArrivedBatch, Batch, BATCH_BYTES, BATCH_PARTS, CALLBACK, isBatched } from '../../src/cluster/bus-batch.ts';
 import { UNKNOWN, UNSENT, type BusOutcome, type Outgoing } from '../../src/cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY, METHOD_FAILED } from '../../src/cluster/bus-method.ts';

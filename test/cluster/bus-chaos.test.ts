@@ -6,7 +6,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../src/assert.ts';
+import { must } from '../../src/util/assert.ts';
 import { priority, type Priority } from '../../src/cluster/frame.ts';
 import type { Prng } from '../sim/prng.ts';
 import { PORT, Town, type TownNode } from './bus-town.ts';

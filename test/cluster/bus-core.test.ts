@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { must } from '../../src/assert.ts';
+import { must } from '../../src/util/assert.ts';
 import {
   BusCore,
   MAX_IN_FLIGHT,

@@ -5,13 +5,13 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { connect } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { must } from '../../src/assert.ts';
+import { must } from '../../src/util/assert.ts';
 import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
 import { busMethod } from '../../src/cluster/bus-method.ts';
 import { Bus } from '../../src/cluster/bus.ts';
 import { MAX_FRAME_BYTES, priority } from '../../src/cluster/frame.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
-import type { TlsIdentity } from '../../src/env.ts';
+import type { TlsIdentity } from '../../src/env/env.ts';
 import { stranger, trusted } from '../support/tls-identity.ts';
 
 const quiet = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../src/assert.ts';
-import { utf8 } from '../../src/bytes.ts';
+import { must } from '../../src/util/assert.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { MAX_MEETINGS } from '../../src/cluster/bus-meeting.ts';
 import { encodeFrame, messageType } from '../../src/cluster/frame.ts';
-import type { Connection } from '../../src/env.ts';
+import type { Connection } from '../../src/env/env.ts';
 import { PORT, Town } from './bus-town.ts';
 
 interface Stranger {

@@ -1,6 +1,6 @@
 /** Nodes that are nothing but their bus, on a network in memory and virtual time. */
 
-import { latin1, utf8 } from '../../src/bytes.ts';
+import { latin1, utf8 } from '../../src/util/bytes.ts';
 import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
 import { Bus, type Answer } from '../../src/cluster/bus.ts';
 import { busMethod } from '../../src/cluster/bus-method.ts';

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../src/assert.ts';
-import { utf8 } from '../../src/bytes.ts';
+import { must } from '../../src/util/assert.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { MAX_QUEUED_BYTES, MAX_UNANSWERED } from '../../src/cluster/bus-core.ts';
 import { busMethod, METHOD_BUSY, METHOD_FAILED } from '../../src/cluster/bus-method.ts';
 import { priority } from '../../src/cluster/frame.ts';

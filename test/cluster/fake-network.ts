@@ -4,8 +4,8 @@
  * still while bytes arrive), and cut off from another (bytes wait, as TCP sends them again).
  */
 
-import { assert, must } from '../../src/assert.ts';
-import type { Connection, ConnectionEvents, Env, Listener, Network, Timer, Timers } from '../../src/env.ts';
+import { assert, must } from '../../src/util/assert.ts';
+import type { Connection, ConnectionEvents, Env, Listener, Network, Timer, Timers } from '../../src/env/env.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 import { silent } from '../support/silent-log.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { DurableValues } from '../../src/cluster/durable-values.ts';
 import { messageType } from '../../src/cluster/frame.ts';
 import { aboutOf, Membership } from '../../src/cluster/membership.ts';
-import type { Log } from '../../src/env.ts';
+import type { Log } from '../../src/env/env.ts';
 import { EventLoop, type Life } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { AssertionError, must } from '../../src/assert.ts';
+import { AssertionError, must } from '../../src/util/assert.ts';
 import { DamagedError } from '../../src/cluster/byte-cursor.ts';
 import type { Member } from '../../src/cluster/member.ts';
 import { policyOf } from '../../src/cluster/policy.ts';

@@ -1,5 +1,5 @@
 /**
- * Commands that take turns (repl/cells/long-change.ts) answer and leave what they do in one turn; while one is under way, who reads
+ * Commands that take turns (keyspace/cells/long-change.ts) answer and leave what they do in one turn; while one is under way, who reads
  * its rows sees them as they were, who changes them waits, and everybody else goes on.
  */
 
@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { writeCrc64 } from '../../src/rdb/crc64.ts';
 import { RdbWriter } from '../../src/rdb/writer.ts';
 import { lookup } from '../../src/engine/store.ts';
-import { EXPIRY_PREFIX, headEnd } from '../../src/repl/rows/row-key.ts';
+import { EXPIRY_PREFIX, headEnd } from '../../src/keyspace/rows/row-key.ts';
 import { Prng } from '../sim/prng.ts';
 import type { Word } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';

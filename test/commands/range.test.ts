@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import { CommandRunner, type Word } from '../support/command-runner.ts';
 
 const letters = fc.constantFrom('a', 'b', '\0', '\xff', '{', '}', '1');

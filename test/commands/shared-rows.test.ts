@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { latin1 } from '../../src/bytes.ts';
+import { latin1 } from '../../src/util/bytes.ts';
 import { ErrorReply, type Reply } from '../../src/commands/reply.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inOneGo, type Sliced } from '../../src/commands/sliced.ts';
-import { Miss } from '../../src/repl/rows/miss.ts';
+import { Miss } from '../../src/keyspace/rows/miss.ts';
 
 void test('slices in one go: a read that fails ends no process if nobody waits for it', async () => {
   let isClosed = false;

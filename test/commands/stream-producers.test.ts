@@ -7,7 +7,7 @@ import { streamCommands } from '../../src/commands/streams/stream.ts';
 import { RdbFileWriter } from '../../src/rdb/file-writer.ts';
 import { formatFor } from '../../src/rdb/format.ts';
 import { dumpValue, payloadFormat, restoreValue } from '../../src/rdb/payload.ts';
-import { must } from '../../src/assert.ts';
+import { must } from '../../src/util/assert.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 
 /** The number of elements that the stream stores, of all tags. */

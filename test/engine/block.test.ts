@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import { BlockCursor, BlockHit, findInBlock } from '../../src/engine/table/block-reader.ts';
 import { BlockBuilder } from '../../src/engine/table/block.ts';
 import { kind } from '../../src/engine/log/record.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { buildFilter, hashKey, isFilter, mayContain } from '../../src/engine/table/bloom-filter.ts';
 
 function filterOf(keys: readonly Uint8Array[], bitsPerKey: number): Uint8Array {

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { CheckpointKeep } from '../../src/engine/checkpoint-keep.ts';
 import type { Engine } from '../../src/engine/engine.ts';
 import { Found, lookup } from '../../src/engine/store.ts';
-import type { Disk, Log } from '../../src/env.ts';
+import type { Disk, Log } from '../../src/env/env.ts';
 import { SimDisk } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop } from '../sim/event-loop.ts';

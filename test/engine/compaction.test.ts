@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes, latin1, utf8 } from '../../src/bytes.ts';
+import { compareBytes, latin1, utf8 } from '../../src/util/bytes.ts';
 import {
   defaultPickerOptions,
   pickCompaction,

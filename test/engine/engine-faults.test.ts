@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import type { Engine } from '../../src/engine/engine.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { Found, lookup, type FsyncPolicy } from '../../src/engine/store.ts';
-import { DiskError, type Log } from '../../src/env.ts';
+import { DiskError, type Log } from '../../src/env/env.ts';
 import { SimDisk } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop, Halted, type Life } from '../sim/event-loop.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { textOf, utf8 } from '../../src/bytes.ts';
+import { textOf, utf8 } from '../../src/util/bytes.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import type { EngineOpen } from '../../src/engine/options.ts';
 import type { FsyncPolicy, Store } from '../../src/engine/store.ts';

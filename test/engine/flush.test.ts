@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { Arena } from '../../src/engine/log/arena.ts';
 import plainThread, { engineThread } from '../../src/engine/engine-thread.ts';
 import { flushNumbers, type FlushJob, type FlushResult } from '../../src/engine/compaction/flush.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { Arena } from '../../src/engine/log/arena.ts';
 import { ArenaPool } from '../../src/engine/memtable/arena-pool.ts';
 import { FlushedMemtables } from '../../src/engine/memtable/flushed.ts';

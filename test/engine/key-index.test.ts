@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import { KeyIndex, KeyIndexBuilder } from '../../src/engine/table/key-index.ts';
 
 const key = fc.uint8Array({ minLength: 1, maxLength: 6, max: 3 });

@@ -3,7 +3,7 @@
  * store of tables in memory that is flushed and compacted as the engine does it.
  */
 
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import type { Choice } from '../../src/engine/compaction/picker.ts';
 import {
   compactionNumbers,

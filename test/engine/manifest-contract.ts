@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { MAX_NAMED_VALUE_BYTES, type ManifestState, type ManifestStore } from '../../src/engine/manifest/manifest.ts';
 import { RangeTombstones } from '../../src/engine/table/range-tombstones.ts';
 import type { TableMeta } from '../../src/engine/table/format.ts';
-import { DiskError } from '../../src/env.ts';
+import { DiskError } from '../../src/env/env.ts';
 import { Version, type Placed, type VersionEdit } from '../../src/engine/manifest/version.ts';
 import { rangeDelete } from './table-fixture.ts';
 

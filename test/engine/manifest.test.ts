@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { open } from 'lmdb';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { NodeDisk } from '../../src/env/disk.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { CopiedManifest, readCopy } from '../../src/engine/manifest/copy.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareBytes, concatBytes, utf8 } from '../../src/bytes.ts';
+import { compareBytes, concatBytes, utf8 } from '../../src/util/bytes.ts';
 import { Arena } from '../../src/engine/log/arena.ts';
 import { MergeCursor } from '../../src/engine/cursor/cursor.ts';
 import { ExpectedHashes } from '../../src/engine/memtable/expected-hashes.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import { MergeIterator } from '../../src/engine/cursor/merge-iterator.ts';
 import { RangeTombstones } from '../../src/engine/table/range-tombstones.ts';
 import { kind, type Kind } from '../../src/engine/log/record.ts';

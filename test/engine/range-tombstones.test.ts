@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import { RangeTombstones, type RangeTombstone } from '../../src/engine/table/range-tombstones.ts';
 
 const bound = fc.integer({ min: 0, max: 30 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareBytes, concatBytes } from '../../src/bytes.ts';
+import { compareBytes, concatBytes } from '../../src/util/bytes.ts';
 import { Arena } from '../../src/engine/log/arena.ts';
 import { recordAt } from '../../src/engine/log/record.ts';
 import { orderRecords } from '../../src/engine/memtable/record-order.ts';

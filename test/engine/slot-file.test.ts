@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { readSlots, SlotFile } from '../../src/engine/manifest/slot-file.ts';
 import { SimDisk } from '../sim/disk.ts';
 import { EventLoop } from '../sim/event-loop.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes, equalBytes, utf8 } from '../../src/bytes.ts';
+import { compareBytes, equalBytes, utf8 } from '../../src/util/bytes.ts';
 import { defaultTableFormat, formatOfLevel } from '../../src/engine/table/writer.ts';
 import { BlockHit } from '../../src/engine/table/block-reader.ts';
 import { hashKey } from '../../src/engine/table/bloom-filter.ts';

@@ -1,6 +1,6 @@
 /** What the tests of tables share: records, tables made of them, a model to compare with. */
 
-import { compareBytes, utf8 } from '../../src/bytes.ts';
+import { compareBytes, utf8 } from '../../src/util/bytes.ts';
 import { RangeTombstones, type RangeTombstone } from '../../src/engine/table/range-tombstones.ts';
 import { kind, type Kind } from '../../src/engine/log/record.ts';
 import type { Source } from '../../src/engine/cursor/source.ts';

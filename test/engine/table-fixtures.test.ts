@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { latin1, utf8 } from '../../src/bytes.ts';
+import { latin1, utf8 } from '../../src/util/bytes.ts';
 import { FileManifest } from '../../src/engine/manifest/file.ts';
 import { readTable, encodeTable } from '../../src/engine/manifest/manifest.ts';
 import { RangeTombstones } from '../../src/engine/table/range-tombstones.ts';

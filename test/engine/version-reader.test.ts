@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { utf8 } from '../../src/bytes.ts';
-import { DiskError } from '../../src/env.ts';
+import { utf8 } from '../../src/util/bytes.ts';
+import { DiskError } from '../../src/env/env.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import type { TableMeta } from '../../src/engine/table/format.ts';
 import { tablePath } from '../../src/engine/table/format.ts';

@@ -5,7 +5,7 @@ import { Memtable } from '../../src/engine/memtable/memtable.ts';
 import type { FsyncPolicy } from '../../src/engine/store.ts';
 import { Wal, type WalFile } from '../../src/engine/log/wal.ts';
 import { WriteBatch } from '../../src/engine/log/write-batch.ts';
-import { DiskError, type DiskFile, type Timers } from '../../src/env.ts';
+import { DiskError, type DiskFile, type Timers } from '../../src/env/env.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 import { silent } from '../support/silent-log.ts';
 

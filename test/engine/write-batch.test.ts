@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { kind, MAX_BATCH_BYTES, MAX_KEY_BYTES, recordAt } from '../../src/engine/log/record.ts';
 import { WriteBatch } from '../../src/engine/log/write-batch.ts';

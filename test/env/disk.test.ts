@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DiskError } from '../../src/env.ts';
+import { DiskError } from '../../src/env/env.ts';
 import { NodeDisk } from '../../src/env/disk.ts';
 import { SimDisk } from '../sim/disk.ts';
 import { EventLoop } from '../sim/event-loop.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { constants } from 'node:os';
 import { test, type TestContext } from 'node:test';
-import type { Connection, ConnectionEvents, Env } from '../../src/env.ts';
+import type { Connection, ConnectionEvents, Env } from '../../src/env/env.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
 import { diskError } from '../../src/env/disk.ts';
 import { silent } from '../support/silent-log.ts';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../src/assert.ts';
+import { must } from '../../src/util/assert.ts';
 import { Chunk } from '../../src/lua/compile.ts';
 import { PAUSED, Scheduler } from '../../src/lua/coroutine.ts';
 import { createGlobals } from '../../src/lua/globals.ts';

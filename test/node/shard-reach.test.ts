@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Arrival } from '../../src/cluster/bus.ts';
-import type { Connection, Network, Timers } from '../../src/env.ts';
+import type { Connection, Network, Timers } from '../../src/env/env.ts';
 import { ShardReach, type ShardReachOptions } from '../../src/node/shard-reach.ts';
 import type { DurableValues } from '../../src/cluster/durable-values.ts';
 import type { Topology } from '../../src/cluster/topology.ts';

@@ -1,6 +1,6 @@
 /** An owner alone on a bench: a view that is set by hand, a clock that stands still, any store. */
 
-import { latin1 } from '../../src/bytes.ts';
+import { latin1 } from '../../src/util/bytes.ts';
 import type { ClusterView } from '../../src/cluster/cluster-view.ts';
 import type { Member, MemberId } from '../../src/cluster/member.ts';
 import type { Owners } from '../../src/cluster/owners.ts';
@@ -12,15 +12,16 @@ import {
   type TopologyChange,
 } from '../../src/cluster/topology.ts';
 import type { Store } from '../../src/engine/store.ts';
-import type { Timers } from '../../src/env.ts';
-import { Hlc } from '../../src/repl/register/hlc.ts';
-import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
-import { type OwnerAnswer, type OwnerRequest, type RowName, slotOfRow } from '../../src/repl/register/owner-message.ts';
+import type { Timers } from '../../src/env/env.ts';
+import { Hlc } from '../../src/keyspace/versions/hlc.ts';
+import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
+import { type RowName, slotOfRow } from '../../src/keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-message.ts';
 import { Owner } from '../../src/repl/owner/owner.ts';
-import { headKey } from '../../src/repl/rows/row-key.ts';
-import { decodeRowState, encodeRowState, type RowState } from '../../src/repl/owner/row-state.ts';
-import { rowType } from '../../src/repl/rows/head.ts';
-import { ZERO_VERSION, type Version } from '../../src/repl/register/version.ts';
+import { headKey } from '../../src/keyspace/rows/row-key.ts';
+import { decodeRowState, encodeRowState, type RowState } from '../../src/keyspace/state/row-state.ts';
+import { rowType } from '../../src/keyspace/rows/head.ts';
+import { ZERO_VERSION, type Version } from '../../src/keyspace/versions/version.ts';
 import { silent } from '../support/silent-log.ts';
 
 /** Wall clock of the bench in ms. */

@@ -3,21 +3,21 @@
  * members off, clocks that differ, topologies that arrive whenever they do. What runs in promises runs between events.
  */
 
-import { copyOf } from '../../src/bytes.ts';
+import { copyOf } from '../../src/util/bytes.ts';
 import { ArrivedBatch, type Asker, type Bundle } from '../../src/cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
 import type { Answer, Arrival, RequestHandler } from '../../src/cluster/bus.ts';
 import { messageType } from '../../src/cluster/frame.ts';
 import type { MemberId } from '../../src/cluster/member.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
-import type { Env, Timers } from '../../src/env.ts';
+import type { Env, Timers } from '../../src/env/env.ts';
 import { Coordinator } from '../../src/repl/coordinator/coordinator.ts';
-import { Hlc } from '../../src/repl/register/hlc.ts';
-import { Hints } from '../../src/repl/coordinator/hints.ts';
-import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
+import { Hlc } from '../../src/keyspace/versions/hlc.ts';
+import { Hints } from '../../src/repl/handoff/hints.ts';
+import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { OwnerEndpoint } from '../../src/repl/owner/owner-endpoint.ts';
 import { Owner } from '../../src/repl/owner/owner.ts';
-import { ZERO_VERSION } from '../../src/repl/register/version.ts';
+import { ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { Kernel } from '../sim/cluster/kernel.ts';
 import type { Prng } from '../sim/prng.ts';
 import { MemoryStore } from '../support/memory-store.ts';

@@ -4,15 +4,16 @@
  */
 
 import type { MemberId } from '../../src/cluster/member.ts';
-import { must, unreachable } from '../../src/assert.ts';
+import { must, unreachable } from '../../src/util/assert.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { Acceptor } from '../../src/repl/register/acceptor.ts';
-import type { OwnerAnswer, OwnerRequest, RowName } from '../../src/repl/register/owner-message.ts';
+import type { RowName } from '../../src/keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-message.ts';
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
 import type { Owners } from '../../src/cluster/owners.ts';
 import { RegisterCore } from '../../src/repl/register/register-core.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../../src/repl/register/register-world.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../../src/repl/register/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 
 export const ROW: RowName = '\0\x01row';
 

@@ -11,7 +11,7 @@ import fc from 'fast-check';
 import type { Args } from '../../src/commands/args.ts';
 import { ErrorReply, PONG, type Reply } from '../../src/commands/reply.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
-import type { Listener } from '../../src/env.ts';
+import type { Listener } from '../../src/env/env.ts';
 import { doubleText } from '../../src/commands/double-text.ts';
 import { defaultSessionLimits } from '../../src/resp/limits.ts';
 import { RespServer } from '../../src/resp/server.ts';

@@ -10,9 +10,9 @@ import { RowHandler } from '../../src/run/cluster/row-handler.ts';
 import { Following } from '../../src/run/following.ts';
 import { ForwardedChange } from '../../src/run/cluster/forwarded-change.ts';
 import { lookup } from '../../src/engine/store.ts';
-import { Keyspace } from '../../src/repl/rows/keyspace.ts';
-import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
-import { isDelta } from '../../src/repl/owner/row-state.ts';
+import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
+import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
+import { isDelta } from '../../src/keyspace/state/row-state.ts';
 import {
   askNow,
   ballot,

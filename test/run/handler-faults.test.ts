@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, describe, test } from 'node:test';
-import { AssertionError } from '../../src/assert.ts';
+import { AssertionError } from '../../src/util/assert.ts';
 import type { Command } from '../../src/commands/command.ts';
 import type { CommandTable } from '../../src/commands/table.ts';
-import type { Env } from '../../src/env.ts';
-import { heapGuard } from '../../src/repl/rows/heap-guard.ts';
+import type { Env } from '../../src/env/env.ts';
+import { heapGuard } from '../../src/keyspace/rows/heap-guard.ts';
 import type { ClientContext } from '../../src/run/client.ts';
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
 import { NO_MACHINE } from '../../src/run/machine.ts';

@@ -14,9 +14,9 @@ import {
   UNCERTAIN,
 } from '../../src/repl/coordinator/learner-reply.ts';
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';
-import { journalRowOf, slotOfRow } from '../../src/repl/register/owner-message.ts';
-import { copyOf } from '../../src/bytes.ts';
-import { ZERO_VERSION } from '../../src/repl/register/version.ts';
+import { journalRowOf, slotOfRow } from '../../src/keyspace/rows/row-name.ts';
+import { copyOf } from '../../src/util/bytes.ts';
+import { ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 const ONE_WAY_MS = 0.5;

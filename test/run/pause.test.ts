@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Env } from '../../src/env.ts';
+import type { Env } from '../../src/env/env.ts';
 import { Pause } from '../../src/run/pause.ts';
 
 /** A clock that stands still until it is told to go on. */

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import fc from 'fast-check';
 
-import { latin1 } from '../../src/bytes.ts';
+import { latin1 } from '../../src/util/bytes.ts';
 import { type Subscriber, type TopicKind, topicKind, Topics } from '../../src/run/pubsub/pubsub-topics.ts';
 
 const KINDS = [topicKind.CHANNEL, topicKind.PATTERN, topicKind.SHARD] as const;

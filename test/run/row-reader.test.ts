@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { utf8 } from '../../src/bytes.ts';
-import { rowNameOf } from '../../src/repl/coordinator/row-namer.ts';
-import type { RowName } from '../../src/repl/register/owner-message.ts';
-import { decisionRow, type RowLock } from '../../src/repl/transactions/row-lock.ts';
+import { utf8 } from '../../src/util/bytes.ts';
+import { rowNameOf } from '../../src/keyspace/rows/row-namer.ts';
+import type { RowName } from '../../src/keyspace/rows/row-name.ts';
+import { decisionRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
 import { applyRowOp, type RowOp } from '../../src/repl/transactions/row-op.ts';
 import { stringState } from '../repl/owner-bench.ts';
 import { show } from '../support/command-runner.ts';

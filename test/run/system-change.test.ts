@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { Args } from '../../src/commands/args.ts';
 import { ErrorReply, OK, type Reply } from '../../src/commands/reply.ts';
-import { STAMPS_PER_MS } from '../../src/repl/register/hlc.ts';
+import { STAMPS_PER_MS } from '../../src/keyspace/versions/hlc.ts';
 import { SystemChanges } from '../../src/run/cluster/system-change.ts';
 
 const LIBRARY = '#!lua name=lib\nreturn 1';

@@ -9,7 +9,7 @@ import { monitorLine } from '../../src/run/observe/monitor-feed.ts';
 import { Pause } from '../../src/run/pause.ts';
 import { RateMeter } from '../../src/run/observe/rate-meter.ts';
 import { Slowlog } from '../../src/run/observe/slowlog-ring.ts';
-import type { Env } from '../../src/env.ts';
+import type { Env } from '../../src/env/env.ts';
 
 const NOBODY = new Set<number>();
 

@@ -4,7 +4,7 @@ import type { ClientConnection } from '../../src/run/client-connection.ts';
 import { admit, dismiss, isLoopback } from '../../src/server/client-registry.ts';
 import { ErrorReply } from '../../src/commands/reply.ts';
 import { authenticate } from '../../src/server/password.ts';
-import { utf8 } from '../../src/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 
 function connectionFrom(peer: string): ClientConnection {

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { DamagedError } from '../../src/cluster/byte-cursor.ts';
 import { OK } from '../../src/commands/reply.ts';
-import { decodeSiblings, encodeSiblings, visibleSibling } from '../../src/repl/register/sibling-codec.ts';
-import { MAX_SIBLINGS } from '../../src/repl/register/siblings.ts';
+import { decodeSiblings, encodeSiblings, visibleSibling } from '../../src/keyspace/versions/sibling-codec.ts';
+import { MAX_SIBLINGS } from '../../src/keyspace/versions/siblings.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 

@@ -5,7 +5,7 @@
  * where k is at least `powerSafe` when the power went, and at least `killSafe` when only the process died.
  */
 
-import { compareBytes } from '../../src/bytes.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 
 export type Change =
   | { readonly kind: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }

@@ -14,8 +14,8 @@
  */
 
 import { posix } from 'node:path';
-import { assert, must } from '../../src/assert.ts';
-import { DiskError, type Disk } from '../../src/env.ts';
+import { assert, must } from '../../src/util/assert.ts';
+import { DiskError, type Disk } from '../../src/env/env.ts';
 import type { EventLoop, Life } from './event-loop.ts';
 import { Inode, keepSome } from './inode.ts';
 import { MountedDisk, type OperationKind } from './mounted-disk.ts';

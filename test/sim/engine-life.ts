@@ -3,8 +3,8 @@
  * run side by side on the virtual event loop: one writes, one reads, one administers.
  */
 
-import { must } from '../../src/assert.ts';
-import { compareBytes } from '../../src/bytes.ts';
+import { must } from '../../src/util/assert.ts';
+import { compareBytes } from '../../src/util/bytes.ts';
 import { Found, lookup, type Cursor, type Snapshot, type Store } from '../../src/engine/store.ts';
 import { printable, rangeOf, textKey, type BatchHistory, type Change, type Pair, type State } from './batch-history.ts';
 import type { EngineProfile } from './engine-profile.ts';

@@ -10,7 +10,7 @@
 import type { Engine } from '../../src/engine/engine.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { FileManifest } from '../../src/engine/manifest/file.ts';
-import { DiskError, type Disk, type Log, type LogFields } from '../../src/env.ts';
+import { DiskError, type Disk, type Log, type LogFields } from '../../src/env/env.ts';
 import { noProgress } from '../../src/tools/progress.ts';
 import { repair } from '../../src/tools/repair.ts';
 import { BatchHistory, difference, type State } from './batch-history.ts';

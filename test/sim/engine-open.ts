@@ -5,7 +5,7 @@ import type { EngineError } from '../../src/engine/engine-error.ts';
 import type { EngineOptions, ThreadRules } from '../../src/engine/options.ts';
 import { FileManifest } from '../../src/engine/manifest/file.ts';
 import type { StoreHooks } from '../../src/engine/store.ts';
-import type { Disk, Log } from '../../src/env.ts';
+import type { Disk, Log } from '../../src/env/env.ts';
 import { silent } from '../support/silent-log.ts';
 import type { EventLoop, Life } from './event-loop.ts';
 import type { Prng } from './prng.ts';

@@ -7,7 +7,7 @@
  * real time or real I/O.
  */
 
-import type { Clock, Timer, Timers } from '../../src/env.ts';
+import type { Clock, Timer, Timers } from '../../src/env/env.ts';
 
 /** A run that has not ended after so many events hangs in a loop of its own. */
 const MAX_EVENTS = 5_000_000;

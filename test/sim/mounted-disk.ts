@@ -1,8 +1,8 @@
 /** The simulated disk as one life of a process sees it: the `Disk` interface, its latencies and its points of failure. */
 
 import { posix } from 'node:path';
-import { assert } from '../../src/assert.ts';
-import { DiskError, type Disk, type DiskFile } from '../../src/env.ts';
+import { assert } from '../../src/util/assert.ts';
+import { DiskError, type Disk, type DiskFile } from '../../src/env/env.ts';
 import type { SimDisk } from './disk.ts';
 import type { EventLoop, Life } from './event-loop.ts';
 import type { Inode } from './inode.ts';

@@ -4,7 +4,7 @@
  * pseudorandom number generators", 2018).
  */
 
-import type { Random } from '../../src/env.ts';
+import type { Random } from '../../src/env/env.ts';
 
 function mix(word: number): number {
   let z = word | 0;

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DiskError, type Disk } from '../../src/env.ts';
+import { DiskError, type Disk } from '../../src/env/env.ts';
 import { SimDisk } from './disk.ts';
 import { EventLoop, Halted, type Life } from './event-loop.ts';
 import { Prng } from './prng.ts';

@@ -3,7 +3,7 @@
  * Jobs and results pass through a structured clone as in worker_threads, so that what cannot cross is noticed.
  */
 
-import type { Disk, Thread, Threads } from '../../src/env.ts';
+import type { Disk, Thread, Threads } from '../../src/env/env.ts';
 import { reviveThrown, shapeThrown } from '../../src/env/threads.ts';
 import type { EventLoop, Life } from './event-loop.ts';
 import type { Prng } from './prng.ts';

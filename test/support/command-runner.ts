@@ -26,12 +26,12 @@ import {
 import { Server } from '../../src/run/server-state.ts';
 import { stringCommands } from '../../src/commands/strings/string.ts';
 import { CommandTable } from '../../src/commands/table.ts';
-import type { Env } from '../../src/env.ts';
-import { Hlc } from '../../src/repl/register/hlc.ts';
-import { Keyspace } from '../../src/repl/rows/keyspace.ts';
-import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
-import { Miss } from '../../src/repl/rows/miss.ts';
-import type { View } from '../../src/repl/rows/view.ts';
+import type { Env } from '../../src/env/env.ts';
+import { Hlc } from '../../src/keyspace/versions/hlc.ts';
+import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
+import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
+import { Miss } from '../../src/keyspace/rows/miss.ts';
+import type { View } from '../../src/keyspace/rows/view.ts';
 import { MemoryStore } from './memory-store.ts';
 
 /** When the runner's clock starts: 2023-11-14. */

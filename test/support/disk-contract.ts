@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DiskError, type Disk } from '../../src/env.ts';
+import { DiskError, type Disk } from '../../src/env/env.ts';
 
 export interface DiskUnderTest {
   readonly disk: Disk;

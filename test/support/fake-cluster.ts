@@ -23,29 +23,24 @@ import type { MemberId } from '../../src/cluster/member.ts';
 import type { Owners } from '../../src/cluster/owners.ts';
 import type { Policy } from '../../src/cluster/policy.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
-import type { Env } from '../../src/env.ts';
+import type { Env } from '../../src/env/env.ts';
 import { Acceptor } from '../../src/repl/register/acceptor.ts';
 import { Coordinator } from '../../src/repl/coordinator/coordinator.ts';
-import { Forwarder } from '../../src/repl/coordinator/forward.ts';
-import type { RowType } from '../../src/repl/rows/head.ts';
+import { Forwarder } from '../../src/repl/forwarding/forward.ts';
+import type { RowType } from '../../src/keyspace/rows/head.ts';
 import type { KeepHint } from '../../src/repl/coordinator/missed-writes.ts';
-import { Ledger } from '../../src/repl/coordinator/ledger.ts';
-import { LevelRun } from '../../src/repl/coordinator/level-run.ts';
-import { Hlc } from '../../src/repl/register/hlc.ts';
-import { Keyspace } from '../../src/repl/rows/keyspace.ts';
-import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
+import { Ledger } from '../../src/repl/eventual/ledger.ts';
+import { LevelRun } from '../../src/repl/eventual/level-run.ts';
+import { Hlc } from '../../src/keyspace/versions/hlc.ts';
+import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
+import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { decodeRequest, encodeAnswer } from '../../src/repl/register/owner-codec.ts';
-import {
-  isMarkRow,
-  type OwnerAnswer,
-  type OwnerRequest,
-  type RowName,
-  slotOfRow,
-} from '../../src/repl/register/owner-message.ts';
+import { isMarkRow, type RowName, slotOfRow } from '../../src/keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-message.ts';
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
 import type { Held } from '../../src/repl/register/register-world.ts';
-import { decodeRowState } from '../../src/repl/owner/row-state.ts';
-import { type AskRequest, RowLists } from '../../src/repl/coordinator/row-lists.ts';
+import { decodeRowState } from '../../src/keyspace/state/row-state.ts';
+import { type AskRequest, RowLists } from '../../src/repl/reads/row-lists.ts';
 import {
   ANY_DATABASE,
   decodeCountRequest,
@@ -54,8 +49,8 @@ import {
   encodeList,
   type SlotRange,
 } from '../../src/repl/owner/slot-list.ts';
-import { decodeMarks, EVERY_DATABASE } from '../../src/repl/owner/slot-marks.ts';
-import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../src/repl/register/version.ts';
+import { decodeMarks, EVERY_DATABASE } from '../../src/keyspace/state/slot-marks.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 import { MemoryStore } from './memory-store.ts';

@@ -1,6 +1,6 @@
 /** A disk in memory for unit tests: no faults but a full disk, nothing is ever lost. The simulated disk of test/sim/ has both. */
 
-import { DiskError, type Disk, type DiskFile } from '../../src/env.ts';
+import { DiskError, type Disk, type DiskFile } from '../../src/env/env.ts';
 
 class Content {
   bytes = new Uint8Array(0);

@@ -5,8 +5,8 @@
  * them in, so that handlers are run again as in the real server. Everything written is durable at once.
  */
 
-import { assert } from '../../src/assert.ts';
-import { compareBytes, EMPTY } from '../../src/bytes.ts';
+import { assert } from '../../src/util/assert.ts';
+import { compareBytes, EMPTY } from '../../src/util/bytes.ts';
 import {
   type Batch,
   type Cursor,

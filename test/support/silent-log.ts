@@ -1,5 +1,5 @@
 /** A log that says nothing. */
 
-import type { Log } from '../../src/env.ts';
+import type { Log } from '../../src/env/env.ts';
 
 export const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };

@@ -1,6 +1,6 @@
 /** Certificates for tests, good for a hundred years: a node's of the cluster's authority, and one of a stranger's. */
 
-import type { TlsIdentity } from '../../src/env.ts';
+import type { TlsIdentity } from '../../src/env/env.ts';
 
 const authority = `-----BEGIN CERTIFICATE-----
 MIIBiTCCAS+gAwIBAgIUYs3yK4FxZ8rJNTB4YZrAfiqu9rIwCgYIKoZIzj0EAwIw

@@ -11,10 +11,10 @@ import { whenSettled, PendingReply } from '../../src/run/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
 import { Server } from '../../src/run/server-state.ts';
 import type { Store } from '../../src/engine/store.ts';
-import type { Env } from '../../src/env.ts';
-import { Hlc } from '../../src/repl/register/hlc.ts';
-import { Keyspace } from '../../src/repl/rows/keyspace.ts';
-import { KeyspaceState } from '../../src/repl/rows/keyspace-state.ts';
+import type { Env } from '../../src/env/env.ts';
+import { Hlc } from '../../src/keyspace/versions/hlc.ts';
+import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
+import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { argsOf, show, type Word } from './command-runner.ts';
 import { MemoryStore } from './memory-store.ts';
 

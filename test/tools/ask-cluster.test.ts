@@ -5,7 +5,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { createNodeEnv } from '../../src/env/node-env.ts';
-import type { Timers } from '../../src/env.ts';
+import type { Timers } from '../../src/env/env.ts';
 import { askCluster } from '../../src/tools/status/ask-cluster.ts';
 import type { NodeFacts } from '../../src/tools/status/node-facts.ts';
 import { silent } from '../support/silent-log.ts';

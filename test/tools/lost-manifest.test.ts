@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FileManifest } from '../../src/engine/manifest/file.ts';
 import { tableNumber } from '../../src/engine/table/format.ts';
-import type { Disk } from '../../src/env.ts';
+import type { Disk } from '../../src/env/env.ts';
 import { Halted } from '../sim/event-loop.ts';
 import { DIRECTORY } from '../sim/engine-open.ts';
 import {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { latin1 } from '../../src/bytes.ts';
+import { latin1 } from '../../src/util/bytes.ts';
 import { COMMON } from '../../src/rdb/format.ts';
 import type { RdbRow } from '../../src/rdb/row.ts';
 import type { CommandStream } from '../../src/transfer/command-stream.ts';

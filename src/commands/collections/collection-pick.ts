@@ -1,8 +1,8 @@
 /** What HRANDFIELD and SRANDMEMBER share: their count, and the choice between one turn and slices. */
 
-import type { RowType } from '../../repl/rows/head.ts';
-import { heapGuard } from '../../repl/rows/heap-guard.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { RowType } from '../../keyspace/rows/head.ts';
+import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { type Picked, pickDifferent, pickRepeated } from './collection-random.ts';
 import { rowAt } from '../key-row.ts';

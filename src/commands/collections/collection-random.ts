@@ -11,12 +11,12 @@
  * would be favoured, and the handler might miss again and again.
  */
 
-import { copyOf, latin1 } from '../../bytes.ts';
-import type { Random } from '../../env.ts';
-import { CellElements } from '../../repl/cells/element-cells.ts';
-import { ELEMENT, type Elements, eachStep } from '../../repl/cells/elements.ts';
-import type { ElementSteps } from '../../repl/cells/element-steps.ts';
-import { Miss } from '../../repl/rows/miss.ts';
+import { copyOf, latin1 } from '../../util/bytes.ts';
+import type { Random } from '../../env/env.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { ELEMENT, type Elements, eachStep } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import { eachStepSliced, type Walkable } from './collection-steps.ts';
 import { scatterKey, SCATTER_RANGE } from './member-key.ts';
 import type { Sliced } from '../sliced.ts';

@@ -1,10 +1,10 @@
 /** What handlers of collections share: type-checked access to a row, and its deletion when it is empty. */
 
-import { type Elements, ELEMENT } from '../../repl/cells/elements.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import type { RowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { type Elements, ELEMENT } from '../../keyspace/cells/elements.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import type { RowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { eachStepSliced } from './collection-steps.ts';
 import type { Command, CommandDoc } from '../command.ts';

@@ -8,11 +8,11 @@
  * whatever COUNT says, as in Redis.
  */
 
-import { copyOf } from '../../bytes.ts';
-import { PackedElements } from '../../repl/cells/element-pack.ts';
-import type { Elements } from '../../repl/cells/elements.ts';
-import type { RowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { copyOf } from '../../util/bytes.ts';
+import { PackedElements } from '../../keyspace/cells/element-pack.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
+import type { RowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { SLICED_FROM, typedRowAt } from './collection-row.ts';

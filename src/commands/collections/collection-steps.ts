@@ -1,9 +1,9 @@
 /**
- * Walks over elements of collections in slices that let others run; for one turn see `eachStep` of repl/cells/elements.ts.
+ * Walks over elements of collections in slices that let others run; for one turn see `eachStep` of keyspace/cells/elements.ts.
  */
 
-import type { ElementSteps, TagRange } from '../../repl/cells/element-steps.ts';
-import { Miss } from '../../repl/rows/miss.ts';
+import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Sliced } from '../sliced.ts';
 
 /** Elements of one tag that can be counted and walked over. */
@@ -22,7 +22,7 @@ export class Rest extends Error {
 /** Elements in one slice of a long walk: less than a millisecond. */
 const SLICE_ELEMENTS = 500;
 
-/** The same for a walk that writes a cell or two per element (repl/cells/cells-ahead.ts). */
+/** The same for a walk that writes a cell or two per element (keyspace/cells/cells-ahead.ts). */
 export const WRITTEN_ELEMENTS = 250;
 
 /** As `eachStep`, in slices. */

@@ -1,7 +1,7 @@
 /** Counters in the fields of a hash: HINCRBY, HINCRBYFLOAT. A field keeps its deadline. */
 
-import { latin1 } from '../../bytes.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { latin1 } from '../../util/bytes.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError, NOT_A_FLOAT, OVERFLOW } from '../errors.ts';

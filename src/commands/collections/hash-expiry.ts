@@ -1,10 +1,10 @@
 /**
  * Deadlines of single fields (Redis 7.4): HEXPIRE, HTTL, HPERSIST and variants. How they are stored:
- * repl/rows/field-deadlines.ts.
+ * keyspace/rows/field-deadlines.ts.
  */
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';

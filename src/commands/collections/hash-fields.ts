@@ -1,22 +1,22 @@
 /**
- * The fields of a hash as commands see them, without expired ones (repl/rows/field-deadlines.ts). As long as no deadline
+ * The fields of a hash as commands see them, without expired ones (keyspace/rows/field-deadlines.ts). As long as no deadline
  * has passed that costs one comparison per command.
  */
 
-import { type Bytes, copyOf, EMPTY } from '../../bytes.ts';
+import { type Bytes, copyOf, EMPTY } from '../../util/bytes.ts';
 import {
   DEADLINE,
   earliestDeadline,
   fieldDeadline,
   removeDueFields,
   setFieldDeadline,
-} from '../../repl/rows/field-deadlines.ts';
-import { type Elements, ELEMENT } from '../../repl/cells/elements.ts';
-import type { ElementSteps, TagRange } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { readStamp } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+} from '../../keyspace/rows/field-deadlines.ts';
+import { type Elements, ELEMENT } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { readStamp } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from './collection-row.ts';
 import type { Walkable } from './collection-steps.ts';

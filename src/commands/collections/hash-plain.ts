@@ -1,9 +1,9 @@
 /** Commands on single fields of a hash: HSET, HGET and others. Each field is an element. */
 
-import { ELEMENT } from '../../repl/cells/elements.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { LONG_ELEMENTS } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { LONG_ELEMENTS } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';

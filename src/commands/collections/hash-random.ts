@@ -1,7 +1,7 @@
 /** HRANDFIELD: random fields. */
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { isLongPick, pickCount, pickMany } from './collection-pick.ts';
 import { pickOne } from './collection-random.ts';

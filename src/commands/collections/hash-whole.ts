@@ -1,9 +1,9 @@
 /** Commands on whole hashes: HGETALL, HKEYS, HVALS, HSCAN. */
 
-import { copyOf, pooledCopy } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import { eachStep } from '../../repl/cells/elements.ts';
+import { copyOf, pooledCopy } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import { eachStep } from '../../keyspace/cells/elements.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { isLarge } from './collection-row.ts';

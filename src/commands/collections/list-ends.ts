@@ -1,12 +1,12 @@
 /** Commands on the ends of lists: LPUSH, RPUSH, LPUSHX, RPUSHX, LPOP, RPOP, LMPOP, LMOVE, RPOPLPUSH. */
 
-import { copyOf } from '../../bytes.ts';
-import type { Elements } from '../../repl/cells/elements.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { LONG_ELEMENTS, LongChange } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { copyOf } from '../../util/bytes.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { eachSliced, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';

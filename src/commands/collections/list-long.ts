@@ -1,12 +1,12 @@
 /** LREM and LINSERT on long lists, over several turns (long-store.ts). */
 
-import { equalBytes } from '../../bytes.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { ELEMENT } from '../../repl/cells/elements.ts';
-import { LONG_ELEMENTS, LongChange } from '../../repl/cells/long-change.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { equalBytes } from '../../util/bytes.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import { eachSliced } from './collection-row.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from './collection-steps.ts';
 import { addListed, List } from './list-row.ts';

@@ -1,8 +1,8 @@
 /** Commands on the inside of lists: LLEN, LINDEX, LSET, LRANGE, LINSERT, LREM, LTRIM, LPOS. */
 
-import { equalBytes } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { equalBytes } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { eachSliced, elementsAt, isLarge, lastingElementsAt, SLICED_FROM, typedRowAt } from './collection-row.ts';

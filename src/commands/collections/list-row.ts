@@ -9,16 +9,16 @@
  * Positions are safe integers: at a million pushes a second on one side they last for 142 years.
  */
 
-import { copyOf, equalBytes } from '../../bytes.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { CellElements } from '../../repl/cells/element-cells.ts';
-import { type Elements, ELEMENT } from '../../repl/cells/elements.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { blockEnd, blockStart, ListBlocks } from '../../repl/cells/list-blocks.ts';
-import { readStamp, writeStamp } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { copyOf, equalBytes } from '../../util/bytes.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { type Elements, ELEMENT } from '../../keyspace/cells/elements.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { blockEnd, blockStart, ListBlocks } from '../../keyspace/cells/list-blocks.ts';
+import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
 import { checkStored } from '../errors.ts';

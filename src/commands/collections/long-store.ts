@@ -1,11 +1,11 @@
-/** For handlers that make large collections: their slices (repl/cells/long-change.ts), and the commit after them. */
+/** For handlers that make large collections: their slices (keyspace/cells/long-change.ts), and the commit after them. */
 
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { ELEMENT } from '../../repl/cells/elements.ts';
-import type { RowType } from '../../repl/rows/head.ts';
-import { CELLS_PER_SLICE, LONG_ELEMENTS, LongChange } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import type { RowType } from '../../keyspace/rows/head.ts';
+import { CELLS_PER_SLICE, LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { eachStepSliced } from './collection-steps.ts';
 import type { Reply } from '../reply.ts';

@@ -11,7 +11,7 @@
  * and must never change: FNV-1a over the bytes, then the finalizer of MurmurHash3.
  */
 
-import { type Bytes, compareRanges, copyInto } from '../../bytes.ts';
+import { type Bytes, compareRanges, copyInto } from '../../util/bytes.ts';
 
 /** Bytes before the member. */
 export const SCATTER_BYTES = 3;

@@ -5,13 +5,13 @@
  * smaller, its members are looked up in the larger ones instead.
  */
 
-import { minOf } from '../../arrays.ts';
-import { EMPTY } from '../../bytes.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { type Elements, ELEMENT, eachStep } from '../../repl/cells/elements.ts';
-import type { ElementSteps } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { minOf } from '../../util/arrays.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { type Elements, ELEMENT, eachStep } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { lastingElementsAt, SLICED_FROM } from './collection-row.ts';

@@ -1,10 +1,10 @@
 /** Commands on single members and whole sets: SADD, SISMEMBER and others. */
 
-import { EMPTY } from '../../bytes.ts';
-import { ELEMENT } from '../../repl/cells/elements.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { LONG_ELEMENTS } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { LONG_ELEMENTS } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { elementsToFill, isLarge, lastingElementsAt, typedRowAt } from './collection-row.ts';

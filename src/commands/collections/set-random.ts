@@ -1,12 +1,12 @@
 /** Random members: SPOP, SRANDMEMBER. */
 
-import { EMPTY } from '../../bytes.ts';
-import type { Random } from '../../env.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { ELEMENT, type Elements } from '../../repl/cells/elements.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { LongChange, mostInPlace } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import type { Random } from '../../env/env.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { isLongPick, pickCount, pickMany } from './collection-pick.ts';

@@ -1,8 +1,8 @@
 /** What handlers of sets share. A member is an element with an empty value, under a scattered key (member-key.ts). */
 
-import type { Elements } from '../../repl/cells/elements.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, elementsAt } from './collection-row.ts';
 import { memberKey } from './member-key.ts';

@@ -3,9 +3,9 @@
  * stepped again: an element that was read but not shown is kept.
  */
 
-import { EMPTY } from '../../bytes.ts';
-import { type Elements, ELEMENT } from '../../repl/cells/elements.ts';
-import type { ElementSteps } from '../../repl/cells/element-steps.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { type Elements, ELEMENT } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
 import { Rest } from './collection-steps.ts';
 
 /** Elements skipped in one step of a sliced walk before it asks for a rest: less than a millisecond. */

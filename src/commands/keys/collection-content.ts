@@ -1,9 +1,9 @@
 /** The full content of a collection, copied, in the order in which Redis shows it if there is one. */
 
-import { copyOf } from '../../bytes.ts';
-import { ELEMENT, eachStep } from '../../repl/cells/elements.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { copyOf } from '../../util/bytes.ts';
+import { ELEMENT, eachStep } from '../../keyspace/cells/elements.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import { HashFields } from '../collections/hash-fields.ts';
 import { List } from '../collections/list-row.ts';
 import { memberCopy } from '../collections/member-key.ts';

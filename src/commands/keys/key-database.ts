@@ -1,8 +1,8 @@
 /** Whole databases: DBSIZE FLUSHDB FLUSHALL SWAPDB RANDOMKEY. */
 
-import { DATABASE_LIMIT } from '../../repl/rows/keyspace.ts';
-import { boundAt, type KeyBound, type ScanOptions, scanStep } from '../../repl/rows/row-scan.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { DATABASE_LIMIT } from '../../keyspace/rows/keyspace.ts';
+import { boundAt, type KeyBound, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError, INDEX_OUT_OF_RANGE } from '../errors.ts';

@@ -1,8 +1,8 @@
 /** DUMP and RESTORE: values in Redis's serialized format. */
 
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { type RowType, rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { type RowType, rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { SLICED_FROM } from '../collections/collection-row.ts';
 import type { Command, Context } from '../command.ts';

@@ -5,10 +5,10 @@
  */
 
 import type { Config } from '../../config/config.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
-import { ELEMENT, type Elements } from '../../repl/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { memberOf, SCATTER_BYTES } from '../collections/member-key.ts';
 import { parseInt64 } from '../number.ts';
 import { memberOfOrder, ORDER } from '../sorted-sets/sorted-set-row.ts';

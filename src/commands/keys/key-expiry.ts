@@ -1,7 +1,7 @@
 /** Expiry of keys: EXPIRE and TTL with their variants, PERSIST. */
 
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';

@@ -1,9 +1,9 @@
 /** OBJECT: internals of a key. */
 
-import { msOfStamp } from '../../repl/register/hlc.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { msOfStamp } from '../../keyspace/versions/hlc.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { encodingOf } from './key-encoding.ts';

@@ -1,6 +1,6 @@
 /** Commands on whole keys: DEL UNLINK EXISTS TYPE TOUCH RENAME RENAMENX COPY MOVE. */
 
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError, NO_SUCH_KEY, SAME_OBJECT } from '../errors.ts';

@@ -10,11 +10,11 @@
  * hash tag, only its slot is visited.
  */
 
-import { compareBytes, copyOf } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { boundAt, type RowScan, type ScanOptions, scanStep } from '../../repl/rows/row-scan.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { compareBytes, copyOf } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { boundAt, type RowScan, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';

@@ -1,10 +1,10 @@
 /** Converts rows to RDB values and back. */
 
-import { copyOf, EMPTY } from '../../bytes.ts';
-import { ELEMENT } from '../../repl/cells/elements.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { copyOf, EMPTY } from '../../util/bytes.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import { fieldsOfHash, membersOfSet, membersOfSortedSet, valuesOfList } from './collection-content.ts';
 import { HashFields } from '../collections/hash-fields.ts';
 import { List } from '../collections/list-row.ts';

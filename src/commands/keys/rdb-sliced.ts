@@ -3,13 +3,13 @@
  * deadlines. The payload is the same as that of rdb-value.ts.
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { ELEMENT } from '../../repl/cells/elements.ts';
-import { type RowType, rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { type RowType, rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from '../collections/collection-steps.ts';
 import { addListed } from '../collections/list-row.ts';
 import { memberKey, memberOf } from '../collections/member-key.ts';

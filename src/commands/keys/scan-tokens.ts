@@ -11,7 +11,7 @@
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { Miss } from '../../repl/rows/miss.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 
 const TOKEN_RANGE = 2 ** 38;
 

@@ -7,9 +7,9 @@
  */
 
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
-import { databaseOfHead, slotOfHead } from '../../repl/rows/row-key.ts';
-import { type RowScan, type ScanOptions, scanStep } from '../../repl/rows/row-scan.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { databaseOfHead, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import { type RowScan, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';

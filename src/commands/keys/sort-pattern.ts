@@ -1,8 +1,8 @@
 /** Patterns of SORT: they name a key, or a field of a hash, that contains the element. */
 
-import { concatBytes, copyOf } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { concatBytes, copyOf } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { HashFields } from '../collections/hash-fields.ts';
 import { memberKey } from '../collections/member-key.ts';
 

@@ -3,13 +3,13 @@
  * name.
  */
 
-import { compareBytes, copyOf, EMPTY, latin1 } from '../../bytes.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { type RowType, rowType } from '../../repl/rows/head.ts';
-import { heapGuard } from '../../repl/rows/heap-guard.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { compareBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { type RowType, rowType } from '../../keyspace/rows/head.ts';
+import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { membersOfSet, membersOfSortedSet, valuesOfList } from './collection-content.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';

@@ -1,7 +1,7 @@
 /** Sorted sets that are waited for: BZPOPMIN BZPOPMAX BZMPOP. Each is its non-blocking form plus how it waits. */
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { Args } from '../args.ts';
 import { blocksOnKeys, blocksOnNumberedKeys, bytesOf, timeoutAt } from '../blocking.ts';
 import { typedRowAt } from '../collections/collection-row.ts';

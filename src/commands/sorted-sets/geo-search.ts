@@ -1,8 +1,8 @@
 /** Places near another: GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS family. */
 
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { SLICED_FROM } from '../collections/collection-row.ts';
 import { eachStepSliced } from '../collections/collection-steps.ts';

@@ -5,13 +5,13 @@
  * The smallest set comes first, as in Redis: the order in which scores are added affects their last digits.
  */
 
-import { minOf } from '../../arrays.ts';
-import { compareBytes, latin1 } from '../../bytes.ts';
-import { ELEMENT, type Elements } from '../../repl/cells/elements.ts';
-import type { ElementSteps } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { minOf } from '../../util/arrays.ts';
+import { compareBytes, latin1 } from '../../util/bytes.ts';
+import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';
 import { SLICED_FROM } from '../collections/collection-row.ts';

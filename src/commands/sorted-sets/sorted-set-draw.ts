@@ -1,10 +1,10 @@
 /** ZRANDMEMBER and ZSCAN. */
 
-import { utf8 } from '../../bytes.ts';
-import { PackedElements } from '../../repl/cells/element-pack.ts';
-import type { Elements } from '../../repl/cells/elements.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { utf8 } from '../../util/bytes.ts';
+import { PackedElements } from '../../keyspace/cells/element-pack.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { isLongPick, pickCount, pickMany } from '../collections/collection-pick.ts';
 import { drawKey, walkable } from '../collections/collection-random.ts';

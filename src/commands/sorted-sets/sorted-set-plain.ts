@@ -1,7 +1,7 @@
 /** Commands on single members of a sorted set: ZADD, ZINCRBY, ZREM, ZSCORE, ZMSCORE, ZCARD. */
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from '../collections/collection-row.ts';
 import type { Command } from '../command.ts';

@@ -1,10 +1,10 @@
 /** Ranges of members: ZRANGE and its older forms, ZRANGESTORE. */
 
-import { copyOf } from '../../bytes.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { copyOf } from '../../util/bytes.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';
 import { SLICED_FROM } from '../collections/collection-row.ts';

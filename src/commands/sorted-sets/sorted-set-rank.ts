@@ -1,7 +1,7 @@
 /** Ranks and counts: ZRANK, ZREVRANK, ZCOUNT, ZLEXCOUNT. */
 
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { optionName, syntaxError } from '../options.ts';

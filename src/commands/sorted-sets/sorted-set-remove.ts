@@ -2,10 +2,10 @@
  * Removes members by rank, score or name: ZREMRANGEBYRANK, ZREMRANGEBYSCORE, ZREMRANGEBYLEX, ZPOPMIN, ZPOPMAX, ZMPOP.
  */
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from '../collections/collection-row.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';

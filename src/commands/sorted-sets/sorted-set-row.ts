@@ -12,16 +12,16 @@
  * Invariants: a member has both elements or none, with the same score; no score is NaN.
  */
 
-import { compareBytes, copyOf, EMPTY } from '../../bytes.ts';
-import { ELEMENT, type Elements, keyAfter, keyPastPrefix } from '../../repl/cells/elements.ts';
-import type { ElementSteps, TagRange } from '../../repl/cells/element-steps.ts';
-import { countIn, startAt } from '../../repl/cells/element-places.ts';
-import type { Start } from '../../repl/cells/element-ranks.ts';
-import { CellElements } from '../../repl/cells/element-cells.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { compareBytes, copyOf, EMPTY } from '../../util/bytes.ts';
+import { ELEMENT, type Elements, keyAfter, keyPastPrefix } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
+import { countIn, startAt } from '../../keyspace/cells/element-places.ts';
+import type { Start } from '../../keyspace/cells/element-ranks.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, lastingElementsAt, typedRowAt } from '../collections/collection-row.ts';
 import { doubleText } from '../double-text.ts';

@@ -1,13 +1,13 @@
-/** Removes ranges of members from a sorted set: a few at once, many over several turns (repl/cells/long-change.ts). */
+/** Removes ranges of members from a sorted set: a few at once, many over several turns (keyspace/cells/long-change.ts). */
 
-import { copyOf } from '../../bytes.ts';
-import type { CellsAhead } from '../../repl/cells/cells-ahead.ts';
-import { keyAfter } from '../../repl/cells/elements.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { LongChange, mostInPlace } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { copyOf } from '../../util/bytes.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { keyAfter } from '../../keyspace/cells/elements.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from '../collections/collection-steps.ts';
 import type { Sliced } from '../sliced.ts';

@@ -1,7 +1,7 @@
 /** How XREAD and XREADGROUP wait with BLOCK; the commands are in stream-read.ts. */
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { Args } from '../args.ts';
 import type { Blocking, Command } from '../command.ts';
 import { ErrorReply, MapReply, type Reply } from '../reply.ts';

@@ -1,6 +1,6 @@
 /** The keyspace events of commands on streams that depend on what happened. */
 
-import { ELEMENT } from '../../repl/cells/elements.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { type EventRule, hasWord, type TouchedRow } from '../events.ts';
 import { CONSUMER } from './stream-group.ts';
 

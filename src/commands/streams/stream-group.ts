@@ -24,11 +24,11 @@
  * delivered before the group's oldest delivery.
  */
 
-import { bytesOf, compareBytes, copyOf, EMPTY, equalBytes } from '../../bytes.ts';
+import { bytesOf, compareBytes, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { keyAfter, keyPastPrefix } from '../../repl/cells/elements.ts';
-import type { TagRange } from '../../repl/cells/element-steps.ts';
-import { readStamp, writeStamp } from '../../repl/rows/row-key.ts';
+import { keyAfter, keyPastPrefix } from '../../keyspace/cells/elements.ts';
+import type { TagRange } from '../../keyspace/cells/element-steps.ts';
+import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import { GREATEST_ID, ID_BYTES, idAfter, isLeast, LEAST_ID, type StreamId } from './stream-id.ts';
 import type { Stream } from './stream-row.ts';
 

@@ -1,8 +1,8 @@
 /** Commands on consumer groups: XGROUP, XACK. */
 
-import { copyOf } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { copyOf } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from '../collections/collection-row.ts';
 import type { Command } from '../command.ts';

@@ -4,7 +4,7 @@
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { type Bytes, compareRanges, copyInto, copyOf } from '../../bytes.ts';
+import { type Bytes, compareRanges, copyInto, copyOf } from '../../util/bytes.ts';
 import type { Args } from '../args.ts';
 import { CommandError } from '../errors.ts';
 

@@ -1,8 +1,8 @@
 /** Commands on the idempotent producers of a stream (Redis 8.6): XCFGSET and XIDMPRECORD. XADD is in stream-plain.ts. */
 
-import { equalBytes } from '../../bytes.ts';
+import { equalBytes } from '../../util/bytes.ts';
 import { MAX_IDMP_DURATION_S, MAX_IDMP_SIZE } from '../../rdb/stream.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';

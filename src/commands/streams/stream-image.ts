@@ -1,9 +1,9 @@
 /** Converts a stream to its RDB value and back, and KV.XRESTORE, which completes a stream that arrives in parts. */
 
-import { copyOf } from '../../bytes.ts';
+import { copyOf } from '../../util/bytes.ts';
 import { isIntact, restoreValue } from '../../rdb/payload.ts';
 import type { GroupImage, IdempotencyImage, PendingImage, StreamImage } from '../../rdb/stream.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';

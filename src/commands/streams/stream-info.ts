@@ -1,7 +1,7 @@
 /** XINFO: information about a stream, its groups and their consumers. */
 
-import { compareBytes } from '../../bytes.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { compareBytes } from '../../util/bytes.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';

@@ -1,9 +1,9 @@
 /** Commands on the entries of streams: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 
-import { compareBytes } from '../../bytes.ts';
+import { compareBytes } from '../../util/bytes.ts';
 
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { eachSliced, isLarge, lastingElementsAt, SLICED_FROM, typedRowAt } from '../collections/collection-row.ts';
 import type { Command, Context } from '../command.ts';

@@ -21,11 +21,11 @@
 
 import { createHash } from 'node:crypto';
 
-import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../../bytes.ts';
+import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { MessageImage, ProducerImage } from '../../rdb/stream.ts';
-import type { Elements } from '../../repl/cells/elements.ts';
-import { readStamp, writeStamp } from '../../repl/rows/row-key.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
+import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import type { Args } from '../args.ts';
 import { checkStored } from '../errors.ts';
 import { ID_BYTES, idIn, msOfId, type StreamId } from './stream-id.ts';

@@ -3,8 +3,8 @@
  * `startsOf` once, so that `$` is the last id at the time of the call, then `readStreams` until it returns a reply.
  */
 
-import { compareBytes, copyOf } from '../../bytes.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { compareBytes, copyOf } from '../../util/bytes.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, KeyFinder } from '../command.ts';
 import { CommandError } from '../errors.ts';

@@ -14,16 +14,16 @@
  * Invariants: no entry's id is above the last id; new entries are.
  */
 
-import { compareBytes, copyInto, copyOf, pooledBytes } from '../../bytes.ts';
+import { compareBytes, copyInto, copyOf, pooledBytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { varintBytes, writeVarint } from '../../engine/varint.ts';
-import { CellElements } from '../../repl/cells/element-cells.ts';
-import { type Elements, ELEMENT, keyAfter } from '../../repl/cells/elements.ts';
-import type { ElementSteps, TagRange } from '../../repl/cells/element-steps.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { readStamp, writeStamp } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { type Elements, ELEMENT, keyAfter } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from '../collections/collection-row.ts';
 import type { Run } from '../command.ts';

@@ -6,12 +6,12 @@
  * are Redis's as long as XDEL has made no gaps and entries are small (Redis also ends a node at 4 KiB).
  */
 
-import { pushAll } from '../../arrays.ts';
-import { compareBytes, copyOf } from '../../bytes.ts';
-import type { Elements } from '../../repl/cells/elements.ts';
-import { LongChange } from '../../repl/cells/long-change.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { compareBytes, copyOf } from '../../util/bytes.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
+import { LongChange } from '../../keyspace/cells/long-change.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { eachSliced } from '../collections/collection-row.ts';
 import { CommandError } from '../errors.ts';

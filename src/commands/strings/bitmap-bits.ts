@@ -1,6 +1,6 @@
 /** Bits of a string: bit 0 is the highest of the first byte, as Redis counts them. Pure functions over bytes. */
 
-import { maxOf } from '../../arrays.ts';
+import { maxOf } from '../../util/arrays.ts';
 
 /** Number of ones in each byte. */
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => {

@@ -3,9 +3,9 @@
  * bits need them, and one representation is easier to get right than two.
  */
 
-import { maxOf } from '../../arrays.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { maxOf } from '../../util/arrays.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { bitmapCommand, bitmapDoc, bitOffsetOf, stringWithRoom } from './bitmap-row.ts';
 import type { Command, Context } from '../command.ts';

@@ -1,6 +1,6 @@
 /** Single bits of strings, and counts of them: SETBIT, GETBIT, BITCOUNT, BITPOS, BITOP. */
 
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { bitAt, type BitOperation, combineBits, countOnes, countOnesOfBits, findBit } from './bitmap-bits.ts';
 import { bitmapCommand, bitmapDoc, bitOffsetOf, stringWithRoom } from './bitmap-row.ts';

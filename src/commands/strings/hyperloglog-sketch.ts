@@ -18,7 +18,7 @@
  * Redis.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { copyOf } from '../../util/bytes.ts';
 import { CommandError } from '../errors.ts';
 import * as hashed from './hyperloglog-hash.ts';
 

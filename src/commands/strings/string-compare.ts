@@ -4,10 +4,10 @@
  * for the form of digests).
  */
 
-import { equalBytes } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { equalBytes } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError, WRONG_TYPE, wrongArity } from '../errors.ts';

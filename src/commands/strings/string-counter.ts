@@ -1,6 +1,6 @@
 /** Counters in strings: INCR and variants. Integers have 64 bits; INCRBYFLOAT calculates with Redis's long double. */
 
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW } from '../errors.ts';

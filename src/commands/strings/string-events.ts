@@ -1,7 +1,7 @@
 /** The keyspace events of SET, MSET and variants. */
 
-import { latin1 } from '../../bytes.ts';
-import { keyOfHead } from '../../repl/rows/row-key.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import { type EventRule, hasWord } from '../events.ts';
 
 /** One event for each time a key is named. */

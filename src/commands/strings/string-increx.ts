@@ -1,7 +1,7 @@
 /** INCREX (Redis 8.8): a counter with bounds and a deadline, as rate limiters need it. */
 
-import { bytesOf, latin1 } from '../../bytes.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { bytesOf, latin1 } from '../../util/bytes.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { CommandError, NOT_A_FLOAT, NOT_AN_INTEGER } from '../errors.ts';

@@ -7,10 +7,10 @@
  * better.
  */
 
-import { copyOf, EMPTY } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { copyOf, EMPTY } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';

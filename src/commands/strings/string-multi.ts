@@ -1,9 +1,9 @@
 /** Commands on several strings: MGET, MSET, MSETNX, MSETEX. */
 
-import { rowType } from '../../repl/rows/head.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, KeyFinder, KeyRange } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';

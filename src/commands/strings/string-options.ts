@@ -1,6 +1,6 @@
 /** The options of SET, GETEX and MSETEX. */
 
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { type ExpiryUnit, expiryUnit, optionName, positiveDeadlineOf, syntaxError } from '../options.ts';
 import { type Comparison, isComparison } from './string-compare.ts';

@@ -1,7 +1,7 @@
 /** Commands that set and get whole strings: SET, GET and others. */
 
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { EX, PX, type ExpiryUnit, positiveDeadlineOf } from '../options.ts';

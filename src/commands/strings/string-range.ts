@@ -1,8 +1,8 @@
 /** Commands on parts of strings: APPEND, SETRANGE, GETRANGE, SUBSTR. */
 
-import { EMPTY } from '../../bytes.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';

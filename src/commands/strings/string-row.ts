@@ -1,14 +1,14 @@
 /** What handlers of strings share: type-checked access to a row, and the common parts of their rows in the table. */
 
-import { EMPTY } from '../../bytes.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, CommandDoc, Context, KeyRange } from '../command.ts';
 import { CommandError, WRONG_TYPE } from '../errors.ts';
 import { TOO_LARGE } from '../errors-cluster.ts';
-import { MAX_STATE_BYTES } from '../../repl/owner/row-state.ts';
+import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 
 const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 

@@ -6,8 +6,8 @@
  * back before they are reported. record-sieve.ts decides which records survive.
  */
 
-import { compareRanges, EMPTY } from '../../bytes.ts';
-import type { Disk } from '../../env.ts';
+import { compareRanges, EMPTY } from '../../util/bytes.ts';
+import type { Disk } from '../../env/env.ts';
 import { isCorruption } from '../engine-error.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Kind, StoredRecord } from '../log/record.ts';

@@ -5,7 +5,7 @@
  * beyond `tableBytes`, since every table of level 0 is one more to search.
  */
 
-import type { Disk } from '../../env.ts';
+import type { Disk } from '../../env/env.ts';
 import { orderRecords } from '../memtable/record-order.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import {

@@ -15,8 +15,8 @@
  * tables that are neighbours in age.
  */
 
-import { pushAll } from '../../arrays.ts';
-import { compareBytes } from '../../bytes.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { compareBytes } from '../../util/bytes.ts';
 import type { TableMeta } from '../table/format.ts';
 import { LEVELS, overlaps, totalBytes, type Version } from '../manifest/version.ts';
 

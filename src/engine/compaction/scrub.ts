@@ -6,7 +6,7 @@
  * restart old tables are due again, in an order that differs from start to start.
  */
 
-import type { Clock, Thread, Threads, Timer, Timers } from '../../env.ts';
+import type { Clock, Thread, Threads, Timer, Timers } from '../../env/env.ts';
 import type { EngineJob, EngineResult, VerifyResult } from '../engine-thread.ts';
 import type { TableMeta } from '../table/format.ts';
 import { toWire } from './table-wire.ts';

@@ -6,9 +6,9 @@
  * all records of a key are in one table.
  */
 
-import { assert } from '../../assert.ts';
-import { copyOf } from '../../bytes.ts';
-import type { Disk } from '../../env.ts';
+import { assert } from '../../util/assert.ts';
+import { copyOf } from '../../util/bytes.ts';
+import type { Disk } from '../../env/env.ts';
 import type { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Kind } from '../log/record.ts';
 import { tablePath, type TableMeta } from '../table/format.ts';

@@ -9,9 +9,9 @@
  * - After a failed change of the manifest nothing is changed any more, unless the disk was only full.
  */
 
-import { must } from '../../assert.ts';
-import { DiskError } from '../../env.ts';
-import type { Clock, Disk, Log, Thread, Threads, Timers } from '../../env.ts';
+import { must } from '../../util/assert.ts';
+import { DiskError } from '../../env/env.ts';
+import type { Clock, Disk, Log, Thread, Threads, Timers } from '../../env/env.ts';
 import { compactionNumbers } from './compaction.ts';
 import type { CompactJob } from './compaction.ts';
 import { debtBytes, deadTables, level0Backlog, pickCompaction, pickWholeLevel } from './picker.ts';

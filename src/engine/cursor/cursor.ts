@@ -6,8 +6,8 @@
  * sources on the current key step only when the cursor does, so that the slices shown stay valid.
  */
 
-import { assert } from '../../assert.ts';
-import { compareRanges, EMPTY, equalBytes } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { compareRanges, EMPTY, equalBytes } from '../../util/bytes.ts';
 import { kind } from '../log/record.ts';
 import type { Source } from './source.ts';
 import { lookup } from '../store.ts';

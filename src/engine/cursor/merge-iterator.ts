@@ -10,7 +10,7 @@
  * source in `#owing` has missed and is asked again before anything else.
  */
 
-import { compareRanges, equalBytes } from '../../bytes.ts';
+import { compareRanges, equalBytes } from '../../util/bytes.ts';
 import type { RangeTombstones, TombstoneFragment } from '../table/range-tombstones.ts';
 import { newestVisible } from '../table/range-tombstones.ts';
 import { kind, type Kind } from '../log/record.ts';

@@ -34,7 +34,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 
 export const FILE_HEADER_BYTES = 32;
 export const GROUP_HEADER_BYTES = 32;

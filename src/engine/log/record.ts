@@ -15,7 +15,7 @@
  * Kinds are append-only; 3 is free.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 
 /** What a record does; the first two are also the kinds of internal keys in tables. */
 export const kind = { DELETE: 0, PUT: 1, DELETE_RANGE: 2 } as const;

@@ -16,8 +16,8 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { must } from '../../assert.ts';
-import type { Disk, DiskFile, Log } from '../../env.ts';
+import { must } from '../../util/assert.ts';
+import type { Disk, DiskFile, Log } from '../../env/env.ts';
 import { Arena, FILE_HEADER_BYTES, GROUP_HEADER_BYTES, groupFlag, readFileHeader, wideWord } from './arena.ts';
 import type { FileHeader } from './arena.ts';
 import { EngineError } from '../engine-error.ts';

@@ -17,9 +17,9 @@
  * - After a failed write or sync nothing is written, synced or acknowledged any more.
  */
 
-import { assert, must } from '../../assert.ts';
-import type { Clock, Disk, DiskFile, Log, Timer, Timers } from '../../env.ts';
-import { DiskError } from '../../env.ts';
+import { assert, must } from '../../util/assert.ts';
+import type { Clock, Disk, DiskFile, Log, Timer, Timers } from '../../env/env.ts';
+import { DiskError } from '../../env/env.ts';
 import type { Arena } from './arena.ts';
 import { groupFlag } from './arena.ts';
 import { EngineError } from '../engine-error.ts';

@@ -4,7 +4,7 @@
  * Invariants: `bytes[0, byteLength)` is `count` whole records, each starting at a multiple of 4; padding bytes are zero.
  */
 
-import { compareBytes } from '../../bytes.ts';
+import { compareBytes } from '../../util/bytes.ts';
 import { EngineError } from '../engine-error.ts';
 import { kind, KIND_SHIFT, MAX_BATCH_BYTES, MAX_KEY_BYTES, RECORD_HEADER_BYTES, recordBytes } from './record.ts';
 import type { Kind } from './record.ts';

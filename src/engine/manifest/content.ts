@@ -10,7 +10,7 @@
  * business of the file that they stand in.
  */
 
-import { textOf, utf8 } from '../../bytes.ts';
+import { textOf, utf8 } from '../../util/bytes.ts';
 import {
   countersOf,
   encodeCounters,

@@ -20,8 +20,8 @@
  * empty, since it may have lost its contents.
  */
 
-import { compareBytes, EMPTY } from '../../bytes.ts';
-import { DiskError, type Disk } from '../../env.ts';
+import { compareBytes, EMPTY } from '../../util/bytes.ts';
+import { DiskError, type Disk } from '../../env/env.ts';
 import { applyEdit, type ManifestState, type ManifestStore } from './manifest.ts';
 import { readState, readValues, writeState, writeValues, type NamedValues } from './content.ts';
 import { readSlots, SlotFile, type Slot } from './slot-file.ts';

@@ -14,9 +14,9 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { assert } from '../../assert.ts';
-import { copyOf, utf8 } from '../../bytes.ts';
-import { DiskError, type Disk, type DiskFile } from '../../env.ts';
+import { assert } from '../../util/assert.ts';
+import { copyOf, utf8 } from '../../util/bytes.ts';
+import { DiskError, type Disk, type DiskFile } from '../../env/env.ts';
 import {
   applyEdit,
   emptyManifestState,

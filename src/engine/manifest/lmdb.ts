@@ -22,9 +22,9 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { open, type RootDatabase } from 'lmdb';
-import { assert } from '../../assert.ts';
-import { concatBytes, copyOf, utf8 } from '../../bytes.ts';
-import { DiskError, type Disk, messageOf } from '../../env.ts';
+import { assert } from '../../util/assert.ts';
+import { concatBytes, copyOf, utf8 } from '../../util/bytes.ts';
+import { DiskError, type Disk, messageOf } from '../../env/env.ts';
 import { lmdbDamage } from './lmdb-check.ts';
 import {
   applyEdit,

@@ -19,9 +19,9 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { dirname } from 'node:path';
-import { assert } from '../../assert.ts';
-import { EMPTY, utf8 } from '../../bytes.ts';
-import type { Disk } from '../../env.ts';
+import { assert } from '../../util/assert.ts';
+import { EMPTY, utf8 } from '../../util/bytes.ts';
+import type { Disk } from '../../env/env.ts';
 
 const HEADER_BYTES = 24;
 const FORMAT = 1;

@@ -5,7 +5,7 @@
  * decides, since newer tables come first (version.ts).
  */
 
-import { compareRanges } from '../../bytes.ts';
+import { compareRanges } from '../../util/bytes.ts';
 import { BlockHit } from '../table/block-reader.ts';
 import { hashKey } from '../table/bloom-filter.ts';
 import { KeyIndex } from '../table/key-index.ts';

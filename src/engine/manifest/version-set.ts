@@ -8,7 +8,7 @@
  * deleted.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 import type { TableMeta } from '../table/format.ts';
 import type { TableCache } from '../table/cache.ts';
 import type { Version } from './version.ts';

@@ -8,8 +8,8 @@
  * - No table is in two places.
  */
 
-import { assert } from '../../assert.ts';
-import { compareBytes } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { compareBytes } from '../../util/bytes.ts';
 import type { TableMeta } from '../table/format.ts';
 
 /** Level 6 is 10^6 times as large as level 0: more than a disk. */

@@ -10,7 +10,7 @@
  *   have ended, since what a look-up has found in it is valid for the rest of its turn.
  */
 
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../env/env.ts';
 import type { ArenaPool } from './arena-pool.ts';
 import type { Memtable } from './memtable.ts';
 

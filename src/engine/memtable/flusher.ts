@@ -5,8 +5,8 @@
  * and visible, and only then its WAL file may be used again.
  */
 
-import type { Log, Timer, Timers } from '../../env.ts';
-import { DiskError } from '../../env.ts';
+import type { Log, Timer, Timers } from '../../env/env.ts';
+import { DiskError } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import type { Memtable } from './memtable.ts';
 import type { Tree } from '../compaction/tree.ts';

@@ -16,8 +16,8 @@
  * - The hash table is at most seven eighths full.
  */
 
-import { assert } from '../../assert.ts';
-import { compareRanges, copyInto } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { compareRanges, copyInto } from '../../util/bytes.ts';
 import { Arena, FILE_HEADER_BYTES, GROUP_HEADER_BYTES } from '../log/arena.ts';
 import type { ExpectedHashes } from './expected-hashes.ts';
 import { type HashSecret, KeyHash } from './key-hash.ts';

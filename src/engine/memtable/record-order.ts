@@ -11,7 +11,7 @@
  * That order of equal keys is kept.
  */
 
-import { compareRanges } from '../../bytes.ts';
+import { compareRanges } from '../../util/bytes.ts';
 import { FILE_HEADER_BYTES, GROUP_HEADER_BYTES } from '../log/arena.ts';
 import { kind, KEY_LENGTH_MASK, KIND_SHIFT, RECORD_HEADER_BYTES, recordBytes } from '../log/record.ts';
 import { stripeOf } from '../compaction/record-sieve.ts';

@@ -13,7 +13,7 @@
  * walk knows when its position is stale.
  */
 
-import { compareRanges } from '../../bytes.ts';
+import { compareRanges } from '../../util/bytes.ts';
 import type { Arena } from '../log/arena.ts';
 import { KEY_LENGTH_MASK, RECORD_HEADER_BYTES } from '../log/record.ts';
 

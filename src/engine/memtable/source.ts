@@ -1,6 +1,6 @@
 /** A walk over the keys of a memtable in order, as a source for cursors. */
 
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../env/env.ts';
 import type { Memtable } from './memtable.ts';
 import { prefixOf } from './memtable.ts';
 import { KEY_LENGTH_MASK, kind, KIND_SHIFT, RECORD_HEADER_BYTES } from '../log/record.ts';

@@ -14,7 +14,7 @@
  * for the rest of its turn.
  */
 
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../env/env.ts';
 import { BlockFrames } from './block-frames.ts';
 import type { Frame } from './block-frames.ts';
 import type { KeyIndex } from './key-index.ts';

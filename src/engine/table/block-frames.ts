@@ -10,7 +10,7 @@
  * frames. A frame may be overwritten as soon as it is given back: block-cache.ts waits until nobody can read it.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 
 /** Frames come in multiples of this, so that on average half of it is wasted. */
 const STEP_BYTES = 512;

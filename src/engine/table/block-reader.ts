@@ -1,6 +1,6 @@
 /** Reading data blocks (block.ts): the look-up of one key, and walks both ways. */
 
-import { copyInto } from '../../bytes.ts';
+import { copyInto } from '../../util/bytes.ts';
 import { BLOCK_END_BYTES, RESTART_BYTES, TAG_PUT, TAG_SEQUENCE, TAG_SHIFT } from './block.ts';
 import { kind, type Kind } from '../log/record.ts';
 

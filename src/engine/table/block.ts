@@ -23,8 +23,8 @@
  * The first record is a restart point; a block has at least one record.
  */
 
-import { assert } from '../../assert.ts';
-import { copyInto } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { copyInto } from '../../util/bytes.ts';
 import { kind, type Kind } from '../log/record.ts';
 import { MAX_VARINT_BYTES, varintBytes, writeVarint } from '../varint.ts';
 

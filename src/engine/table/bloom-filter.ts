@@ -11,7 +11,7 @@
  * where g is `remix(h)`. With 10 bits a key and k = 6 about 1.1 % of absent keys are taken for present.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 
 const LINE_BYTES = 64;
 

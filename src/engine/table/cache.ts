@@ -7,8 +7,8 @@
  * stays until the second turn end, even over budget.
  */
 
-import type { Clock, Disk, DiskFile, Timers } from '../../env.ts';
-import { DiskError } from '../../env.ts';
+import type { Clock, Disk, DiskFile, Timers } from '../../env/env.ts';
+import { DiskError } from '../../env/env.ts';
 import { BlockCache } from './block-cache.ts';
 import type { Frame } from './block-frames.ts';
 import { EngineError, isCorruption } from '../engine-error.ts';

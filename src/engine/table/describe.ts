@@ -1,7 +1,7 @@
 /** A table's description out of the table itself, for repair and tools that have no manifest. */
 
-import { textOf } from '../../bytes.ts';
-import type { Disk } from '../../env.ts';
+import { textOf } from '../../util/bytes.ts';
+import type { Disk } from '../../env/env.ts';
 import { RangeTombstones } from './range-tombstones.ts';
 import { decodeFooter, decodeRangeTombstones, FOOTER_BYTES, tableDamage, tablePath, type TableMeta } from './format.ts';
 import { parseTail } from './reader.ts';

@@ -5,7 +5,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'lz4-napi';
-import { copyOf, textOf, utf8 } from '../../bytes.ts';
+import { copyOf, textOf, utf8 } from '../../util/bytes.ts';
 import { BlockCursor } from './block-reader.ts';
 import { BlockBuilder } from './block.ts';
 import { EngineError } from '../engine-error.ts';

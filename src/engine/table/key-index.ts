@@ -11,7 +11,7 @@
  * its piece and < every key in the next piece.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 
 const ENTRY_BYTES = 10;
 const TWO_32 = 0x1_0000_0000;

@@ -5,7 +5,7 @@
  * descend strictly. A snapshot needs the older sequences of a fragment, readers of the present only the first.
  */
 
-import { compareBytes, compareRanges } from '../../bytes.ts';
+import { compareBytes, compareRanges } from '../../util/bytes.ts';
 
 export interface RangeTombstone {
   readonly start: Uint8Array;

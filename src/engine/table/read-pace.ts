@@ -12,8 +12,8 @@
  * Otherwise nearly all reads went to the background there, at four times the cost.
  */
 
-import { must } from '../../assert.ts';
-import type { Clock, Disk, Timers } from '../../env.ts';
+import { must } from '../../util/assert.ts';
+import type { Clock, Disk, Timers } from '../../env/env.ts';
 
 /** A read that took longer came from the disk, or the thread was held up; one of a large tail takes 100. */
 const SLOW_US = 250;

@@ -23,7 +23,7 @@ import {
   type Properties,
   type TableMeta,
 } from './format.ts';
-import { textOf } from '../../bytes.ts';
+import { textOf } from '../../util/bytes.ts';
 
 /** What a table knows of a key; the first three agree with `lookup`. */
 export const tableAnswer = { ABSENT: 0, FOUND: 1, MISS: 2, DELETED: 3 } as const;

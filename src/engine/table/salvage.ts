@@ -13,7 +13,7 @@ import {
   type TableMeta,
 } from './format.ts';
 import { defaultTableFormat, type KeyPrefix, type TableFormat, TableWriter } from './writer.ts';
-import { type Disk, type DiskFile, messageOf } from '../../env.ts';
+import { type Disk, type DiskFile, messageOf } from '../../env/env.ts';
 
 export interface SalvageOptions {
   readonly disk: Disk;

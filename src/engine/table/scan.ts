@@ -3,9 +3,9 @@
  * are not used, and every checksum is verified.
  */
 
-import { compareBytes, compareRanges, EMPTY } from '../../bytes.ts';
-import type { Disk, DiskFile } from '../../env.ts';
-import { DiskError } from '../../env.ts';
+import { compareBytes, compareRanges, EMPTY } from '../../util/bytes.ts';
+import type { Disk, DiskFile } from '../../env/env.ts';
+import { DiskError } from '../../env/env.ts';
 import { BlockCursor } from './block-reader.ts';
 import { hashKey, mayContain } from './bloom-filter.ts';
 import { KeyIndex } from './key-index.ts';

@@ -5,7 +5,7 @@
  * block in `#missed`. A record shown is the newest of its key up to the source's sequence, tombstones included.
  */
 
-import { compareRanges } from '../../bytes.ts';
+import { compareRanges } from '../../util/bytes.ts';
 import type { CachedBlock } from './block-cache.ts';
 import { BlockCursor } from './block-reader.ts';
 import { mayContain } from './bloom-filter.ts';

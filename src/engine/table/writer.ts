@@ -30,9 +30,9 @@
  * Invariants: records come in order (block.ts); a key's records are in one block.
  */
 
-import { assert } from '../../assert.ts';
-import { compareBytes, copyOf, EMPTY, utf8 } from '../../bytes.ts';
-import type { Disk, DiskFile } from '../../env.ts';
+import { assert } from '../../util/assert.ts';
+import { compareBytes, copyOf, EMPTY, utf8 } from '../../util/bytes.ts';
+import type { Disk, DiskFile } from '../../env/env.ts';
 import { BlockBuilder } from './block.ts';
 import { buildFilter, DEFAULT_BITS_PER_KEY, hashKey } from './bloom-filter.ts';
 import { KeyIndexBuilder } from './key-index.ts';

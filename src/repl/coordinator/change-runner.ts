@@ -1,26 +1,21 @@
 /**
  * Runs changes of rows at their coordinator. Those of large collections run over this node's own elements, and are sent as
- * deltas (owner/row-delta.ts). An owner that cannot apply a delta gets the whole, or copies it in parts (owner/row-copies.ts).
+ * deltas (keyspace/state/row-delta.ts). An owner that cannot apply a delta gets the whole, or copies it in parts (owner/row-copies.ts).
  */
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import type { Env } from '../../env.ts';
-import { isSendable } from '../owner/row-delta.ts';
-import { baseOf, isDelta } from '../owner/row-state.ts';
-import {
-  isJournalRow,
-  slotOfRow,
-  type AcceptRequest,
-  type OwnerAnswer,
-  type RowName,
-} from '../register/owner-message.ts';
+import type { Env } from '../../env/env.ts';
+import { isSendable } from '../../keyspace/state/row-delta.ts';
+import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
+import { isJournalRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
 import type { RegisterCore } from '../register/register-core.ts';
-import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
-import { Miss } from '../rows/miss.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import type { CoordinatorOptions, CoordinatorOwner } from './coordinator-world.ts';
-import { modifiedOf } from './given-rows.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type OwnerAsks, UNSENT } from './owner-asks.ts';
 import { type RowTask, runTasks, type Whole } from './row-tasks.ts';

@@ -4,19 +4,19 @@ import type { Asker, Bundle } from '../../cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 import type { RowsAhead } from '../owner/rows-ahead.ts';
-import type { Hlc } from '../register/hlc.ts';
-import type { LinkRecorder } from '../outcome/link-recorder.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
+import type { LinkRecorder } from '../lineage/link-recorder.ts';
 import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
-import type { TransactionOutcome, TransactionRun } from '../transactions/transaction-run.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
 import type { OwnProposals, Wanted } from '../owner/own-proposals.ts';
 import type { RowCopies } from '../owner/row-copies.ts';
-import type { OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import type { Held, RegisterLimits } from '../register/register-world.ts';
-import type { Version } from '../register/version.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 
 /** What a coordinator needs of the node's view of the cluster; `ClusterView` has it. */
 export interface CoordinatorView {
@@ -63,14 +63,12 @@ export interface CoordinatorOwner {
   readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
 }
 
-/** Rows that change together with others (journal/journals.ts). */
+/** Rows that change together with others (lease/journals.ts). */
 export interface RowJournals {
   /** Takes a change of a row that a journal covers; false: none does. */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
   /** Whether changes of the slot's rows go into a journal here, or are held back for one. */
   keeps(slot: number): boolean;
-  /** Runs a transaction in the journal of its slots; undefined: they have none here. `elsewhere`: it cannot run there. */
-  run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** The node that writes the journal which covers the slot, and so coordinates its rows; undefined: none does. */
   writerOf(slot: number): MemberId | undefined;
   /** The member has not begun a change of the slot's rows. If it is their writer, nobody else can until its journal is closed. */

@@ -16,19 +16,12 @@
 
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { monotonicMs, type Timer } from '../../env.ts';
+import { monotonicMs, type Timer } from '../../env/env.ts';
 import type { CoordinatorOptions, CoordinatorOwner, CoordinatorView, RowJournals } from './coordinator-world.ts';
-import { MAX_AHEAD_MS, type Hlc } from '../register/hlc.ts';
+import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
 import { type AskedChange, OwnerAsks, REFUSED, UNSENT } from './owner-asks.ts';
-import {
-  isJournalRow,
-  isSystemRow,
-  slotOfRow,
-  type AcceptRequest,
-  type OwnerAnswer,
-  type OwnerRequest,
-  type RowName,
-} from '../register/owner-message.ts';
+import { isJournalRow, isSystemRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { NotChosen } from './learner-reply.ts';
 import { MissedWrites } from './missed-writes.ts';
 import { RowBallots } from './row-ballots.ts';
@@ -38,7 +31,7 @@ import { MAX_CHANGES, PHASE_TIMEOUT_MS, transferMs } from '../register/register-
 import { ChangeRunner } from './change-runner.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../register/register-world.ts';
 import { RowCatchUp } from './row-catch-up.ts';
-import { isDelta } from '../owner/row-state.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
 import {
   ChangeOf,
   type DirectTask,
@@ -49,8 +42,8 @@ import {
   type RowTask,
   type SeriesRead,
 } from './row-tasks.ts';
-import { compareVersions, type Version } from '../register/version.ts';
-import type { RowLock } from '../transactions/row-lock.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { Turns } from './turns.ts';
 
 export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';

@@ -24,12 +24,12 @@
  * Big-endian; these are messages of method FORWARD.
  */
 
-import { copyInto, latin1, pooledBytes } from '../../bytes.ts';
+import { copyInto, latin1, pooledBytes } from '../../util/bytes.ts';
 import { readU16, writeU16 } from '../../cluster/big-endian.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { isRowName, journalRowOf, type RowName } from '../register/owner-message.ts';
-import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../register/version.ts';
+import { isRowName, journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
+import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
 /** First byte of a learner reply. */
 export const LEARNER = 5;

@@ -18,10 +18,11 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { type AcceptRequest, type RowName, slotOfRow } from '../register/owner-message.ts';
-import { isDelta } from '../owner/row-state.ts';
-import { markerOf } from '../owner/row-whole.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest } from '../register/owner-message.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
+import { markerOf } from '../../keyspace/state/row-whole.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /** Attempts kept back at most, and bytes of their names and states. */
 const MAX_KEPT = 20_000;

@@ -12,7 +12,7 @@
  * that delivers it ends.
  */
 
-import { pooledCopy } from '../../bytes.ts';
+import { pooledCopy } from '../../util/bytes.ts';
 import type { Asker } from '../../cluster/bus-batch.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
@@ -20,10 +20,11 @@ import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import { monotonicMs, type Env } from '../../env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import type { CoordinatorBus, CoordinatorOwner } from './coordinator-world.ts';
 import { decodeAnswer, encodeRequest, isAccepted } from '../register/owner-codec.ts';
-import { slotOfRow, type OwnerAnswer, type OwnerRequest, type RowName } from '../register/owner-message.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
 

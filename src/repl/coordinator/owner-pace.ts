@@ -8,7 +8,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Clock, Random } from '../../env.ts';
+import type { Clock, Random } from '../../env/env.ts';
 
 /** Bounds of the hedging delay: below the first a busy turn of an event loop looks like a slow owner. */
 const MIN_HEDGE_MS = 8;

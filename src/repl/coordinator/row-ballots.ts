@@ -2,7 +2,7 @@
 
 import type { Owners } from '../../cluster/owners.ts';
 import { BallotCache, type CachedBallot } from '../register/ballot-cache.ts';
-import { isInSystem, isMarkRow, type RowName, slotOfRow } from '../register/owner-message.ts';
+import { isInSystem, isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { CoordinatorOwner } from './coordinator-world.ts';
 
 /** The ballot of a system's row is used for so long. */
@@ -24,7 +24,7 @@ export class RowBallots extends BallotCache {
   /** Rows of the system are compared by their versions, which must tell when they were written. */
   override take(row: RowName, owners: Owners, nowMs: number): CachedBallot | undefined {
     const cached = super.take(row, owners, nowMs);
-    // For instance since deleted rows of the slot are to be removed (repair/purge.ts).
+    // For instance since deleted rows of the slot are to be removed (purge/purge.ts).
     if (cached !== undefined && this.owner.refusesAll(slotOfRow(row), cached.ballot)) return undefined;
     return cached !== undefined && isInSystem(row) && nowMs - cached.sinceMs >= SYSTEM_BALLOT_MS ? undefined : cached;
   }

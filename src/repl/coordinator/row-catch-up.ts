@@ -9,10 +9,11 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Env } from '../../env.ts';
-import type { AcceptRequest, OwnerAnswer, RowName } from '../register/owner-message.ts';
+import type { Env } from '../../env/env.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
-import { isSendable } from '../owner/row-delta.ts';
+import { isSendable } from '../../keyspace/state/row-delta.ts';
 import { type Answered, REFUSED } from './owner-asks.ts';
 import type { ElementsSent, ReadDone, ReadOutcome, RowTask } from './row-tasks.ts';
 

@@ -7,8 +7,9 @@
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Env } from '../../env.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
+import type { Env } from '../../env/env.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { OwnerAsks } from './owner-asks.ts';
 import { OwnerPace } from './owner-pace.ts';

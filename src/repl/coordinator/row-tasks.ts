@@ -1,10 +1,10 @@
 /** What a coordinator does with a row: changes and reads, and how several changes become one. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Receipted } from '../outcome/link-recorder.ts';
+import type { Receipted } from '../lineage/link-recorder.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
-import { isDelta } from '../owner/row-state.ts';
-import type { Version } from '../register/version.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 
 /** Makes the whole state from a delta against this node's copy. Throws `Miss`. */
 export type Whole = (state: Uint8Array) => Uint8Array;
@@ -13,7 +13,7 @@ export type Whole = (state: Uint8Array) => Uint8Array;
  * What a reader or a change needs of a collection whose elements are cells.
  *
  * ```
- * none    its head: the state may be a reference, an empty delta (owner/row-delta.ts), to any owner's copy
+ * none    its head: the state may be a reference, an empty delta (keyspace/state/row-delta.ts), to any owner's copy
  * here    a reference to this node's copy; looking at elements may throw `Miss`
  * whole   all elements, in the state
  * ```

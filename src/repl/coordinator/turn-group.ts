@@ -1,6 +1,6 @@
 /** The changes that one turn of the event loop has begun (turns.ts), and their ACCEPTs: written once, for all owners. */
 
-import { EMPTY, pooledCopy } from '../../bytes.ts';
+import { EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
@@ -9,14 +9,15 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
 import type { HiddenRow } from '../owner/hidden-rows.ts';
-import { isDelta } from '../owner/row-state.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
 import { acceptLength, writeAccept } from '../register/owner-codec.ts';
-import type { AcceptRequest, RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest } from '../register/owner-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import type { Begun } from '../register/register-attempt.ts';
 import type { Result } from '../register/register-world.ts';
 import type { Chained } from '../register/row-table.ts';
-import type { Version } from '../register/version.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 import type { AskedChange } from './owner-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
 

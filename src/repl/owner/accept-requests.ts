@@ -6,21 +6,22 @@
  * Requires: the row was looked up in this turn (owner-rows.ts).
  */
 
-import { pooledCopy } from '../../bytes.ts';
+import { pooledCopy } from '../../util/bytes.ts';
 import type { Store } from '../../engine/store.ts';
 import { lookup } from '../../engine/store.ts';
-import { decodeJournal } from '../journal/journal-state.ts';
-import type { OwnerJournals } from '../journal/owner-journals.ts';
+import { decodeJournal } from './journal-state.ts';
+import type { OwnerJournals } from './owner-journals.ts';
 import type { Acceptor } from '../register/acceptor.ts';
-import { isJournalRow, isMarkRow, slotOfRow, type AcceptRequest, type OwnerAnswer } from '../register/owner-message.ts';
+import { isJournalRow, isMarkRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
-import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../register/version.ts';
+import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 import type { DeferredRequests } from './deferred-requests.ts';
 import type { DurableGroup } from './durable-answers.ts';
 import type { MarkApply } from './mark-apply.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import type { RowCopies } from './row-copies.ts';
-import { decodeRowState, type RowState } from './row-state.ts';
+import { decodeRowState, type RowState } from '../../keyspace/state/row-state.ts';
 
 type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
 

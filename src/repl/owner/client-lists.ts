@@ -1,23 +1,23 @@
 /**
  * LIST and COUNT for clients (method CLIENT_LIST), which must include committed transactions that are not applied yet. The
  * owner first waits until its pending journal entries are in its rows. It then answers as usual, and adds the rows that are
- * locked; the asking node looks up their transactions (coordinator/row-lists.ts).
+ * locked; the asking node looks up their transactions (reads/row-lists.ts).
  *
  * ```
  * request   u8 method: LIST or COUNT | its request (slot-list.ts)
- * answer    the locked rows (rows/locked-rows.ts) | u32 digests, each u32 | its answer
+ * answer    the locked rows (keyspace/rows/locked-rows.ts) | u32 digests, each u32 | its answer
  * ```
  *
- * A count has a digest of each slot in order (repair/hash-trees.ts), or 0 where it is not known: two replicas may have equally
+ * A count has a digest of each slot in order (owner/hash-trees.ts), or 0 where it is not known: two replicas may have equally
  * many rows, but not the same ones.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { slotOfRow } from '../register/owner-message.ts';
-import type { HashTrees } from '../repair/hash-trees.ts';
-import { type LockedRows, type Locks, readLocks, writeLocks } from '../rows/locked-rows.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
+import type { HashTrees } from './hash-trees.ts';
+import { type LockedRows, type Locks, readLocks, writeLocks } from '../../keyspace/rows/locked-rows.ts';
 import type { Owner } from './owner.ts';
 import { ANY_DATABASE, decodeCountRequest, decodeListRequest, slotCount, type SlotRange } from './slot-list.ts';
 

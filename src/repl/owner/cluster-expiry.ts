@@ -1,6 +1,6 @@
 /**
  * Expiry of rows that are shared: a row past its deadline, or a hash with such fields, is changed by the first healthy
- * owner of its slot, or by the writer of its journal, as by any client. The other owners have it in their indexes too (rows/deadline-index.ts) and leave
+ * owner of its slot, or by the writer of its journal, as by any client. The other owners have it in their indexes too (keyspace/rows/deadline-index.ts) and leave
  * it alone; their entries go when the change reaches them.
  *
  * Readers do not wait for this: to them what is past its deadline is gone (commands/), at every level.
@@ -8,20 +8,20 @@
  * Invariant: one expiry of a row is under way at a time, and a bounded number in all.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Store } from '../../engine/store.ts';
-import { packCollection, PackedElements, readCollectionHead } from '../cells/element-pack.ts';
-import { Elements } from '../cells/elements.ts';
-import { slotOfRow, type RowName } from '../register/owner-message.ts';
+import { packCollection, PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
+import { Elements } from '../../keyspace/cells/elements.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
-import { DueWalk, type Ended, fieldDeadlines, rowDeadlines } from '../rows/deadline-index.ts';
-import { earliestDeadline, removeDueFields, tidyDeadlines } from '../rows/field-deadlines.ts';
-import { rowType } from '../rows/head.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { Row } from '../rows/row.ts';
-import { decodeRowState, deletedRowState, encodeRowState } from './row-state.ts';
+import { DueWalk, type Ended, fieldDeadlines, rowDeadlines } from '../../keyspace/rows/deadline-index.ts';
+import { earliestDeadline, removeDueFields, tidyDeadlines } from '../../keyspace/rows/field-deadlines.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { Row } from '../../keyspace/rows/row.ts';
+import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 
 /** Entries of an index looked at in one sweep. */
 const SWEPT_ROWS = 200;

@@ -22,19 +22,25 @@
  * tables that compaction has replaced.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { lookup, type Store } from '../../engine/store.ts';
-import type { Env, Timer } from '../../env.ts';
-import { CellElements } from '../cells/element-cells.ts';
-import type { PackedElement } from '../cells/element-steps.ts';
-import { isRowName, type RowName, slotOfRow } from '../register/owner-message.ts';
-import { compareVersions, readVersion, type Version, VERSION_BYTES, writeVersion } from '../register/version.ts';
-import { Miss } from '../rows/miss.ts';
+import type { Env, Timer } from '../../env/env.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import type { PackedElement } from '../../keyspace/cells/element-steps.ts';
+import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import {
+  compareVersions,
+  readVersion,
+  type Version,
+  VERSION_BYTES,
+  writeVersion,
+} from '../../keyspace/versions/version.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import { type DeltaLog, type KeptDelta, MOST_CHANGES } from './delta-log.ts';
 import type { OwnerRows } from './owner-rows.ts';
-import { wholeLength } from './row-delta.ts';
-import { decodeRowState, isDelta } from './row-state.ts';
+import { wholeLength } from '../../keyspace/state/row-delta.ts';
+import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
 /** A part ends after this many elements, or bytes: about a millisecond of work on either side. */
 const PART_ELEMENTS = 500;

@@ -14,14 +14,11 @@
  */
 
 import type { Store } from '../../engine/store.ts';
-import { sleep, type Env } from '../../env.ts';
-import type { OwnerJournals } from '../journal/owner-journals.ts';
+import { sleep, type Env } from '../../env/env.ts';
+import type { OwnerJournals } from './owner-journals.ts';
+import { isJournalRow, isMarkRow, isSystemRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import {
-  isJournalRow,
   isDirect,
-  isMarkRow,
-  isSystemRow,
-  slotOfRow,
   type AcceptRequest,
   type OwnerAnswer,
   type OwnerRequest,

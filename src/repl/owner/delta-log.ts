@@ -17,10 +17,10 @@
  * Invariants: what is kept is bounded; the oldest deltas are forgotten first. A base is older than what is built on it.
  */
 
-import { copyOf, latin1 } from '../../bytes.ts';
+import { copyOf, latin1 } from '../../util/bytes.ts';
 import { readU16 } from '../../cluster/big-endian.ts';
 import { lookup, type Store } from '../../engine/store.ts';
-import type { RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import {
   compareVersions,
   equalVersions,
@@ -31,9 +31,9 @@ import {
   versionText,
   writeVersion,
   ZERO_VERSION,
-} from '../register/version.ts';
-import { localKey } from '../rows/row-key.ts';
-import { baseOf, isDelta } from './row-state.ts';
+} from '../../keyspace/versions/version.ts';
+import { localKey } from '../../keyspace/rows/row-key.ts';
+import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
 
 /** Bytes of the deltas of one row, and of all rows. */
 const MAX_ROW_BYTES = 16 * 1024 * 1024;

@@ -17,10 +17,10 @@
  * Pure: states in, states out.
  */
 
-import { rowType } from '../rows/head.ts';
-import { decodeRowState, encodeRowState } from './row-state.ts';
-import { decodeMarks, encodeMarks, EVERY_DATABASE, type DatabaseMark } from './slot-marks.ts';
-import type { Version } from '../register/version.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { decodeRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
+import { decodeMarks, encodeMarks, EVERY_DATABASE, type DatabaseMark } from '../../keyspace/state/slot-marks.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 
 /** The marks in the state of a mark's row. Throws `DamagedError`. */
 export function marksOf(state: Uint8Array | undefined): DatabaseMark[] {

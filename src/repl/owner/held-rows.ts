@@ -10,8 +10,8 @@
  */
 
 import type { Batch, Store } from '../../engine/store.ts';
-import { fieldDeadlines } from '../rows/deadline-index.ts';
-import { Head, headFlag, type RowType } from '../rows/head.ts';
+import { fieldDeadlines } from '../../keyspace/rows/deadline-index.ts';
+import { Head, headFlag, type RowType } from '../../keyspace/rows/head.ts';
 import { HELD_FIELD } from '../register/promise-table.ts';
 import type { RowRecords } from '../register/row-records.ts';
 

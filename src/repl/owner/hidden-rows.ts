@@ -5,7 +5,7 @@
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { type RowName, slotOfRow } from '../register/owner-message.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { type Chained, RowTable } from '../register/row-table.ts';
 
 export class HiddenRow implements Chained<HiddenRow> {

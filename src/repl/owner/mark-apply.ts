@@ -9,14 +9,14 @@
  */
 
 import { lookup, type Store } from '../../engine/store.ts';
-import type { Timers } from '../../env.ts';
-import { Head, readHead, rowType } from '../rows/head.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
+import type { Timers } from '../../env/env.ts';
+import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { MarkReclaim } from './mark-reclaim.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
-import { databaseEnd, databaseStart, headEnd, SYSTEM_DATABASE } from '../rows/row-key.ts';
-import type { RowState } from './row-state.ts';
+import { databaseEnd, databaseStart, headEnd, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { RowState } from '../../keyspace/state/row-state.ts';
 import {
   decodeMarks,
   encodeMarkRecord,
@@ -24,8 +24,8 @@ import {
   slotMarkKey,
   type DatabaseMark,
   type RowsLeft,
-} from './slot-marks.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+} from '../../keyspace/state/slot-marks.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
 export class MarkApply {
   private readonly store: Store;

@@ -3,7 +3,7 @@
  * every promise of the slot, so in a busy slot it would be refused for ever.
  */
 
-import type { Timer, Timers } from '../../env.ts';
+import type { Timer, Timers } from '../../env/env.ts';
 
 /** How long they wait at most: a few round trips. */
 const LONGEST_WAIT_MS = 25;

@@ -10,17 +10,17 @@
  * written since its system rows were read, which takes several turns; marks are read in the turn of the range delete.
  */
 
-import { pushAll } from '../../arrays.ts';
-import { copyOf, equalBytes } from '../../bytes.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { copyOf, equalBytes } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
-import { turnEnd, type Timer, type Timers } from '../../env.ts';
-import { markRowOf } from '../register/owner-message.ts';
+import { turnEnd, type Timer, type Timers } from '../../env/env.ts';
+import { markRowOf } from '../../keyspace/rows/row-name.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
-import { databaseStart, slotOfHead, SYSTEM_DATABASE } from '../rows/row-key.ts';
-import type { SlotMarks } from './slot-marks.ts';
-import { compareVersions } from '../register/version.ts';
+import { databaseStart, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { SlotMarks } from '../../keyspace/state/slot-marks.ts';
+import { compareVersions } from '../../keyspace/versions/version.ts';
 
 /** Slots of a run at least. */
 const MIN_RUN_SLOTS = 64;

@@ -8,11 +8,12 @@
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup } from '../../engine/store.ts';
-import { STAMPS_PER_MS } from '../register/hlc.ts';
-import { isDirect, type OwnerRequest, type RowName, slotOfRow, speaksForSlot } from '../register/owner-message.ts';
+import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
+import { type RowName, slotOfRow, speaksForSlot } from '../../keyspace/rows/row-name.ts';
+import { isDirect, type OwnerRequest } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-world.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';
 

@@ -10,8 +10,8 @@
  * which the slot has the same owners; so it is from after the fence of a move.
  */
 
-import { assert } from '../../assert.ts';
-import { copyOf, utf8 } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { copyOf, utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { busMethod, METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -21,13 +21,13 @@ import { isCurrent, type Topology } from '../../cluster/topology.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import type { Env } from '../../env.ts';
-import type { ParkedWrites } from '../coordinator/parked-writes.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
+import type { Env } from '../../env/env.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { ACCEPTED_BYTES, decodeRequest, encodeAnswer, isFollowing } from '../register/owner-codec.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
 import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
-import type { Owner } from './owner.ts';
+import type { OwnerRequest } from '../register/owner-message.ts';
+import type { Answered, Owner } from './owner.ts';
 import { decodeRecall, encodeHomes, encodeRaised } from './recall-message.ts';
 import {
   ANY_DATABASE,
@@ -39,7 +39,7 @@ import {
   type RowList,
   type SlotRange,
 } from './slot-list.ts';
-import { answerMove } from './slot-move.ts';
+import { answerMove } from './move-message.ts';
 import { listRows } from './slot-walk.ts';
 
 /** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
@@ -51,7 +51,10 @@ export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly owner: Owner;
   /** Serves requests below quorum that the owner might keep waiting. */
-  readonly parked?: Pick<ParkedWrites, 'concerns' | 'ask'>;
+  readonly parked?: {
+    concerns(request: OwnerRequest<Uint8Array>): boolean;
+    ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void;
+  };
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: ClusterView;

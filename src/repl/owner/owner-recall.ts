@@ -11,14 +11,15 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
-import { type JournalCopy, JournalRecall } from '../journal/journal-recall.ts';
-import type { Waiter } from '../journal/waiting-line.ts';
+import { type JournalCopy, JournalRecall } from './journal-recall.ts';
+import type { Waiter } from './waiting-line.ts';
 import type { MarkApply } from './mark-apply.ts';
-import { isMarkRow, journalRowOf, slotOfRow, type OwnerAnswer, type RowName } from '../register/owner-message.ts';
+import { isMarkRow, journalRowOf, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer } from '../register/owner-message.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import type { RowCopies } from './row-copies.ts';
-import { decodeRowState, isDelta } from './row-state.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /** What it needs of its owner. */
 export interface RecallParts {

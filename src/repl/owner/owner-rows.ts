@@ -18,28 +18,40 @@
  * after the write: `write` may freeze the memtable, and the counts are its last record.
  */
 
-import { type Bytes, copyInto, writeLatin1 } from '../../bytes.ts';
+import { type Bytes, copyInto, writeLatin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Lookup, type Store } from '../../engine/store.ts';
-import type { CellMemory, Changes } from '../cells/cell-memory.ts';
-import { CellElements } from '../cells/element-cells.ts';
-import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
-import { Elements } from '../cells/elements.ts';
-import type { ElementSteps } from '../cells/element-steps.ts';
-import { RangeSizes } from '../cells/range-sizes.ts';
-import { ELEMENT_HEADER, Head, headFlag, MAX_INLINE_BYTES, readHead, rowType } from '../rows/head.ts';
+import type { CellMemory, Changes } from '../../keyspace/cells/cell-memory.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
+import { Elements } from '../../keyspace/cells/elements.ts';
+import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
+import { RangeSizes } from '../../keyspace/cells/range-sizes.ts';
+import { ELEMENT_HEADER, Head, headFlag, MAX_INLINE_BYTES, readHead, rowType } from '../../keyspace/rows/head.ts';
 import type { HeldRows } from './held-rows.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { Miss } from '../rows/miss.ts';
-import { RowWriter } from '../rows/row-writer.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { readDelta, wholeLength } from './row-delta.ts';
-import { elementKey, readStamp, SYSTEM_DATABASE, writeStamp } from '../rows/row-key.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { RowWriter } from '../../keyspace/rows/row-writer.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
+import { elementKey, readStamp, SYSTEM_DATABASE, writeStamp } from '../../keyspace/rows/row-key.ts';
 import type { KeptDelta } from './delta-log.ts';
-import { decodeRowState, deletedRowState, NEVER_WRITTEN, newRowState, type RowState } from './row-state.ts';
-import { packWhole } from './row-whole.ts';
-import { ceilingVersion, compareVersions, maxVersion, ZERO_VERSION, type Version } from '../register/version.ts';
-import { Row } from '../rows/row.ts';
+import {
+  decodeRowState,
+  deletedRowState,
+  NEVER_WRITTEN,
+  newRowState,
+  type RowState,
+} from '../../keyspace/state/row-state.ts';
+import { packWhole } from '../../keyspace/state/row-whole.ts';
+import {
+  ceilingVersion,
+  compareVersions,
+  maxVersion,
+  ZERO_VERSION,
+  type Version,
+} from '../../keyspace/versions/version.ts';
+import { Row } from '../../keyspace/rows/row.ts';
 
 const FIRST_KEY_BYTES = 256;
 

@@ -10,16 +10,16 @@
  * - A suspect slot (owner-recall.ts) is ready, but not answered for.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
-import type { Env } from '../../env.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
+import type { Env } from '../../env/env.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import type { OwnerRecall } from './owner-recall.ts';
-import { localKey, readStamp, writeStamp } from '../rows/row-key.ts';
+import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import { SlotDrop } from './slot-drop.ts';
 
 /** Wait before a failed write is tried again. */

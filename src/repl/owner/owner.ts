@@ -30,28 +30,20 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { isCurrent } from '../../cluster/topology.ts';
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { lookup, type Lookup, type Store } from '../../engine/store.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 import { AcceptRequests } from './accept-requests.ts';
 import { Acceptor } from '../register/acceptor.ts';
-import type { CellMemory } from '../cells/cell-memory.ts';
-import type { ChangeFeed } from '../coordinator/change-feed.ts';
+import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
+import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { DeferredRequests } from './deferred-requests.ts';
 import { DurableAnswers, type DurableGroup } from './durable-answers.ts';
 import { HeldRows } from './held-rows.ts';
-import type { Hlc } from '../register/hlc.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import {
-  isJournalRow,
-  isMarkRow,
-  slotOfRow,
-  type OwnerAnswer,
-  type OwnerRequest,
-  type PrepareRequest,
-  type ReadRequest,
-  type RowName,
-} from '../register/owner-message.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { isJournalRow, isMarkRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest, PrepareRequest, ReadRequest } from '../register/owner-message.ts';
 import { ACCEPTED_BYTES, slotOfRequest } from '../register/owner-codec.ts';
-import { OwnerJournals } from '../journal/owner-journals.ts';
+import { OwnerJournals } from './owner-journals.ts';
 import { MarkApply } from './mark-apply.ts';
 import { OwnProposals, type Wanted } from './own-proposals.ts';
 import { OwnerRecall } from './owner-recall.ts';
@@ -62,11 +54,17 @@ import { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-world.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
-import { MAX_STATE_BYTES } from './row-state.ts';
+import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import { RowsAhead } from './rows-ahead.ts';
-import { wholeState } from './row-whole.ts';
+import { wholeState } from '../../keyspace/state/row-whole.ts';
 import type { SlotRange } from './slot-list.ts';
-import { ceilingVersion, equalVersions, maxVersion, ZERO_VERSION, type Version } from '../register/version.ts';
+import {
+  ceilingVersion,
+  equalVersions,
+  maxVersion,
+  ZERO_VERSION,
+  type Version,
+} from '../../keyspace/versions/version.ts';
 import type { RoomLimits } from './waiting-room.ts';
 
 type Answer = OwnerAnswer<Uint8Array>;
@@ -86,7 +84,7 @@ export interface OwnerOptions {
   /** What is remembered of collections in cells; the owner keeps it up to date. */
   readonly cells?: CellMemory;
   /** Is told of every row that is written. */
-  readonly feed?: ChangeFeed;
+  readonly feed?: RowListener;
   /** Large collections that this node lacks; without it they are always sent whole. */
   readonly copies?: RowCopies;
   /** Writes of earlier processes may have been forgotten: every slot owned at the start is suspect. */

@@ -9,13 +9,21 @@
  * Requires: the node may answer for the row's slot.
  */
 
-import { Copier, copyInto, latin1 } from '../../bytes.ts';
+import { Copier, copyInto, latin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
-import { Head, headFlag, headLength, MAX_INLINE_BYTES, readHead, rowType, writeHead } from '../rows/head.ts';
+import {
+  Head,
+  headFlag,
+  headLength,
+  MAX_INLINE_BYTES,
+  readHead,
+  rowType,
+  writeHead,
+} from '../../keyspace/rows/head.ts';
 import { type HeldRows, standsAlone } from './held-rows.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import {
   AcceptPlaces,
   encodeDigest,
@@ -27,9 +35,9 @@ import {
 } from '../register/owner-codec.ts';
 import type { OwnProposals } from './own-proposals.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
-import { compareVersions, equalVersions, readVersionInto, type VersionCell } from '../register/version.ts';
-import { SYSTEM_DATABASE } from '../rows/row-key.ts';
-import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from './row-state.ts';
+import { compareVersions, equalVersions, readVersionInto, type VersionCell } from '../../keyspace/versions/version.ts';
+import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from '../../keyspace/state/row-state.ts';
 
 /** A row with a longer name is not looked up here. */
 const MAX_NAME_BYTES = 256;

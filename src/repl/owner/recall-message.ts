@@ -11,16 +11,16 @@
  * ```
  *
  * RECALL lists and reads rows once no entry of a journal is pending for them. RECALL_HELD does not wait for that; the asker
- * reads the journals too (journal/journal-recall.ts).
+ * reads the journals too (owner/journal-recall.ts).
  *
  * `slots` as in slot-list.ts; anything else is a `DamagedError`. Owners of releases that remove no deleted rows do not know
  * 4, and are asked with 1. Owners that do not answer 5 are asked with RECALL.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../register/version.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 import { readSlots, slotRanges, writeSlots, type SlotRange } from './slot-list.ts';
 
 const RAISE = 1;

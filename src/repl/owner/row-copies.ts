@@ -24,24 +24,24 @@
  * garbage record until they become a row's: cells-ahead.ts).
  */
 
-import { copyOf } from '../../bytes.ts';
+import { copyOf } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import { sleep, turnEnd, type Env, type Timer } from '../../env.ts';
-import type { CellMemory } from '../cells/cell-memory.ts';
-import type { CellsAhead } from '../cells/cells-ahead.ts';
-import { putCellChanges } from '../cells/element-cells.ts';
-import { readCollectionHead } from '../cells/element-pack.ts';
-import { type RowName, slotOfRow } from '../register/owner-message.ts';
-import { compareVersions, type Version, ZERO_VERSION } from '../register/version.ts';
+import { sleep, turnEnd, type Env, type Timer } from '../../env/env.ts';
+import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { putCellChanges } from '../../keyspace/cells/element-cells.ts';
+import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type CopyPart, decodeOpened, decodePart, encodeCopyRequest, type OpenedCopy } from './copy-source.ts';
 import { DeltaLog, type KeptDelta, MOST_CHANGES } from './delta-log.ts';
 import type { BaseSource } from './owner-rows.ts';
-import { readDelta, wholeLength } from './row-delta.ts';
-import { decodeRowState, encodeRowState, isDelta } from './row-state.ts';
+import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
+import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
 /** Copies that are being filled at a time; others wait for their turn. */
 const MAX_FILLING = 4;

@@ -13,14 +13,14 @@
  * - A node that owns no slot keeps no flush marks of its own either: they belong to data that is gone.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { copyOf } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
-import { sleep, turnEnd, type Env } from '../../env.ts';
-import { DROPPED_KEY, FLUSH_KEY, type KeyspaceState } from '../rows/keyspace-state.ts';
-import { databaseStart, slotOfHead } from '../rows/row-key.ts';
-import { slotMarkKey } from './slot-marks.ts';
+import { sleep, turnEnd, type Env } from '../../env/env.ts';
+import { DROPPED_KEY, FLUSH_KEY, type KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import { slotMarkKey } from '../../keyspace/state/slot-marks.ts';
 
 /** Up to this many cells of a slot are deleted one by one. */
 const FEW_CELLS = 64;

@@ -17,14 +17,14 @@
  * is not complete has at least one row.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Log } from '../../env.ts';
+import type { Log } from '../../env/env.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { RowType } from '../rows/head.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../register/version.ts';
+import type { RowType } from '../../keyspace/rows/head.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
 /** Rows in one answer. */
 export const MAX_LISTED = 4_096;

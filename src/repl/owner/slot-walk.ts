@@ -5,13 +5,20 @@
  * Invariant: the walk sees the rows as they were when it began, and is closed when its answer is given.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { lookup, type Cursor, type Store } from '../../engine/store.ts';
-import { turnEnd, type Timers } from '../../env.ts';
-import { Head, readHead, rowType } from '../rows/head.ts';
-import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { databaseOfHead, databaseStart, headEnd, rowEnd, slotOfHead, SYSTEM_DATABASE } from '../rows/row-key.ts';
-import type { RowName } from '../register/owner-message.ts';
+import { turnEnd, type Timers } from '../../env/env.ts';
+import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import {
+  databaseOfHead,
+  databaseStart,
+  headEnd,
+  rowEnd,
+  slotOfHead,
+  SYSTEM_DATABASE,
+} from '../../keyspace/rows/row-key.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList } from './slot-list.ts';
 
 /** Cells looked at in one turn: about a millisecond. */

@@ -3,7 +3,7 @@
  * full, requests are refused for now.
  */
 
-import { copyOf } from '../../bytes.ts';
+import { copyOf } from '../../util/bytes.ts';
 import type { OwnerRequest } from '../register/owner-message.ts';
 
 /** Requests that wait for the disk, for a document, or for the engine to take writes. */

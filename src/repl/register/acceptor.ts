@@ -28,9 +28,10 @@
  * version is durable.
  */
 
-import type { FinalRefusal, NeedsWhole, PassingRefusal, RowName } from './owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { FinalRefusal, NeedsWhole, PassingRefusal } from './owner-message.ts';
 import type { PromiseTable } from './promise-table.ts';
-import { compareVersions, equalVersions, maxVersion, type Version } from './version.ts';
+import { compareVersions, equalVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
 /** What the rule needs of the node's hybrid logical clock. */
 export interface BallotClock {

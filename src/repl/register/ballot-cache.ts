@@ -8,10 +8,10 @@
  * that is held in the entry's version, which is a ballot that only one row was ever accepted under.
  */
 
-import type { RowName } from './owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
-import type { Version } from './version.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 
 /** Older entries are dropped. */
 const CACHED_BALLOT_MS = 3_600_000;

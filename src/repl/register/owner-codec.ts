@@ -22,14 +22,15 @@
  * never sent.
  */
 
-import { unreachable } from '../../assert.ts';
-import { latin1, pooledBytes, writeLatin1 } from '../../bytes.ts';
+import { unreachable } from '../../util/assert.ts';
+import { latin1, pooledBytes, writeLatin1 } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
 import { hasPayload, type Message } from '../../cluster/frame.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest, PassingRefusal, RowName } from './owner-message.ts';
-import { writeStamp } from '../rows/row-key.ts';
-import { readVersion, VERSION_BYTES, writeVersion, type Version } from './version.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer, OwnerRequest, PassingRefusal } from './owner-message.ts';
+import { writeStamp } from '../../keyspace/rows/row-key.ts';
+import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
 const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3, DIRECT: 4 } as const;
 const kindFlag = { FOLLOWING: 0x20, EVENTUAL: 0x40, ALONE: 0x80 } as const;

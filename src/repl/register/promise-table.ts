@@ -11,10 +11,10 @@
  * row of the slot, and their promise is at least the highest of any of them.
  */
 
-import { LOCAL_PREFIX } from '../rows/row-key.ts';
-import { speaksForSlot, slotOfRow, type RowName } from './owner-message.ts';
+import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
+import { speaksForSlot, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
-import { compareVersions, maxVersion, type Version } from './version.ts';
+import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
 /** Promises kept: about 72 bytes each. The oldest are evicted; nobody uses ballots that old (ballot-cache.ts). */
 const MAX_PROMISES = 1_000_000;

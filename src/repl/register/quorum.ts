@@ -5,7 +5,7 @@
  * Answers are bit masks over the distinct owners, so that a late or repeated one cannot count twice.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
 

@@ -15,14 +15,15 @@
  * carries only such a version, with the state that was read for it.
  */
 
-import { AssertionError, must } from '../../assert.ts';
+import { AssertionError, must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { InFlight } from './in-flight.ts';
-import { slotOfRow, type AcceptRequest, type OwnerAnswer, type ReadRequest, type RowName } from './owner-message.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer, ReadRequest } from './owner-message.ts';
 import { bitCount, tallyOf, type Tally } from './quorum.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { Held } from './register-world.ts';
-import { compareVersions, equalVersions, ZERO_VERSION, type Version } from './version.ts';
+import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 /** Reads under way at this coordinator; more fail before anything is sent. */
 export const MAX_READS = 100_000;

@@ -1,12 +1,12 @@
 /** What a coordinator of changes keeps for one row: the changes that wait, and the attempt under way. */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import type { RowName } from './owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { tallyOf, type Tally } from './quorum.ts';
 import type { Held, Result } from './register-world.ts';
-import { equalVersions, ZERO_VERSION, type Version } from './version.ts';
+import { equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 /** A change and the time after which nobody waits for it. */
 export interface Waiting<C> {

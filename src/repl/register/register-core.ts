@@ -31,19 +31,13 @@
  * refused" would be wrong.
  */
 
-import { assert } from '../../assert.ts';
+import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { BallotCache, type CachedBallot, isOld } from './ballot-cache.ts';
-import { STAMPS_PER_MS } from './hlc.ts';
+import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { InFlight } from './in-flight.ts';
-import {
-  isMarkRow,
-  slotOfRow,
-  speaksForSlot,
-  type OwnerAnswer,
-  type OwnerRequest,
-  type RowName,
-} from './owner-message.ts';
+import { isMarkRow, slotOfRow, speaksForSlot, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from './owner-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
 import { changesOf, doubtOf, isDecisive, lookAgain, wantsAll } from './register-attempt.ts';
 import { backoffMs, DEFAULT_LIMITS, LAST_OWNERS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
@@ -58,7 +52,7 @@ import type {
   RegisterWorld,
   Result,
 } from './register-world.ts';
-import { compareVersions, equalVersions, ZERO_VERSION, type Version } from './version.ts';
+import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 const UNCERTAIN = { kind: 'uncertain' } as const;
 const NONE: readonly never[] = [];

@@ -2,8 +2,9 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest, RowName } from './owner-message.ts';
-import type { Version } from './version.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer, OwnerRequest } from './owner-message.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 
 /** A row as this node holds it. */
 export interface Held<V> {

@@ -11,9 +11,9 @@
  * added while an old one is free. At the limit the oldest is evicted, but records in use (`use`) get a second chance.
  */
 
-import { assert } from '../../assert.ts';
-import type { Random } from '../../env.ts';
-import { slotOfRow, type RowName } from './owner-message.ts';
+import { assert } from '../../util/assert.ts';
+import type { Random } from '../../env/env.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 
 /** Records that a new table has room for. */
 export const FIRST_RECORDS = 1_024;

@@ -3,7 +3,7 @@
  * entries: a twentieth of the cost of a change. Here the entries are their own links, and the hash is that of row-records.ts.
  */
 
-import type { RowName } from './owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { hashOfRow } from './row-records.ts';
 
 /** A power of two. With the most changes that a coordinator takes, a chain has some twenty. */

@@ -20,7 +20,7 @@
  * of, or that a member in reach has told, is missing here.
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
@@ -28,11 +28,11 @@ import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners } from '../../cluster/owners.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
-import { type Env, monotonicMs, sleep } from '../../env.ts';
-import type { AskMember } from '../coordinator/row-lists.ts';
+import { type Env, monotonicMs, sleep } from '../../env/env.ts';
+import type { AskMember } from '../reads/row-lists.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, type RowList, slotRanges } from '../owner/slot-list.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { type LackingRow, LackingRows } from './lacking-rows.ts';
 import { compareLists } from './list-comparison.ts';
 import { OpenSlots, type Pair } from './open-slots.ts';

@@ -14,8 +14,8 @@
 
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { type RowName, slotOfRow } from '../register/owner-message.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /** Rows brought at a time: each is one small request, and a change of the row if it is still lacking. */
 const WINDOW = 64;

@@ -13,10 +13,10 @@
  * `ListComparison` is pure; `compareLists` fetches its pages. Invariant: a row is told at most once, in the order of the names.
  */
 
-import { type Clock, monotonicMs } from '../../env.ts';
+import { type Clock, monotonicMs } from '../../env/env.ts';
 import type { ListedRow, RowList } from '../owner/slot-list.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { compareVersions, type Version, ZERO_VERSION } from '../register/version.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
 export type Side = 0 | 1;
 

@@ -9,7 +9,7 @@
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Env, Timer } from '../../env.ts';
+import type { Env, Timer } from '../../env/env.ts';
 
 const TICK_MS = 500;
 

@@ -8,8 +8,8 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Env, Timer } from '../../env.ts';
-import type { AskMember } from '../coordinator/row-lists.ts';
+import type { Env, Timer } from '../../env/env.ts';
+import type { AskMember } from '../reads/row-lists.ts';
 import { ANY_DATABASE, decodeCounts, encodeCountRequest, slotRanges } from '../owner/slot-list.ts';
 
 const TICK_MS = 1_000;

@@ -11,7 +11,7 @@
  * `slots` as in slot-list.ts. All ones: the slot's leaves are not known yet. Anything else is a `DamagedError`.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -25,9 +25,9 @@ import {
   writeSlots,
 } from '../owner/slot-list.ts';
 import { visitRows, type WalkWorld } from '../owner/slot-walk.ts';
-import type { RowName } from '../register/owner-message.ts';
-import type { Head } from '../rows/head.ts';
-import { type HashTrees, RowHasher, SLOT_WORDS } from './hash-trees.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { Head } from '../../keyspace/rows/head.ts';
+import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
 
 const DIGESTS = 1;
 const LEAVES_OF = 2;

@@ -6,12 +6,12 @@
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { monotonicMs, sleep, type Env } from '../../env.ts';
+import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 import { lookup } from '../../engine/store.ts';
 import { visitRows, type WalkWorld } from '../owner/slot-walk.ts';
-import { rowType } from '../rows/head.ts';
-import { databaseStart, slotOfHead } from '../rows/row-key.ts';
-import { type HashTrees, RowHasher, SLOT_WORDS } from './hash-trees.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
 
 /** Work at most, before a pause that is REST_FACTOR times as long as the work was. */
 const WORK_MS = 1;

@@ -15,13 +15,13 @@
  * work was.
  */
 
-import { minOf } from '../../arrays.ts';
+import { minOf } from '../../util/arrays.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Topology } from '../../cluster/topology.ts';
-import { monotonicMs, sleep, type Env } from '../../env.ts';
+import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 import { listOf, slotRanges } from '../owner/slot-list.ts';
-import { SLOT_WORDS } from './hash-trees.ts';
+import { SLOT_WORDS } from '../owner/hash-trees.ts';
 import type { LackingRow } from './lacking-rows.ts';
 import { compareLists } from './list-comparison.ts';
 import { isSameAt, isUnknownAt, type TreeRequest } from './tree-answers.ts';

@@ -4,12 +4,19 @@
  * 512 MB; it lets nobody into its cluster until they are gone.
  */
 
-import { textOf } from '../../bytes.ts';
+import { textOf } from '../../util/bytes.ts';
 import { lookup, type Store } from '../../engine/store.ts';
-import { turnEnd, type Env } from '../../env.ts';
-import { Head, readHead, rowType } from '../rows/head.ts';
-import type { Keyspace } from '../rows/keyspace.ts';
-import { databaseOfHead, EXPIRY_PREFIX, headEnd, keyOfHead, slotOfHead, SYSTEM_DATABASE } from '../rows/row-key.ts';
+import { turnEnd, type Env } from '../../env/env.ts';
+import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import {
+  databaseOfHead,
+  EXPIRY_PREFIX,
+  headEnd,
+  keyOfHead,
+  slotOfHead,
+  SYSTEM_DATABASE,
+} from '../../keyspace/rows/row-key.ts';
 
 /** Cells looked at in one turn: about a millisecond. */
 const CELLS_IN_TURN = 2_000;

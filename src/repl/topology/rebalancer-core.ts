@@ -19,7 +19,7 @@
  *   them.
  */
 
-import { minOf, pushAll } from '../../arrays.ts';
+import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import type { TopologyPlan } from './topology-register.ts';

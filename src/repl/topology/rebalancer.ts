@@ -4,7 +4,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { monotonicMs, type Env, type Timer } from '../../env.ts';
+import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import { type RebalancerEffect, RebalancerCore, type RebalancerLimits } from './rebalancer-core.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';

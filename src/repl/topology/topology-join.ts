@@ -17,8 +17,8 @@
  */
 
 import type { Policy } from '../../cluster/policy.ts';
-import { must } from '../../assert.ts';
-import { copyOf, EMPTY, textOf, utf8 } from '../../bytes.ts';
+import { must } from '../../util/assert.ts';
+import { copyOf, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../cluster/cluster-id.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -28,11 +28,11 @@ import type { Member } from '../../cluster/member.ts';
 import { foundTopology, MAX_MEMBERS, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { monotonicMs, type Env, type Timer, messageOf } from '../../env.ts';
+import { monotonicMs, type Env, type Timer, messageOf } from '../../env/env.ts';
 import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
-import { actorOf } from '../register/version.ts';
+import { actorOf } from '../../keyspace/versions/version.ts';
 
 /** How long a member may take to let somebody in: a change of the document, and some for busy voters. */
 const JOIN_TIMEOUT_MS = 10_000;

@@ -15,8 +15,8 @@
  * - Only documents in force are handed out, so that whoever hears of an epoch from this node can fetch it here.
  */
 
-import { assert, must } from '../../assert.ts';
-import { EMPTY } from '../../bytes.ts';
+import { assert, must } from '../../util/assert.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -28,9 +28,9 @@ import { type Owners, OwnersBySlot } from '../../cluster/owners.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { adoptTopology, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
-import { monotonicMs, type Env, type Timer } from '../../env.ts';
+import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
-import { LOCAL_PREFIX } from '../rows/row-key.ts';
+import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
 
 /** Name of the durable value that holds the newest document known to be chosen, as topology-codec.ts writes it. */
 export const TOPOLOGY_KNOWN = 'topology-known';

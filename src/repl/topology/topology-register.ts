@@ -14,9 +14,9 @@
  *   wait until that document is in force here, since they would fail on an older one.
  */
 
-import { minOf, pushAll } from '../../arrays.ts';
-import { assert, AssertionError, must } from '../../assert.ts';
-import { copyOf } from '../../bytes.ts';
+import { minOf, pushAll } from '../../util/arrays.ts';
+import { assert, AssertionError, must } from '../../util/assert.ts';
+import { copyOf } from '../../util/bytes.ts';
 import type { Bus } from '../../cluster/bus.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
@@ -25,8 +25,8 @@ import type { MemberId } from '../../cluster/member.ts';
 import { adoptTopology, applyChanges, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
-import { monotonicMs, type Env, type Timer } from '../../env.ts';
-import { MAX_AHEAD_MS, type Hlc } from '../register/hlc.ts';
+import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
+import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
 import { decodeAnswer, encodeRequest } from '../register/owner-codec.ts';
 import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { RegisterCore } from '../register/register-core.ts';

@@ -16,20 +16,21 @@
  *   common; those of two epochs further apart never have to (topology.ts: voters change one at a time).
  */
 
-import { concatBytes, copyOf, EMPTY } from '../../bytes.ts';
+import { concatBytes, copyOf, EMPTY } from '../../util/bytes.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
-import type { Log } from '../../env.ts';
+import type { Log } from '../../env/env.ts';
 import { Acceptor, type BallotClock } from '../register/acceptor.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
-import type { OwnerAnswer, OwnerRequest, RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-world.ts';
-import { localKey } from '../rows/row-key.ts';
+import { localKey } from '../../keyspace/rows/row-key.ts';
 import {
   equalVersions,
   readVersion,
@@ -37,7 +38,7 @@ import {
   writeVersion,
   ZERO_VERSION,
   type Version,
-} from '../register/version.ts';
+} from '../../keyspace/versions/version.ts';
 
 /** Name of the durable value. */
 const TOPOLOGY_REGISTER = 'topology-register';
@@ -62,7 +63,7 @@ export interface VoterOptions {
   readonly log: Log;
   /** At least every promise of earlier processes: the highest version at the clock ceiling that this process found. */
   readonly promisedBefore: Version;
-  /** False: this node was just started, and its data directory may be an older copy (owner/roll-call.ts). */
+  /** False: this node was just started, and its data directory may be an older copy (recovery/roll-call.ts). */
   mayVote?(): boolean;
 }
 

@@ -3,8 +3,8 @@
  * here, where the row is coordinated. Waits are bounded, since a lock may also end elsewhere.
  */
 
-import type { Timer, Timers } from '../../env.ts';
-import type { RowName } from '../register/owner-message.ts';
+import type { Timer, Timers } from '../../env/env.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 
 interface Waiter {
   readonly ended: (isWoken: boolean) => void;

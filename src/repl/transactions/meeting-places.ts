@@ -10,7 +10,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 
 /** How long a row's place is remembered, in ms: finding it again costs a few transactions that wait for locks. */
 const REMEMBERED_MS = 10_000;

@@ -12,11 +12,11 @@
  * not matter how old a copy is, or whether the owners will agree on it.
  */
 
-import { equalBytes } from '../../bytes.ts';
+import { equalBytes } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { markOfState } from '../coordinator/given-rows.ts';
-import { isLockedState, unlockedState } from '../owner/row-state.ts';
-import type { RowName } from '../register/owner-message.ts';
+import { markOfState } from '../../keyspace/state/given-rows.ts';
+import { isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { LockingWorld, States } from './row-locking.ts';
 
 /** Returns what is assumed of a row; undefined: nothing is, and the run must end there. */

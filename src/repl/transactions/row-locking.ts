@@ -13,14 +13,14 @@
  *   remove the second lock, and somebody else could change the row before the transaction commits.
  */
 
-import { assert } from '../../assert.ts';
-import type { RowName } from '../register/owner-message.ts';
+import { assert } from '../../util/assert.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome, Held } from '../register/register-world.ts';
-import { isSameLock, type RowLock } from './row-lock.ts';
+import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { RowOp, RowOpResult } from './row-op.ts';
-import { isDelta, isLockedState, lockOfState, unlockedState } from '../owner/row-state.ts';
-import { compareVersions, type Version } from '../register/version.ts';
-import type { RowMark } from '../rows/row.ts';
+import { isDelta, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
 
 /** Random wait for another transaction's lock, in ms: at least, and at most. */
 const LEAST_WAIT_MS = 1;

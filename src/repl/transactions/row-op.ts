@@ -29,15 +29,15 @@
  * A decision is also the value of its lane's register, as a string. Anything else is a `DamagedError`.
  */
 
-import { assert, unreachable } from '../../assert.ts';
-import { writeLatin1 } from '../../bytes.ts';
+import { assert, unreachable } from '../../util/assert.ts';
+import { writeLatin1 } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { markOfState } from '../coordinator/given-rows.ts';
-import { rowType } from '../rows/head.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { isSameLock, LOCK_BYTES, readLock, type RowLock, writeLock } from './row-lock.ts';
+import { markOfState } from '../../keyspace/state/given-rows.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { isSameLock, LOCK_BYTES, readLock, type RowLock, writeLock } from '../../keyspace/state/row-lock.ts';
 import {
   decodeRowState,
   encodeRowState,
@@ -45,15 +45,15 @@ import {
   lockedState,
   lockOfState,
   unlockedState,
-} from '../owner/row-state.ts';
+} from '../../keyspace/state/row-state.ts';
 import { writtenState } from './row-rebase.ts';
-import { readName, readWrites, type Writes, writeWrites } from './row-writes.ts';
+import { readName, readWrites, type Writes, writeWrites } from '../register/row-writes.ts';
 import type { Whole } from '../coordinator/row-tasks.ts';
-import { compareVersions, type Version, VERSION_BYTES, writeVersion } from '../register/version.ts';
-import { putVersion, takeVersion } from '../register/version-codec.ts';
-import { isRowChanged, type RowMark } from '../rows/row.ts';
+import { compareVersions, type Version, VERSION_BYTES, writeVersion } from '../../keyspace/versions/version.ts';
+import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { isRowChanged, type RowMark } from '../../keyspace/rows/row.ts';
 
-export type { Writes } from './row-writes.ts';
+export type { Writes } from '../register/row-writes.ts';
 
 /** First byte of a forwarded operation: forwarded commands begin with another one. */
 export const ROW_OP_FORMAT = 2;

@@ -9,7 +9,7 @@
  * transaction learns of later it does not wait.
  */
 
-import type { RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 
 /** Transactions that may gather in one place, and rows that they may name: more would run for too long at once. */
 const MAX_GATHERED = 128;

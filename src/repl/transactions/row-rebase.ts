@@ -5,15 +5,21 @@
  * copy with the lock applies to every copy with it.
  */
 
-import { assert } from '../../assert.ts';
-import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
-import { Elements } from '../cells/elements.ts';
-import { countBefore, readDelta } from '../owner/row-delta.ts';
+import { assert } from '../../util/assert.ts';
+import { PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
+import { Elements } from '../../keyspace/cells/elements.ts';
+import { countBefore, readDelta } from '../../keyspace/state/row-delta.ts';
 import type { Whole } from '../coordinator/row-tasks.ts';
-import { decodeRowState, encodeRowState, isDelta, modifiedOfState, modifiedState } from '../owner/row-state.ts';
-import { packWhole } from '../owner/row-whole.ts';
-import { equalVersions, type Version } from '../register/version.ts';
-import { Row } from '../rows/row.ts';
+import {
+  decodeRowState,
+  encodeRowState,
+  isDelta,
+  modifiedOfState,
+  modifiedState,
+} from '../../keyspace/state/row-state.ts';
+import { packWhole } from '../../keyspace/state/row-whole.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { Row } from '../../keyspace/rows/row.ts';
 
 /**
  * `current` after `write`, with the modification version `ballot`, unless the write has kept the old one, and without

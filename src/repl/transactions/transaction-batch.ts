@@ -17,14 +17,14 @@
  *   transactions before it leave.
  */
 
-import { assert } from '../../assert.ts';
-import { markOfState, modifiedOf } from '../coordinator/given-rows.ts';
-import { isLockedState } from '../owner/row-state.ts';
-import type { RowName } from '../register/owner-message.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../register/version.ts';
-import { isRowChanged, type RowMark } from '../rows/row.ts';
+import { assert } from '../../util/assert.ts';
+import { markOfState, modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { isLockedState } from '../../keyspace/state/row-state.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { isRowChanged, type RowMark } from '../../keyspace/rows/row.ts';
 import type { Guess } from './row-guesses.ts';
-import type { RowLock } from './row-lock.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
@@ -168,7 +168,7 @@ function partOf(member: TransactionRun, states: States, now: Guess): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
   for (const row of member.rows.keys()) {
     if (!states.has(row)) continue;
-    // Another transaction has locked the row. That happens only in a journal (journal/journal-writer.ts).
+    // Another transaction has locked the row. That happens only in a journal (lease/journal-writer.ts).
     if (isLockedState(states.get(row))) return 'alone';
     own.set(row, now(row)?.value);
   }

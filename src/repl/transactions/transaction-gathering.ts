@@ -3,7 +3,7 @@
  * while they wait for their rows (row-queue.ts), and run as one when these are free (transaction-batch.ts).
  */
 
-import type { RowName } from '../register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { RowQueue, type Turn } from './row-queue.ts';
 import { type Fate, TransactionBatch } from './transaction-batch.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';

@@ -1,12 +1,12 @@
 /** One transaction as its client asks for it, and how it may end. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { RunReceipt } from '../outcome/link-recorder.ts';
-import type { RowName } from '../register/owner-message.ts';
-import type { Version } from '../register/version.ts';
-import type { RowMark } from '../rows/row.ts';
+import type { RunReceipt } from '../lineage/link-recorder.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Guess } from './row-guesses.ts';
-import type { RowLock } from './row-lock.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 
@@ -38,7 +38,7 @@ export interface TransactionRun {
   tellLearner?(version: Version, home: number, written: Version): void;
   /**
    * The last run of the body is proposed in the journal of the slot `home`, where its rows get the version `written`. Returns
-   * its receipt if it was forwarded (outcome/link.ts).
+   * its receipt if it was forwarded (lineage/link.ts).
    */
   proposedIn?(home: number, written: Version): RunReceipt | undefined;
   /** From now on it runs with locks, not in a journal. */
@@ -63,3 +63,9 @@ export type TransactionOutcome =
   | 'rows'
   | 'too-many'
   | 'too-large';
+
+/** What runs transactions without locks, under a lease (lease/journals.ts). */
+export interface LeasedTransactions {
+  /** Runs a transaction in the journal of its slots; undefined: they have none here. `elsewhere`: it cannot run there. */
+  run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
+}

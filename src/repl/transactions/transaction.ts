@@ -40,17 +40,17 @@
 
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
-import { slotOfRow, type RowName } from '../register/owner-message.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-world.ts';
-import { decisionRow, isSameLock, type RowLock } from './row-lock.ts';
+import { decisionRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
 import { type LockingWorld, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
 import type { Turn } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
-import { isLockedState, lockOfState, unlockedState } from '../owner/row-state.ts';
-import { compareVersions, type Version } from '../register/version.ts';
+import { isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { TransactionGathering } from './transaction-gathering.ts';
-import type { RowMark } from '../rows/row.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
 /** How long others leave an undecided lock alone, in ms; doubled with each attempt of a transaction. */

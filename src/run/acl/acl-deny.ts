@@ -4,7 +4,7 @@ import type { Denial } from './acl-user.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { ErrorReply } from '../../commands/reply.ts';
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../env/env.ts';
 import type { AclLog } from './acl-log.ts';
 
 /** What it needs of the server. */

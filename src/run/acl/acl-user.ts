@@ -8,7 +8,7 @@
  * list of its own.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { Args } from '../../commands/args.ts';
 import { CATEGORIES, categoriesOf } from '../../commands/categories.ts';
 import type { Command } from '../../commands/command.ts';

@@ -8,17 +8,17 @@
  * without restricted users pays one comparison per command.
  */
 
-import { textOf, utf8 } from '../../bytes.ts';
+import { textOf, utf8 } from '../../util/bytes.ts';
 import { bytesOfText } from '../../config/byte-text.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { AclUser, type CommandNames, joinSelectors } from './acl-user.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isPassword, passwordHash } from './password-hash.ts';
 import type { Config } from '../../config/config.ts';
-import type { Clock } from '../../env.ts';
-import type { Keyspace } from '../../repl/rows/keyspace.ts';
+import type { Clock } from '../../env/env.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 
 export const DEFAULT_USER = 'default';
 

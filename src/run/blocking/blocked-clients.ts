@@ -16,14 +16,14 @@
  * - A waiter tries one row at a time, the one that has changed, as in Redis.
  */
 
-import { latin1 } from '../../bytes.ts';
-import { type Env, monotonicMs, type Timer } from '../../env.ts';
-import { rowType, type RowType } from '../../repl/rows/head.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import { databaseOfHead } from '../../repl/rows/row-key.ts';
-import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { type Env, monotonicMs, type Timer } from '../../env/env.ts';
+import { rowType, type RowType } from '../../keyspace/rows/head.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { databaseOfHead } from '../../keyspace/rows/row-key.ts';
+import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { type Beyond, NOTHING_BEYOND } from '../cluster/cluster-levels.ts';
@@ -31,7 +31,7 @@ import type { Blocking } from '../../commands/command.ts';
 import { UNBLOCKED } from '../../commands/errors.ts';
 import { ErrorReply, NULL_ARRAY, NullArray, ownBytes, type Reply } from '../../commands/reply.ts';
 import { asFault } from '../handler-faults.ts';
-import type { Keyspace } from '../../repl/rows/keyspace.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import type { NotifyFeed } from '../pubsub/notify-feed.ts';
 import type { Pause } from '../pause.ts';

@@ -22,9 +22,9 @@
  * Invariant: a row that is being tried is marked in the table, and a waiter tries one row at a time.
  */
 
-import { monotonicMs, sleep, type Timer } from '../../env.ts';
-import { rowType, type RowType } from '../../repl/rows/head.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
+import { monotonicMs, sleep, type Timer } from '../../env/env.ts';
+import { rowType, type RowType } from '../../keyspace/rows/head.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
 import { Args } from '../../commands/args.ts';
 import { type BlockedClients, isNothing, type SharedWaits, Waiter } from './blocked-clients.ts';
@@ -36,7 +36,7 @@ import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../../
 import { typeName } from '../../commands/key-row.ts';
 import { ErrorReply, NULL_ARRAY, type Reply, SimpleString } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
-import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
+import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
 import type { Beyond } from '../cluster/cluster-levels.ts';
 import type { Server } from '../server-state.ts';
 import { queuedKeys } from '../transaction.ts';

@@ -4,7 +4,7 @@
  * XREAD, as they do on a single server.
  */
 
-import type { RowName } from '../../repl/register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 
 export class StartingPoints {
   private readonly reads = new Map<RowName, Set<Promise<unknown>>>();

@@ -6,9 +6,9 @@
  */
 
 import type { Level } from '../../repl/coordinator/level.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
-import { SessionToken } from '../../repl/coordinator/session-token.ts';
-import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { SessionToken } from '../../repl/eventual/session-token.ts';
+import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type Order, PipelineOrder } from './pipeline-order.ts';
 
 /** Recent writes that WAIT asks for. */

@@ -14,22 +14,22 @@
  */
 
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
-import { DiskError } from '../../env.ts';
+import { DiskError } from '../../env/env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import type { RowRead, RowReader } from '../../repl/coordinator/row-reader.ts';
+import type { RowRead, RowReader } from '../../repl/reads/row-reader.ts';
 import type { DirectTask, SeriesRead } from '../../repl/coordinator/row-tasks.ts';
-import type { Forwarder, ForwardTask } from '../../repl/coordinator/forward.ts';
-import { isPast, modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import type { Forwarder, ForwardTask } from '../../repl/forwarding/forward.ts';
+import { isPast, modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
-import type { LevelRun, WriteTask } from '../../repl/coordinator/level-run.ts';
-import type { SessionToken } from '../../repl/coordinator/session-token.ts';
-import { type OwnRun, withRun } from '../../repl/outcome/own-runs.ts';
-import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
+import type { LevelRun, WriteTask } from '../../repl/eventual/level-run.ts';
+import type { SessionToken } from '../../repl/eventual/session-token.ts';
+import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
-import { deletedRowState, isDelta, isLockedState } from '../../repl/owner/row-state.ts';
-import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { deletedRowState, isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
+import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isStandIn } from '../no-connection.ts';

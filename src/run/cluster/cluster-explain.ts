@@ -3,11 +3,11 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../env/env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../../repl/register/quorum.ts';
-import { versionText } from '../../repl/register/version.ts';
+import { versionText } from '../../keyspace/versions/version.ts';
 import { MapReply, type Reply } from '../../commands/reply.ts';
 
 interface Asked {

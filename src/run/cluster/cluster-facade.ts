@@ -8,7 +8,7 @@ import type { MemberStatus } from '../../cluster/swim-message.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import type { PortKind } from '../client-connection.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { monotonicMs, type Env } from '../../env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import { forgetMember } from '../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';

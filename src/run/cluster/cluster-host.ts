@@ -4,7 +4,7 @@ import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client.ts';
 import type { ErrorReply, Reply } from '../../commands/reply.ts';
 import type { Server } from '../server-state.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunHost } from './client-command.ts';
 import type { SystemRows } from './system-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';

@@ -5,9 +5,9 @@
  * prefix of the key, else `default-level`.
  */
 
-import { minOf } from '../../arrays.ts';
-import { must } from '../../assert.ts';
-import { latin1 } from '../../bytes.ts';
+import { minOf } from '../../util/arrays.ts';
+import { must } from '../../util/assert.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { type Policy, policyOf } from '../../cluster/policy.ts';
 import type { Config } from '../../config/config.ts';
@@ -20,10 +20,10 @@ import {
   ownersAskedFor,
   QUORUM,
 } from '../../repl/coordinator/level.ts';
-import type { LevelRun } from '../../repl/coordinator/level-run.ts';
-import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { bitCount, tallyOf } from '../../repl/register/quorum.ts';
-import { keyOfHead } from '../../repl/rows/row-key.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';

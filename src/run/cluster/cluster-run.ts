@@ -16,25 +16,25 @@
  * before it are answered (`mustWait`); the client's node counts commands, hits and misses.
  */
 
-import { sleep } from '../../env.ts';
-import { unreachable } from '../../assert.ts';
-import { latin1 } from '../../bytes.ts';
+import { sleep } from '../../env/env.ts';
+import { unreachable } from '../../util/assert.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { Policy } from '../../cluster/policy.ts';
 import { slotOf } from '../../cluster/slot.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import type { Forwarder } from '../../repl/coordinator/forward.ts';
-import type { Ledger } from '../../repl/coordinator/ledger.ts';
+import type { Forwarder } from '../../repl/forwarding/forward.ts';
+import type { Ledger } from '../../repl/eventual/ledger.ts';
 import { levelText, QUORUM } from '../../repl/coordinator/level.ts';
-import type { LevelRun } from '../../repl/coordinator/level-run.ts';
-import { RowReader } from '../../repl/coordinator/row-reader.ts';
-import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import { RowReader } from '../../repl/reads/row-reader.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../../repl/register/quorum.ts';
-import type { RowLists } from '../../repl/coordinator/row-lists.ts';
-import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
-import { loneRowNameOf, rowNameOf } from '../../repl/coordinator/row-namer.ts';
-import type { Version } from '../../repl/register/version.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { RowLists } from '../../repl/reads/row-lists.ts';
+import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { loneRowNameOf, rowNameOf } from '../../keyspace/rows/row-namer.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { Args } from '../../commands/args.ts';
 import { isWrite } from '../../commands/command.ts';
 import type { AnyCommand, Client } from '../client.ts';

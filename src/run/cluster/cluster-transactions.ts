@@ -3,25 +3,25 @@
  * handlers run on the locked states. Also handles the locks that other commands meet.
  */
 
-import { utf8 } from '../../bytes.ts';
+import { utf8 } from '../../util/bytes.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { sleep, turnEnd, type Env } from '../../env.ts';
+import { sleep, turnEnd, type Env } from '../../env/env.ts';
 import type { Coordinator, ReadOutcome, RowTask, Whole } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
-import type { Forwarder, ForwardFailure, ForwardTask } from '../../repl/coordinator/forward.ts';
+import type { Forwarder, ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
-import type { ListedLocks } from '../../repl/coordinator/row-lists.ts';
+import type { ListedLocks } from '../../repl/reads/row-lists.ts';
 import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
-import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
-import type { Fence } from '../../repl/outcome/outcome-finder.ts';
-import type { OutcomeRegisters } from '../../repl/outcome/outcomes.ts';
-import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import type { Fence } from '../../repl/forwarding/outcome-finder.ts';
+import type { OutcomeRegisters } from '../../repl/forwarding/outcomes.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
 import {
   applyRowOp,
@@ -34,14 +34,14 @@ import {
   type RowOp,
   type RowOpResult,
 } from '../../repl/transactions/row-op.ts';
-import type { RowLock } from '../../repl/transactions/row-lock.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
-import { wholeLength } from '../../repl/owner/row-delta.ts';
-import { isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../repl/owner/row-state.ts';
+import { wholeLength } from '../../keyspace/state/row-delta.ts';
+import { isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import { MeetingPlaces } from '../../repl/transactions/meeting-places.ts';
 import { Transactions, type TransactionWorld } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
-import type { Version } from '../../repl/register/version.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './forward-codec.ts';
 import { LockHolders } from './lock-holders.ts';
 
@@ -120,7 +120,7 @@ export class ClusterTransactions implements TransactionWorld, OutcomeRegisters, 
   }
 
   inJournal(transaction: TransactionRun): ReturnType<NonNullable<TransactionWorld['inJournal']>> {
-    return this.coordinator.journals?.run(transaction);
+    return this.forwarder.journals?.run(transaction);
   }
 
   hasCopy(row: RowName): boolean {

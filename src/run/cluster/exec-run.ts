@@ -6,15 +6,15 @@
  */
 
 import type { RowTask } from '../../repl/coordinator/coordinator.ts';
-import type { ForwardTask } from '../../repl/coordinator/forward.ts';
-import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
-import { type OwnRun, withRun } from '../../repl/outcome/own-runs.ts';
-import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
+import type { ForwardTask } from '../../repl/forwarding/forward.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
-import { isDelta, isLockedState } from '../../repl/owner/row-state.ts';
-import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
-import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
-import type { RowMark } from '../../repl/rows/row.ts';
+import { isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
+import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
+import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Client, QueuedCommand, WatchedKey } from '../client.ts';
 import { plan, Planned, planOf } from './cluster-plan.ts';
 import { failureText, NO_SWAP, TOO_MANY_COMMANDS, type Failure } from '../../commands/errors-cluster.ts';

@@ -7,7 +7,7 @@
  *           u32 length | name of the row
  *           [u16 marks of WATCH, each: u8 live | u64 stamp | u32 actor]       with EXEC
  *           u16 commands, each: u16 logical database | u32 words, each: u32 length | bytes
- * answer    u8 0                                       not now: nothing was begun (repl/coordinator/forward.ts)
+ * answer    u8 0                                       not now: nothing was begun (repl/forwarding/forward.ts)
  *           u8 1 | u64 stamp | u32 actor | reply       done; the version of the row's last change; see reply-codec.ts
  *           u8 2                                       no quorum: nothing happened
  *           u8 3                                       uncertain
@@ -18,14 +18,14 @@
  * a mark no longer holds. Valid if and only if format, flags and numbers fit and nothing is left; else `DamagedError`.
  */
 
-import { unreachable } from '../../assert.ts';
-import { latin1, pooledBytes, pooledCopy } from '../../bytes.ts';
+import { unreachable } from '../../util/assert.ts';
+import { latin1, pooledBytes, pooledCopy } from '../../util/bytes.ts';
 import { readU32 } from '../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { isRowName, type RowName } from '../../repl/register/owner-message.ts';
-import { readVersion, VERSION_BYTES, type Version, writeVersion } from '../../repl/register/version.ts';
-import type { RowMark } from '../../repl/rows/row.ts';
+import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
+import { readVersion, VERSION_BYTES, type Version, writeVersion } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import { OK_TAG, readReplyValue, writeReplyValue } from './reply-codec.ts';
 import { OK, type Reply } from '../../commands/reply.ts';

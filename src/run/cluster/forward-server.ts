@@ -7,7 +7,7 @@
  * 3  a whole transaction                       forward-several.ts
  * 4  what became of a version                  repl/coordinator/learner-reply.ts
  * 5  a read of a collection that is here       forwarded-reads.ts
- * 6  an envelope around 1 or 3                 repl/outcome/tracked-request.ts
+ * 6  an envelope around 1 or 3                 repl/forwarding/tracked-request.ts
  * ```
  *
  * Requests that another node forwarded in one turn come as a batch, and the memory of their rows is fetched in
@@ -17,16 +17,16 @@
  * have seen that it did not happen, and has gone on.
  */
 
-import { pooledCopy, utf8 } from '../../bytes.ts';
-import { UNKNOWN_COMMAND } from '../../repl/coordinator/forward.ts';
+import { pooledCopy, utf8 } from '../../util/bytes.ts';
+import { UNKNOWN_COMMAND } from '../../repl/forwarding/forward.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { decodeQuestion, QUESTION_FORMAT, type NotChosen, UNCERTAIN } from '../../repl/coordinator/learner-reply.ts';
-import { encodePostponed, ENVELOPE_BYTES, isTracked, readTracked } from '../../repl/outcome/tracked-request.ts';
-import { slotOfRow } from '../../repl/register/owner-message.ts';
+import { encodePostponed, ENVELOPE_BYTES, isTracked, readTracked } from '../../repl/forwarding/tracked-request.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../../repl/register/register-limits.ts';
 import { ROW_OP_FORMAT } from '../../repl/transactions/row-op.ts';
 import type { Args } from '../../commands/args.ts';

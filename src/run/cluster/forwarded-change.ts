@@ -3,22 +3,22 @@
  *
  * Invariants:
  * - A run ends once, with its answer; it is then reused, so nobody may keep a reference to it.
- * - A tracked request (repl/outcome/) changes its row only under a modification version that its envelope allows, and then
+ * - A tracked request (repl/forwarding/) changes its row only under a modification version that its envelope allows, and then
  *   gives the row that version.
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
-import { modifiedOf } from '../../repl/coordinator/given-rows.ts';
-import type { RunReceipt } from '../../repl/outcome/link-recorder.ts';
-import { mayRunAt, type TrackedRequest } from '../../repl/outcome/tracked-request.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
-import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../repl/owner/row-state.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
+import { mayRunAt, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../../repl/register/register-world.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../../repl/register/version.ts';
-import type { RowMark } from '../../repl/rows/row.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';

@@ -16,9 +16,9 @@
 import type { Answer } from '../../cluster/bus.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
-import type { ForwardFailure } from '../../repl/coordinator/forward.ts';
+import type { ForwardFailure } from '../../repl/forwarding/forward.ts';
 import { ONE, QUORUM } from '../../repl/coordinator/level.ts';
-import { isRowName, type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { readFailureText, TOO_LONG_TO_SEND } from '../../commands/errors-cluster.ts';
 import { encodeForwardAnswer, type ForwardedCommand, outcomeOf, readCommand, writeCommandTo } from './forward-codec.ts';
 import { whenSettled } from '../pending-reply.ts';

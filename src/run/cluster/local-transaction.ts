@@ -1,14 +1,14 @@
 /** A transaction that runs at this node, for one of its clients or for another node: its body, and what its last run has produced. */
 
-import type { OwnRun } from '../../repl/outcome/own-runs.ts';
-import { journalRowOf, type RowName } from '../../repl/register/owner-message.ts';
-import { type Version, ZERO_VERSION } from '../../repl/register/version.ts';
+import type { OwnRun } from '../../repl/forwarding/own-runs.ts';
+import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
+import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { Guess } from '../../repl/transactions/row-guesses.ts';
-import type { RowLock } from '../../repl/transactions/row-lock.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { States } from '../../repl/transactions/row-locking.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from '../../repl/transactions/transaction-run.ts';
-import type { RunReceipt } from '../../repl/outcome/link-recorder.ts';
+import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';

@@ -7,9 +7,9 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import { msOfStamp } from '../../repl/register/hlc.ts';
-import { actorOf, memberWithActor } from '../../repl/register/version.ts';
-import type { RowLock } from '../../repl/transactions/row-lock.ts';
+import { msOfStamp } from '../../keyspace/versions/hlc.ts';
+import { actorOf, memberWithActor } from '../../keyspace/versions/version.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 
 export class LockHolders {
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy'>;

@@ -8,8 +8,8 @@
  * a walk each); the result says so, and the caller must look whether the row has changed.
  */
 
-import { GivenRows } from '../../repl/coordinator/given-rows.ts';
-import { View } from '../../repl/rows/view.ts';
+import { GivenRows } from '../../keyspace/state/given-rows.ts';
+import { View } from '../../keyspace/rows/view.ts';
 import type { AnyCommand, ClientContext } from '../client.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { HandlingServer, RowCommand, States } from './row-handler.ts';

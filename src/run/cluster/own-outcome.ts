@@ -1,9 +1,9 @@
-/** What a command does when the outcome of a write that this node has proposed for it is uncertain (repl/outcome/own-runs.ts). */
+/** What a command does when the outcome of a write that this node has proposed for it is uncertain (repl/forwarding/own-runs.ts). */
 
 import type { Reply } from '../../commands/reply.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import type { Forwarder } from '../../repl/coordinator/forward.ts';
-import type { OwnRun } from '../../repl/outcome/own-runs.ts';
+import type { Forwarder } from '../../repl/forwarding/forward.ts';
+import type { OwnRun } from '../../repl/forwarding/own-runs.ts';
 import type { Note } from '../pubsub/notify-events.ts';
 
 /** What a run on one row has produced. */

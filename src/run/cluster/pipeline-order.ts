@@ -15,7 +15,7 @@
  * - A dropped command begins again only when no command behind it is running, and never after one of them has ended.
  */
 
-import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 
 /** `all`: every command takes effect after the previous one. `slot`: after the previous one in its slot, as in Redis Cluster. */
 export type Order = 'all' | 'slot';

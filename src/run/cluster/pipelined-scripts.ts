@@ -10,8 +10,8 @@
  * - Where only one of them may be to blame, nothing was changed, and each runs by itself.
  */
 
-import { latin1 } from '../../bytes.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
+import { latin1 } from '../../util/bytes.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import type { Reply } from '../../commands/reply.ts';

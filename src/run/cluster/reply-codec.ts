@@ -20,8 +20,8 @@
  * Tags are append-only.
  */
 
-import { assert } from '../../assert.ts';
-import { bytesOf, copyOf, latin1, textOf, utf8 } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { bytesOf, copyOf, latin1, textOf, utf8 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { BulksReply } from '../../commands/collections/bulks-reply.ts';
 import {

@@ -5,27 +5,27 @@
  * Invariant: handlers are synchronous, so one view serves all; its content is replaced by the next run.
  */
 
-import { pushAll } from '../../arrays.ts';
-import { copyInto } from '../../bytes.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { copyInto } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
-import { type Env, sleep } from '../../env.ts';
-import { recurringText } from '../../recurring-text.ts';
-import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../repl/coordinator/given-rows.ts';
-import type { Keyspace } from '../../repl/rows/keyspace.ts';
-import { heapGuard } from '../../repl/rows/heap-guard.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
+import { type Env, sleep } from '../../env/env.ts';
+import { recurringText } from '../../util/recurring-text.ts';
+import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../keyspace/state/given-rows.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
-import { isSendable } from '../../repl/owner/row-delta.ts';
-import { isDelta, MAX_STATE_BYTES, newRowState } from '../../repl/owner/row-state.ts';
-import { MAX_INLINE_BYTES, rowType } from '../../repl/rows/head.ts';
+import { isSendable } from '../../keyspace/state/row-delta.ts';
+import { isDelta, MAX_STATE_BYTES, newRowState } from '../../keyspace/state/row-state.ts';
+import { MAX_INLINE_BYTES, rowType } from '../../keyspace/rows/head.ts';
 import type { Guess } from '../../repl/transactions/row-guesses.ts';
 import type { Lacking } from '../../repl/transactions/transaction-run.ts';
-import type { Version } from '../../repl/register/version.ts';
-import { WholeDatabase } from '../../repl/rows/row-source.ts';
-import { View } from '../../repl/rows/view.ts';
-import { isRowChanged, type Row, type RowMark } from '../../repl/rows/row.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import { WholeDatabase } from '../../keyspace/rows/row-source.ts';
+import { View } from '../../keyspace/rows/view.ts';
+import { isRowChanged, type Row, type RowMark } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { Following } from '../following.ts';
@@ -235,7 +235,7 @@ export class RowHandler {
 
   /**
    * Runs one command on one row. The state of a large collection may be a delta against this node's copy
-   * (repl/owner/row-delta.ts): the run may then throw `Miss`, and must be repeated. With a ballot, `state` becomes the
+   * (keyspace/state/row-delta.ts): the run may then throw `Miss`, and must be repeated. With a ballot, `state` becomes the
    * row's new state.
    */
   runOnRow(

@@ -8,7 +8,7 @@
  * ```
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ScanTokens } from '../../commands/keys/scan-tokens.ts';

@@ -1,7 +1,7 @@
 /**
  * A transaction that another node has forwarded, while it runs here: what that node is told, and when.
  *
- * Invariant: a tracked transaction (repl/outcome/) commits only in ways that its origin can find out about. Either it is in the
+ * Invariant: a tracked transaction (repl/forwarding/) commits only in ways that its origin can find out about. Either it is in the
  * entry of a journal that the origin knows of, before its expiry, or the origin has agreed to its lock. Otherwise it writes
  * nothing and is postponed.
  */
@@ -12,11 +12,11 @@ import { UNCERTAIN } from '../../commands/errors-cluster.ts';
 import { ErrorReply } from '../../commands/reply.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
-import type { RunReceipt } from '../../repl/outcome/link-recorder.ts';
-import type { Outcomes } from '../../repl/outcome/outcomes.ts';
-import { encodePostponed, type TrackedRequest } from '../../repl/outcome/tracked-request.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
-import type { RowLock } from '../../repl/transactions/row-lock.ts';
+import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
+import type { Outcomes } from '../../repl/forwarding/outcomes.ts';
+import { encodePostponed, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { encodeForwardAnswer, NOT_BEGUN } from './forward-codec.ts';
 import { encodeTransactionReply, type TransactionReply } from './forward-several.ts';
 

@@ -8,14 +8,14 @@
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError } from '../../env.ts';
-import { isPast, modifiedOf } from '../../repl/coordinator/given-rows.ts';
+import { DiskError } from '../../env/env.ts';
+import { isPast, modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, QUORUM } from '../../repl/coordinator/level.ts';
-import type { ReadOptions, RowRead } from '../../repl/coordinator/row-reader.ts';
-import { isDelta } from '../../repl/owner/row-state.ts';
-import type { RowName } from '../../repl/register/owner-message.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import { keyOfHead } from '../../repl/rows/row-key.ts';
+import type { ReadOptions, RowRead } from '../../repl/reads/row-reader.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import { Args } from '../../commands/args.ts';
 import type { ClusterHost, SeveralRowsHost } from './cluster-host.ts';
 import { readFailureText } from '../../commands/errors-cluster.ts';

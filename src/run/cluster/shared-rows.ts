@@ -1,8 +1,8 @@
 /** What the server knows of rows that it shares with other nodes. `ClusterRun` is the implementation. */
 
 import type { Policy } from '../../cluster/policy.ts';
-import type { Ledger } from '../../repl/coordinator/ledger.ts';
-import type { LevelRun } from '../../repl/coordinator/level-run.ts';
+import type { Ledger } from '../../repl/eventual/ledger.ts';
+import type { LevelRun } from '../../repl/eventual/level-run.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { Client } from '../client.ts';

@@ -13,14 +13,14 @@
  * - A member that is recovering writes which it may have lost does not answer, nor does one of an earlier release.
  */
 
-import { minOf } from '../../arrays.ts';
+import { minOf } from '../../util/arrays.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { sleep, type Timers } from '../../env.ts';
-import type { LevelRun } from '../../repl/coordinator/level-run.ts';
-import { type RowName, slotOfRow } from '../../repl/register/owner-message.ts';
+import { sleep, type Timers } from '../../env/env.ts';
+import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../../repl/register/quorum.ts';
-import type { Version } from '../../repl/register/version.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 import type { Client } from '../client.ts';
 
 /** How long one round waits for replicas that lack a write, and the pause before the next round. */

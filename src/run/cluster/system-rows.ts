@@ -12,13 +12,13 @@
  * Invariant: of two overlapping reads of a row, the result of the one that began first is dropped.
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
+import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { QUORUM } from '../../repl/coordinator/level.ts';
-import type { RowReader } from '../../repl/coordinator/row-reader.ts';
-import { rowNameOf } from '../../repl/coordinator/row-namer.ts';
-import { decodeRowState } from '../../repl/owner/row-state.ts';
+import type { RowReader } from '../../repl/reads/row-reader.ts';
+import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
+import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import { USERS_KEY } from '../acl/acl-users.ts';
 import type { Known, Libraries } from './system-change.ts';
 import { decodeCodes, FUNCTIONS_KEY } from '../scripts/function-libraries.ts';

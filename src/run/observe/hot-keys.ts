@@ -11,7 +11,7 @@ import type { CommandRow } from '../../commands/command.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 import { type HotKey, KeyWindow, type KeyWindowOptions } from './key-window.ts';
 import { KeyUses } from './key-uses.ts';
 import { TopKeys } from './top-keys.ts';

@@ -10,7 +10,7 @@ import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { hashKey } from '../../engine/table/bloom-filter.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 
 const ROWS = 3;
 const ROW_CELLS = 2 ** 18;

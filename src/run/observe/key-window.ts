@@ -6,7 +6,7 @@
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import { keyIndexes } from '../../commands/table.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 import { TopKeys } from './top-keys.ts';
 
 export interface KeyWindowOptions {

@@ -1,6 +1,6 @@
 /** Clients in MONITOR: each gets a line for every command that runs. */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Client } from '../client.ts';
 import type { ClientConnection } from '../client-connection.ts';

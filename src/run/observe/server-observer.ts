@@ -4,8 +4,8 @@
  */
 
 import type { Config } from '../../config/config.ts';
-import { type Env, sleep } from '../../env.ts';
-import type { Keyspace } from '../../repl/rows/keyspace.ts';
+import { type Env, sleep } from '../../env/env.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { CommandStats, ErrorStats } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';

@@ -3,7 +3,7 @@
  * as are kept, the smaller half is forgotten, so a key with a small share may be missing or too low, never too high.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 
 export interface TopKey {
   /** latin1. */

@@ -1,6 +1,6 @@
 /** The keyspace events of a command that has run, and the classes of events that one can ask for. */
 
-import { keyOfHead } from '../../repl/rows/row-key.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import type { EventLetter, PutEvent, TouchedRow } from '../../commands/events.ts';

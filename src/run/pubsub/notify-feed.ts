@@ -14,10 +14,10 @@
  * Invariant: while nobody asks for events, or nobody listens, this costs one check.
  */
 
-import type { Keyspace } from '../../repl/rows/keyspace.ts';
-import { databaseOfHead, keyOfHead } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { databaseOfHead, keyOfHead } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand } from '../client.ts';
 import { addNotes, eventClass, eventMask, type KeyNote, type Note, type Publication } from './notify-events.ts';

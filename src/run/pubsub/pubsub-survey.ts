@@ -11,7 +11,7 @@
  * Anything else is a `DamagedError`.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { Client } from '../client.ts';
 import { type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';

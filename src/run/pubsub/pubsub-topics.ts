@@ -6,7 +6,7 @@
  * topics.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { globMatches } from '../../commands/glob.ts';
 
 export const topicKind = { CHANNEL: 0, PATTERN: 1, SHARD: 2 } as const;

@@ -8,7 +8,7 @@
  * ```
  *
  * In a cluster of several nodes the owners of the rows report changes, some milliseconds later
- * (repl/coordinator/change-follower.ts). A client's own changes are then reported like those of others, NOLOOP or not, and if
+ * (repl/feeds/change-follower.ts). A client's own changes are then reported like those of others, NOLOOP or not, and if
  * changes may have been missed it is told to forget everything.
  *
  * Invariants:
@@ -18,10 +18,10 @@
  *   arrive during a command.
  */
 
-import { latin1 } from '../../bytes.ts';
-import { keyOfHead } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
-import type { Row } from '../../repl/rows/row.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { Tracking } from './tracking.ts';

@@ -1,6 +1,6 @@
 /**
  * The script that takes too long for one turn. It pauses now and then, and other commands run between its slices, unless they would change
- * what it has seen (repl/rows/paused-view.ts): those wait. After `busy-reply-threshold` all are told `BUSY` as in Redis, except for
+ * what it has seen (keyspace/rows/paused-view.ts): those wait. After `busy-reply-threshold` all are told `BUSY` as in Redis, except for
  * commands with the flag `allow_busy`.
  *
  * ```
@@ -16,7 +16,7 @@
  * Invariant: only one script at a time is between `begin` and `end`.
  */
 
-import type { View } from '../../repl/rows/view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import { CommandError } from '../../commands/errors.ts';

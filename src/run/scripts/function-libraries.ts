@@ -10,13 +10,13 @@
  * functions keep.
  */
 
-import { latin1, utf8 } from '../../bytes.ts';
+import { latin1, utf8 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
-import type { Env } from '../../env.ts';
-import type { Keyspace } from '../../repl/rows/keyspace.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import { SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
-import type { View } from '../../repl/rows/view.ts';
+import type { Env } from '../../env/env.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { LibraryFunction, LuaHost } from './lua-host.ts';
 import { parseShebang } from './shebang.ts';

@@ -15,8 +15,8 @@
  * - Nothing is written before the end, so of a script that is ended nothing stays.
  */
 
-import { assert } from '../../assert.ts';
-import { latin1 } from '../../bytes.ts';
+import { assert } from '../../util/assert.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { Chunk } from '../../lua/compile.ts';
 import { PAUSED, scheduled, Scheduler } from '../../lua/coroutine.ts';
 import { errorOf, Fatal, FormChange, isStackFull, LuaSyntaxError } from '../../lua/errors.ts';
@@ -24,8 +24,8 @@ import { createGlobals } from '../../lua/globals.ts';
 import { plainText } from '../../lua/lib-base.ts';
 import { run } from '../../lua/run-state.ts';
 import { first, type LuaFunction, LuaTable, type LuaValue, type Results } from '../../lua/values.ts';
-import { heapGuard, OutOfMemory } from '../../repl/rows/heap-guard.ts';
-import { Miss } from '../../repl/rows/miss.ts';
+import { heapGuard, OutOfMemory } from '../../keyspace/rows/heap-guard.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { CommandFunctions, loadingGlobals, redisLibrary, type ScriptWorld, sha1, withPlace } from './lua-redis.ts';

@@ -9,7 +9,7 @@ import { run } from '../../lua/run-state.ts';
 import { missing } from '../../lua/runtime.ts';
 import { siteAt, sitesOf } from '../../lua/sites.ts';
 import { LuaFunction, LuaTable, type LuaValue, NONE, type Pausable, type Steps } from '../../lua/values.ts';
-import { Miss } from '../../repl/rows/miss.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { marked } from './lua-values.ts';

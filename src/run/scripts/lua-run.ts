@@ -11,7 +11,7 @@ import { random } from '../../lua/lib-math.ts';
 import { run } from '../../lua/run-state.ts';
 import { siteAt, sitesOf } from '../../lua/sites.ts';
 import type { LuaTable, LuaValue } from '../../lua/values.ts';
-import { Miss } from '../../repl/rows/miss.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { Deeds } from './lua-deeds.ts';
 import { AGAIN, areWords, RetryableMiss, type ScriptRun, type ScriptWorld } from './lua-redis.ts';

@@ -1,7 +1,7 @@
 /** The words of a command as Lua strings. */
 
 import type { Args } from '../../commands/args.ts';
-import { recurringText } from '../../recurring-text.ts';
+import { recurringText } from '../../util/recurring-text.ts';
 
 /** The words [from, to). Keys of a script mostly come again. */
 export function luaTexts(args: Args, from: number, to: number): readonly string[] {

@@ -13,11 +13,11 @@
  * | double, map, set, big number, verbatim, boolean in RESP3 | `{double=}`, `{map=}`, `{set=}`, `{big_number=}`, `{verbatim_string=}`, boolean | the same | the same |
  */
 
-import { bytesOf, latin1, pooledBytes, utf8, writeLatin1 } from '../../bytes.ts';
+import { bytesOf, latin1, pooledBytes, utf8, writeLatin1 } from '../../util/bytes.ts';
 import { isAscii } from '../../lua/lib-string.ts';
 import { run } from '../../lua/run-state.ts';
 import { LuaTable, type LuaValue } from '../../lua/values.ts';
-import { heapGuard } from '../../repl/rows/heap-guard.ts';
+import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
 import { doubleText } from '../../commands/double-text.ts';
 import {
   BigNumberReply,

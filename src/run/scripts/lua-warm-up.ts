@@ -1,8 +1,8 @@
 /** V8 compiles a function at its first call. With Lua's compiler and libraries that would hold up all clients at a node's first script. */
 
-import { assert } from '../../assert.ts';
-import { utf8 } from '../../bytes.ts';
-import type { Clock } from '../../env.ts';
+import { assert } from '../../util/assert.ts';
+import { utf8 } from '../../util/bytes.ts';
+import type { Clock } from '../../env/env.ts';
 import { NO_MACHINE } from '../machine.ts';
 import { LuaHost } from './lua-host.ts';
 import type { ScriptWorld } from './lua-redis.ts';

@@ -7,12 +7,12 @@
  * if such a call lasts for STUCK_MS, the script is ended.
  */
 
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../env/env.ts';
 import { Fatal, FormChange, LuaError } from '../../lua/errors.ts';
 import { placeText } from '../../lua/sites.ts';
 import { run, type Watch } from '../../lua/run-state.ts';
 import { CommandError } from '../../commands/errors.ts';
-import { heapGuard } from '../../repl/rows/heap-guard.ts';
+import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */

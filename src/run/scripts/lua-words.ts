@@ -1,10 +1,10 @@
 /** The words of a command that a script runs. */
 
-import { EMPTY, JOINED_TEXT, type Latin1Buffer } from '../../bytes.ts';
+import { EMPTY, JOINED_TEXT, type Latin1Buffer } from '../../util/bytes.ts';
 import { formatG } from '../../lua/number-text.ts';
 import type { LuaValue } from '../../lua/values.ts';
 import { Args } from '../../commands/args.ts';
-import { writeWhole } from '../../integer-text.ts';
+import { writeWhole } from '../../util/integer-text.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 

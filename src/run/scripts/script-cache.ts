@@ -8,7 +8,7 @@
  * A script may begin with `#!lua flags=no-writes,…`, as in Redis 7; only the flag `no-writes` has an effect here.
  */
 
-import { compareRanges, copyOf } from '../../bytes.ts';
+import { compareRanges, copyOf } from '../../util/bytes.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, CommandSettings } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
@@ -18,7 +18,7 @@ import { ScriptExchange } from './script-exchange.ts';
 import { parseShebang } from './shebang.ts';
 import { ScriptRunner } from './script-run.ts';
 import type { Config } from '../../config/config.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 import type { Machine } from '../machine.ts';
 import type { FunctionLibraries } from './function-libraries.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Args } from '../../commands/args.ts';
-import { rowType } from '../../repl/rows/head.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
 import type { AnyCommand } from '../client.ts';
 import type { CommandStat, CommandStats } from '../observe/command-stats.ts';
 import { type TopicKind, topicKind } from '../pubsub/pubsub-topics.ts';

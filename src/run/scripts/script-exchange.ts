@@ -20,7 +20,7 @@
  * Anything else is a `DamagedError`.
  */
 
-import { EMPTY } from '../../bytes.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import type { Args } from '../../commands/args.ts';

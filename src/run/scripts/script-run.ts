@@ -10,12 +10,12 @@
  * is called again over the same view, with everything staged there, the script is resumed.
  */
 
-import { copyOf, latin1 } from '../../bytes.ts';
-import type { Env } from '../../env.ts';
-import { heapGuard } from '../../repl/rows/heap-guard.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import { ScriptInTheWay } from '../../repl/rows/paused-view.ts';
-import type { View } from '../../repl/rows/view.ts';
+import { copyOf, latin1 } from '../../util/bytes.ts';
+import type { Env } from '../../env/env.ts';
+import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { ScriptInTheWay } from '../../keyspace/rows/paused-view.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { type DenyingServer, denyScript } from '../acl/acl-deny.ts';
 import type { Args } from '../../commands/args.ts';
 import { type AnyCommand, Client, type DataServer } from '../client.ts';

@@ -4,7 +4,7 @@
  * change, and do not see the script's own changes.
  */
 
-import type { RowName } from '../../repl/register/owner-message.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import type { Reply } from '../../commands/reply.ts';

@@ -1,6 +1,6 @@
 /** The first line of a script or library, such as `#!lua name=queue`. */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { splitWords } from '../../config/config-file.ts';
 
 export interface Shebang {

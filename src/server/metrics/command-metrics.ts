@@ -1,6 +1,6 @@
 /** Calls, failures and times of commands as metrics, with the names of redis_exporter, and a histogram of the times. */
 
-import { pushAll } from '../../arrays.ts';
+import { pushAll } from '../../util/arrays.ts';
 import type { CommandStat } from '../../run/observe/command-stats.ts';
 import type { Slowlog } from '../../run/observe/slowlog-ring.ts';
 import { type Metric, type Sample, single } from './exposition.ts';

@@ -1,6 +1,6 @@
 /** The page `/metrics`: everything that INFO shows, and the members of the cluster, for Prometheus. */
 
-import type { LoopDelay } from '../../env.ts';
+import type { LoopDelay } from '../../env/env.ts';
 import type { Server } from '../../run/server-state.ts';
 import { sharedInfo } from '../cluster-answers.ts';
 import type { InfoFields } from '../info-format.ts';

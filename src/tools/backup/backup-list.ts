@@ -10,7 +10,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { textOf, utf8 } from '../../bytes.ts';
+import { textOf, utf8 } from '../../util/bytes.ts';
 import { encodeTable, readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';

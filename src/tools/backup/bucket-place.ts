@@ -1,6 +1,6 @@
 /** Backups of a cluster in a bucket. A table passes through a file on this machine, where it is checked. */
 
-import type { Disk } from '../../env.ts';
+import type { Disk } from '../../env/env.ts';
 import type { BackupPlace } from './place.ts';
 
 /** A folder of a store of objects that speaks S3. Each call tries again while the store is out of reach, for a while. */

@@ -7,10 +7,10 @@
  * ```
  */
 
-import { bytesText } from '../../bytes.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Topology } from '../../cluster/topology.ts';
-import { monotonicMs, sleep, type Clock, type Network, type Timer, type Timers, messageOf } from '../../env.ts';
+import { monotonicMs, sleep, type Clock, type Network, type Timer, type Timers, messageOf } from '../../env/env.ts';
 import { type Answer, type Login } from '../ask-server.ts';
 import { type Address, addressIn } from '../address.ts';
 import { fieldsIn, type Member, membersIn, numberIn } from '../status/node-facts.ts';

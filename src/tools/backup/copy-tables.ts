@@ -3,8 +3,8 @@
  * clients hardly notice. What the place has already is not sent again.
  */
 
-import { bytesText } from '../../bytes.ts';
-import { monotonicMs, sleep, type Clock, type Disk, type Timers, messageOf } from '../../env.ts';
+import { bytesText } from '../../util/bytes.ts';
+import { monotonicMs, sleep, type Clock, type Disk, type Timers, messageOf } from '../../env/env.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { type Progress } from '../tool.ts';
 import { type ListedTable, listedTable } from './backup-list.ts';

@@ -1,7 +1,7 @@
 /** Backups of a cluster in a folder. */
 
 import { dirname } from 'node:path';
-import type { Disk } from '../../env.ts';
+import type { Disk } from '../../env/env.ts';
 import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
 
 const INCOMING = 'incoming';

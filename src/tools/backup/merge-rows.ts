@@ -4,11 +4,11 @@
  * Deleted rows are left out: no other copy exists that could bring them back.
  */
 
-import { compareVersions } from '../../repl/register/version.ts';
-import { compareBytes, latin1 } from '../../bytes.ts';
-import { isMarkRow, type RowName } from '../../repl/register/owner-message.ts';
-import { rowType } from '../../repl/rows/head.ts';
-import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../repl/rows/row-key.ts';
+import { compareVersions } from '../../keyspace/versions/version.ts';
+import { compareBytes, latin1 } from '../../util/bytes.ts';
+import { isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { RestoredRows } from './restored-rows.ts';
 import type { RowSource } from './row-source.ts';
 

@@ -12,8 +12,8 @@
  * different topologies, the same is done again. Nodes end the hold by themselves (`HOLD_MS`), should this process die.
  */
 
-import { maxOf } from '../../arrays.ts';
-import { sleep, type Timers, messageOf } from '../../env.ts';
+import { maxOf } from '../../util/arrays.ts';
+import { sleep, type Timers, messageOf } from '../../env/env.ts';
 import type { NodeLink } from './node-link.ts';
 
 /** For how long writes are held at most, by attempt; the last one for all further ones. */

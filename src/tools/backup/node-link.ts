@@ -1,7 +1,7 @@
 /** A connection to one node of a cluster that is backed up: one question after another, whoever asks. */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { sleep, type Network, type Timers, messageOf } from '../../env.ts';
+import { sleep, type Network, type Timers, messageOf } from '../../env/env.ts';
 import { type Answer, type BytesAnswer, ServerClient, type Login, inTime } from '../ask-server.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
 import type { Address } from '../address.ts';

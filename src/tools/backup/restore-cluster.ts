@@ -11,15 +11,15 @@
  */
 
 import { dirname } from 'node:path';
-import { maxOf } from '../../arrays.ts';
-import { utf8 } from '../../bytes.ts';
+import { maxOf } from '../../util/arrays.ts';
+import { utf8 } from '../../util/bytes.ts';
 import { Engine } from '../../engine/engine.ts';
 import { UNFINISHED_COPY } from '../../engine/open.ts';
 import { TableStore } from '../../engine/table-store.ts';
-import { type Env, silentLog } from '../../env.ts';
+import { type Env, silentLog } from '../../env/env.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { CLOCK_CEILING } from '../../repl/register/hlc.ts';
-import { KeyspaceState } from '../../repl/rows/keyspace-state.ts';
+import { CLOCK_CEILING } from '../../keyspace/versions/hlc.ts';
+import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
 import { dataFiles, type ToolParts } from '../tool.ts';
 import { type BackupList, bytesOfList, type ListedNode, placedOf, topologyOf } from './backup-list.ts';
@@ -34,7 +34,7 @@ import { TableFiles } from './table-files.ts';
 const CACHE_BYTES = 256 << 20;
 const LEAST_CACHE_BYTES = 8 << 20;
 
-const ROW_THREAD = import.meta.url.replace(/tools\/backup\/restore-cluster(\.\w+)$/, 'repl/rows/row-thread$1');
+const ROW_THREAD = import.meta.url.replace(/tools\/backup\/restore-cluster(\.\w+)$/, 'keyspace/rows/row-thread$1');
 
 export interface RestoreParts extends ToolParts {
   readonly env: Omit<Env, 'log' | 'network'>;

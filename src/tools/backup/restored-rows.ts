@@ -1,13 +1,13 @@
 /** Writes the rows of a backup to the store of a new node, as rows that only this node has. */
 
-import { sleep, turnEnd, type Timers } from '../../env.ts';
+import { sleep, turnEnd, type Timers } from '../../env/env.ts';
 import type { Batch, Store } from '../../engine/store.ts';
-import { cellRange } from '../../repl/cells/element-cells.ts';
-import { Head, headFlag } from '../../repl/rows/head.ts';
-import type { KeyspaceState } from '../../repl/rows/keyspace-state.ts';
-import { readNow } from '../../repl/rows/read-now.ts';
-import { elementKey } from '../../repl/rows/row-key.ts';
-import { RowWriter } from '../../repl/rows/row-writer.ts';
+import { cellRange } from '../../keyspace/cells/element-cells.ts';
+import { Head, headFlag } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { readNow } from '../../keyspace/rows/read-now.ts';
+import { elementKey } from '../../keyspace/rows/row-key.ts';
+import { RowWriter } from '../../keyspace/rows/row-writer.ts';
 import type { RowSource } from './row-source.ts';
 
 /** Flags of a head that describe its value. */

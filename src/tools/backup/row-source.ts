@@ -2,9 +2,9 @@
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
-import { Head, readHead } from '../../repl/rows/head.ts';
-import { KeyspaceState } from '../../repl/rows/keyspace-state.ts';
-import { databaseStart, headEnd, rowEnd, slotOfHead } from '../../repl/rows/row-key.ts';
+import { Head, readHead } from '../../keyspace/rows/head.ts';
+import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { databaseStart, headEnd, rowEnd, slotOfHead } from '../../keyspace/rows/row-key.ts';
 
 /** Cells of a row that are stepped over before the rest is skipped. */
 const CELLS_STEPPED = 4;

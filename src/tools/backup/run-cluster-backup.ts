@@ -1,9 +1,9 @@
 /** `kvorum backup --cluster`, `list` and `verify`, and `kvorum restore` of what they have made. */
 
 import { type Login } from '../ask-server.ts';
-import { bytesText } from '../../bytes.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { resolve } from 'node:path';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../env/env.ts';
 import type { Address } from '../address.ts';
 import { counted, dataFiles, type ToolParts } from '../tool.ts';
 import { backupNamesIn, readList, topologyOf } from './backup-list.ts';

@@ -1,23 +1,23 @@
 /**
  * Ends the transactions that were under way when a node of the former cluster died: a backup has the locks on their rows,
- * and what was decided (transactions/row-lock.ts). What was committed is written, and every lock removed.
+ * and what was decided (keyspace/state/row-lock.ts). What was committed is written, and every lock removed.
  */
 
 import { lookup, type Store } from '../../engine/store.ts';
 import { HeldRows } from '../../repl/owner/held-rows.ts';
 import { OwnerRows } from '../../repl/owner/owner-rows.ts';
-import { decodeRowState, encodeRowState, isLockedState, lockOfState } from '../../repl/owner/row-state.ts';
-import { wholeState } from '../../repl/owner/row-whole.ts';
-import { slotOfRow, type RowName } from '../../repl/register/owner-message.ts';
+import { decodeRowState, encodeRowState, isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
+import { wholeState } from '../../keyspace/state/row-whole.ts';
+import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PromiseTable } from '../../repl/register/promise-table.ts';
-import { type Version, ZERO_VERSION, compareVersions } from '../../repl/register/version.ts';
-import { ELEMENT_HEADER, Head, headFlag, readHead, rowType } from '../../repl/rows/head.ts';
-import type { KeyspaceState } from '../../repl/rows/keyspace-state.ts';
-import { Miss } from '../../repl/rows/miss.ts';
-import { readNow } from '../../repl/rows/read-now.ts';
-import { elementKey } from '../../repl/rows/row-key.ts';
+import { type Version, ZERO_VERSION, compareVersions } from '../../keyspace/versions/version.ts';
+import { ELEMENT_HEADER, Head, headFlag, readHead, rowType } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { readNow } from '../../keyspace/rows/read-now.ts';
+import { elementKey } from '../../keyspace/rows/row-key.ts';
 import { applyRowOp, type Decision, decisionAt } from '../../repl/transactions/row-op.ts';
-import { decisionRow, type RowLock } from '../../repl/transactions/row-lock.ts';
+import { decisionRow, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { printable } from '../tool.ts';
 import type { RowSource } from './row-source.ts';
 

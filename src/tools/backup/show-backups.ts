@@ -1,7 +1,7 @@
 /** `kvorum backup list` and `kvorum backup verify`. */
 
-import { bytesText } from '../../bytes.ts';
-import { type Disk, messageOf } from '../../env.ts';
+import { bytesText } from '../../util/bytes.ts';
+import { type Disk, messageOf } from '../../env/env.ts';
 import { counted, type Progress } from '../tool.ts';
 import { type BackupList, backupNamesIn, bytesOfList, type ListedTable, placedOf, readList } from './backup-list.ts';
 import { type BackupPlace, TABLES } from './place.ts';

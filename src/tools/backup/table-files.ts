@@ -1,7 +1,7 @@
 /** Tables of several nodes as files with other names than a store gives them. */
 
 import { crc32c } from '@node-rs/crc32';
-import type { Disk, DiskFile } from '../../env.ts';
+import type { Disk, DiskFile } from '../../env/env.ts';
 import { encodeTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { type TableMeta, tablePath } from '../../engine/table/format.ts';

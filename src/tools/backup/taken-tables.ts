@@ -4,7 +4,7 @@ import type { BytesAnswer } from '../ask-server.ts';
 import { readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';
-import { textOf } from '../../bytes.ts';
+import { textOf } from '../../util/bytes.ts';
 import type { Taken } from './moment.ts';
 
 export interface TakenTables extends Taken {

@@ -1,6 +1,6 @@
 /** Decides from the INFO of both sides whether the target follows the source, and what it still lacks. */
 
-import { bytesText } from '../../bytes.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import type { Address } from '../address.ts';
 import { linkStateOf, progressOf, sourceOf } from '../status/following.ts';

@@ -10,7 +10,7 @@
  */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { type Env, messageOf, monotonicMs, sleep } from '../../env.ts';
+import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { compareServers, summaryOf } from '../../transfer/compare.ts';
 import { EVERYTHING } from '../../transfer/file-import.ts';
 import type { ClusterShard } from '../../transfer/follow/source-shards.ts';

@@ -1,7 +1,7 @@
 /** The command line `kvorum cutover`. */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
-import type { Disk } from '../../env.ts';
+import type { Disk } from '../../env/env.ts';
 import { mastersOf } from '../../transfer/follow/source-shards.ts';
 import {
   LineMistake,

@@ -4,7 +4,7 @@
  */
 
 import { slotOf } from '../../cluster/slot.ts';
-import { utf8 } from '../../bytes.ts';
+import { utf8 } from '../../util/bytes.ts';
 import type { ClusterShard } from '../../transfer/follow/source-shards.ts';
 import type { BytesAnswer } from '../ask-server.ts';
 import { NodeError, type NodeLink } from '../backup/node-link.ts';

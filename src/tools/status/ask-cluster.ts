@@ -1,7 +1,7 @@
 /** Asks one node for the others, then each node for its state, all at once. */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { type Clock, type Network, type Timers, messageOf } from '../../env.ts';
+import { type Clock, type Network, type Timers, messageOf } from '../../env/env.ts';
 import { type Address, addressIn } from '../address.ts';
 import { type Answer, ServerClient, type Login, inTime } from '../ask-server.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';

@@ -3,8 +3,8 @@
  * a function of the facts.
  */
 
-import { maxOf } from '../../arrays.ts';
-import { bytesText } from '../../bytes.ts';
+import { maxOf } from '../../util/arrays.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
 import { cli, type Finding, notice, problem } from './finding.ts';

@@ -1,6 +1,6 @@
 /** What `kvorum status` says about a node that follows another server after REPLICAOF. */
 
-import { bytesText } from '../../bytes.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { counted } from '../tool.ts';
 import { cli, type Finding, notice, problem } from './finding.ts';

@@ -1,10 +1,10 @@
 /** The command line `kvorum status`. */
 
-import { oneLine } from '../../one-line.ts';
+import { oneLine } from '../../util/one-line.ts';
 import type { Login } from '../ask-server.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
 import { parseArgs } from 'node:util';
-import { type Disk, sleep, messageOf } from '../../env.ts';
+import { type Disk, sleep, messageOf } from '../../env/env.ts';
 import { exitCode } from '../run-tool.ts';
 import { type Address, addressIn } from '../address.ts';
 import { serverFlags, tlsHelp, tlsOf, tlsOptionsText } from '../transfer-line.ts';

@@ -1,9 +1,9 @@
 /** `kvorum status` as text for people: a line a node, then what is wrong and what to do. */
 
-import { maxOf } from '../../arrays.ts';
-import { bytesText } from '../../bytes.ts';
+import { maxOf } from '../../util/arrays.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { oneLine } from '../../one-line.ts';
+import { oneLine } from '../../util/one-line.ts';
 import { counted } from '../tool.ts';
 import type { Finding } from './finding.ts';
 import { linkStateOf } from './following.ts';

@@ -3,11 +3,11 @@
  * as they are (moving-slots.ts), reads stale keys again, and watches the list of masters.
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
 import { Args } from '../../commands/args.ts';
 import { keyIndexes } from '../../commands/table.ts';
-import { messageOf } from '../../env.ts';
+import { messageOf } from '../../env/env.ts';
 import { wordsOf } from '../command-stream.ts';
 import type { ServerAddress } from '../remote-server.ts';
 import { CannotApply, type FollowDeps } from './follow-deps.ts';

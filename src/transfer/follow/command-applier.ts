@@ -1,6 +1,6 @@
 /** Runs the commands of a source on this node, in order, and keeps the first failure. */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { wordsOf } from '../command-stream.ts';
 import type { LocalStream } from '../local-stream.ts';
 import { failureOf, type FollowDeps, sourceStream } from './follow-deps.ts';

@@ -1,6 +1,6 @@
 /** What INFO replication shows of a replica: the fields of Redis, and below them those that only Kvorum has. */
 
-import { maxOf, minOf } from '../../arrays.ts';
+import { maxOf, minOf } from '../../util/arrays.ts';
 import type { Follower } from './follower.ts';
 import type { SourceFeed } from './source-feed.ts';
 import type { StreamFollower } from './stream-follower.ts';

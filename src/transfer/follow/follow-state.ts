@@ -4,7 +4,7 @@
  */
 
 import { dirname } from 'node:path';
-import type { Disk } from '../../env.ts';
+import type { Disk } from '../../env/env.ts';
 import type { SlotRange } from './moving-slots.ts';
 import type { AppliedPlace } from './received-stream.ts';
 

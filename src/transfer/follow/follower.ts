@@ -10,7 +10,7 @@
 
 import { join } from 'node:path';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { messageOf } from '../../env.ts';
+import { messageOf } from '../../env/env.ts';
 import { outcomeOf, wordsOf } from '../command-stream.ts';
 import type { ServerAddress } from '../remote-server.ts';
 import {

@@ -1,7 +1,7 @@
 /** Loads the RDB file of a full synchronization. */
 
-import { latin1 } from '../../bytes.ts';
-import type { Disk } from '../../env.ts';
+import { latin1 } from '../../util/bytes.ts';
+import type { Disk } from '../../env/env.ts';
 import { RdbFileReader } from '../../rdb/file-reader.ts';
 import { FileWindow } from '../../rdb/file-window.ts';
 import { COMMON } from '../../rdb/format.ts';

@@ -15,7 +15,7 @@
  * slot is held again when it has settled (cluster-source.ts).
  */
 
-import { latin1 } from '../../bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
 
 /** The first and the last slot. */

@@ -4,8 +4,8 @@
  */
 
 import { join } from 'node:path';
-import { latin1 } from '../../bytes.ts';
-import type { Disk, DiskFile } from '../../env.ts';
+import { latin1 } from '../../util/bytes.ts';
+import type { Disk, DiskFile } from '../../env/env.ts';
 import { AofReader } from '../../rdb/aof-reader.ts';
 import { FileWindow } from '../../rdb/file-window.ts';
 import type { StreamPlace } from './source-link.ts';

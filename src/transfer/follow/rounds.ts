@@ -4,7 +4,7 @@
  * single moment of the source.
  */
 
-import { equalBytes } from '../../bytes.ts';
+import { equalBytes } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { RemoteError, type RemoteReply } from '../remote-server.ts';

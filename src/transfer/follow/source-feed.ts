@@ -1,7 +1,7 @@
 /** Receives from one master, and reconnects when the link is lost. It applies nothing. */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { messageOf } from '../../env.ts';
+import { messageOf } from '../../env/env.ts';
 import type { ServerAddress } from '../remote-server.ts';
 import { type FollowDeps, NoReplication, Wakeup, watchSilence } from './follow-deps.ts';
 import { type AppliedPlace, ReceivedStream } from './received-stream.ts';

@@ -11,8 +11,8 @@
  */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { concatBytes, copyOf, latin1 } from '../../bytes.ts';
-import type { Connection, ConnectionEvents, DiskFile, Network } from '../../env.ts';
+import { concatBytes, copyOf, latin1 } from '../../util/bytes.ts';
+import type { Connection, ConnectionEvents, DiskFile, Network } from '../../env/env.ts';
 import { MAGIC_BYTES, formatOf, formatOfMagic } from '../../rdb/format.ts';
 import type { ServerAddress } from '../remote-server.ts';
 import { NoReplication } from './follow-deps.ts';

@@ -2,7 +2,7 @@
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import type { Network } from '../../env.ts';
+import type { Network } from '../../env/env.ts';
 import { RemoteError, type RemoteReply, RemoteServer, type ServerAddress } from '../remote-server.ts';
 
 export interface ClusterShard {

@@ -5,7 +5,7 @@
  */
 
 import { join } from 'node:path';
-import type { Disk, DiskFile } from '../../env.ts';
+import type { Disk, DiskFile } from '../../env/env.ts';
 
 /** Length of a file; the space is given back in such pieces. */
 const SEGMENT_BYTES = 64 * 2 ** 20;

@@ -5,7 +5,7 @@ import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { messageOf, monotonicMs, type Timer, type TlsIdentity, turnEnd } from '../../env.ts';
+import { messageOf, monotonicMs, type Timer, type TlsIdentity, turnEnd } from '../../env/env.ts';
 import type { Client } from '../../run/client.ts';
 import type { Dispatcher } from '../../run/dispatch.ts';
 import { type FollowClaims, LEASE_MS } from '../../run/following.ts';

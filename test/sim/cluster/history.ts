@@ -3,7 +3,7 @@
  * quorums or owners.
  */
 
-import type { RowName } from '../../../src/repl/register/owner-message.ts';
+import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import { linearizable, type Observed } from './linearizable.ts';
 import { applyOperation, INCREMENT, type ClientOutcome, type Operation } from './operation.ts';
 

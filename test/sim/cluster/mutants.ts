@@ -3,15 +3,15 @@
  * product; a mutant replaces a part of `Rules` or overrides a decision of a core.
  */
 
-import { MoveCore } from '../../../src/repl/owner/move-core.ts';
+import { MoveCore } from '../../../src/repl/moves/move-core.ts';
 import { Acceptor, type AcceptVerdict } from '../../../src/repl/register/acceptor.ts';
-import type { RowName } from '../../../src/repl/register/owner-message.ts';
+import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import type { PromiseTable } from '../../../src/repl/register/promise-table.ts';
 import { ReadCore, type ReadWork } from '../../../src/repl/register/read-core.ts';
 import type { Attempt, RowWork } from '../../../src/repl/register/register-attempt.ts';
 import { RegisterCore } from '../../../src/repl/register/register-core.ts';
 import type { Held } from '../../../src/repl/register/register-world.ts';
-import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../../src/repl/register/version.ts';
+import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
 import type { Change } from './operation.ts';
 import { productRules, type Rules } from './rules.ts';
 
@@ -225,7 +225,7 @@ export const mutants: Readonly<Record<string, Rules>> = {
 
 /**
  * Too rare for random schedules: not caught in 12,000 seeds each, asksFormerOwners in those that were tried.
- * test/repl/register-core.test.ts has the directed schedules: every owner must have refused an ACCEPT that one of them
+ * test/repl/register/register-core.test.ts has the directed schedules: every owner must have refused an ACCEPT that one of them
  * takes, or has taken, after all; and what was promised by former owners goes to their successors.
  */
 export const rareMutants: Readonly<Record<string, Rules>> = {

@@ -3,24 +3,19 @@
  * shell that carries their effects out. It coordinates for any row and is an owner of some.
  */
 
-import { assert } from '../../../src/assert.ts';
+import { assert } from '../../../src/util/assert.ts';
 import type { Acceptor } from '../../../src/repl/register/acceptor.ts';
 import { BallotCache } from '../../../src/repl/register/ballot-cache.ts';
-import { Hlc } from '../../../src/repl/register/hlc.ts';
-import {
-  slotOfRow,
-  type AcceptRequest,
-  type OwnerAnswer,
-  type OwnerRequest,
-  type RowName,
-} from '../../../src/repl/register/owner-message.ts';
+import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
+import { slotOfRow, type RowName } from '../../../src/keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../../../src/repl/register/owner-message.ts';
 import { PromiseTable } from '../../../src/repl/register/promise-table.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import type { Owners } from '../../../src/cluster/owners.ts';
 import type { ReadCore, ReadEffect } from '../../../src/repl/register/read-core.ts';
 import type { RegisterCore } from '../../../src/repl/register/register-core.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../../../src/repl/register/register-world.ts';
-import { equalVersions, ZERO_VERSION, type Version } from '../../../src/repl/register/version.ts';
+import { equalVersions, ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
 import type { Prng } from '../prng.ts';
 import type { Kernel } from './kernel.ts';
 import type { Network } from './network.ts';
@@ -290,7 +285,7 @@ export class SimNode {
     this.wakeInTime();
   }
 
-  // --- proposals against a base (src/repl/owner/row-delta.ts) ------------------------------------------------------------
+  // --- proposals against a base (src/keyspace/state/row-delta.ts) ------------------------------------------------------------
 
   /** A number is told as what is added to the own copy, where that is what the handlers ran on. */
   private run(

@@ -4,7 +4,7 @@
  * tells which write it comes from.
  */
 
-import { unreachable } from '../../../src/assert.ts';
+import { unreachable } from '../../../src/util/assert.ts';
 
 export const INCREMENT = 1_000_000;
 

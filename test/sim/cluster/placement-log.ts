@@ -3,7 +3,7 @@
  * that would hold it is taken as linearizable.
  */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import type { Owners } from '../../../src/cluster/owners.ts';
 
 export class PlacementLog {

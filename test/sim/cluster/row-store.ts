@@ -3,7 +3,7 @@
  * random head of what was not synced: a WAL is cut at its first gap).
  */
 
-import type { RowName } from '../../../src/repl/register/owner-message.ts';
+import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import type { Held } from '../../../src/repl/register/register-world.ts';
 import type { Prng } from '../prng.ts';
 

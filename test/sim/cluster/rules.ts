@@ -2,12 +2,12 @@
  * What a simulated node is made of. `productRules` is the product's own code; a mutant (mutants.ts) replaces one part.
  */
 
-import { MoveCore } from '../../../src/repl/owner/move-core.ts';
+import { MoveCore } from '../../../src/repl/moves/move-core.ts';
 import { Acceptor, type AcceptVerdict } from '../../../src/repl/register/acceptor.ts';
-import type { RowName } from '../../../src/repl/register/owner-message.ts';
+import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import { ReadCore } from '../../../src/repl/register/read-core.ts';
 import { RegisterCore } from '../../../src/repl/register/register-core.ts';
-import { ceilingVersion, type Version } from '../../../src/repl/register/version.ts';
+import { ceilingVersion, type Version } from '../../../src/keyspace/versions/version.ts';
 import type { Change } from './operation.ts';
 
 type RegisterOptions = ConstructorParameters<typeof RegisterCore<number, Change, number>>[0];

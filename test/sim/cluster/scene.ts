@@ -5,12 +5,12 @@
  * any more; every row must be readable again and all its owners must come to hold the same.
  */
 
-import { must } from '../../../src/assert.ts';
-import type { RowName } from '../../../src/repl/register/owner-message.ts';
-import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { must } from '../../../src/util/assert.ts';
+import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import type { Owners } from '../../../src/cluster/owners.ts';
-import { versionText, type Version } from '../../../src/repl/register/version.ts';
+import { versionText, type Version } from '../../../src/keyspace/versions/version.ts';
 import { Prng } from '../prng.ts';
 import { History } from './history.ts';
 import { Kernel } from './kernel.ts';

@@ -12,9 +12,9 @@ import type {
   MoveEffect,
   MoveEvent,
   MoveRequest,
-} from '../../../src/repl/owner/move-core.ts';
-import { slotOfRow, type RowName } from '../../../src/repl/register/owner-message.ts';
-import { compareVersions, equalVersions, ZERO_VERSION } from '../../../src/repl/register/version.ts';
+} from '../../../src/repl/moves/move-core.ts';
+import { slotOfRow, type RowName } from '../../../src/keyspace/rows/row-name.ts';
+import { compareVersions, equalVersions, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import type { Prng } from '../prng.ts';
 import type { SimNode, World } from './node.ts';
 
@@ -147,7 +147,7 @@ export class SlotMove {
     kernel.after(6 * SETTLE_MS, () => settled(false));
   }
 
-  /** As in src/repl/owner/chosen-copies.ts. */
+  /** As in src/repl/moves/chosen-copies.ts. */
   private copy(driver: SimNode, row: RowName, { version, to }: ChosenCopy, done: (isThere: boolean) => void): void {
     const held = driver.store.read(row)?.held;
     if (held === undefined || !equalVersions(held.version, version)) {

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { NO_QUORUM } from '../../../src/commands/errors-cluster.ts';
 import { SLICED_FROM } from '../../../src/commands/collections/collection-row.ts';
 import { lookup } from '../../../src/engine/store.ts';
-import { rowDeadlines } from '../../../src/repl/rows/deadline-index.ts';
-import { localKey } from '../../../src/repl/rows/row-key.ts';
+import { rowDeadlines } from '../../../src/keyspace/rows/deadline-index.ts';
+import { localKey } from '../../../src/keyspace/rows/row-key.ts';
 import { differingRows } from './equality.ts';
 import { engineOf, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';

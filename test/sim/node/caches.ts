@@ -4,7 +4,7 @@
  * anything but what is there.
  */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import type { ReplyText } from './operation.ts';
 import type { RespClient } from './resp-client.ts';

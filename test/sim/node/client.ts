@@ -3,7 +3,7 @@
  * noting what it saw. It decides from replies alone what is known of an operation's outcome.
  */
 
-import { unreachable } from '../../../src/assert.ts';
+import { unreachable } from '../../../src/util/assert.ts';
 import type { CellCommand } from './collection-model.ts';
 import type { EventLoop, Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';

@@ -4,7 +4,7 @@
  * member of a set has no value). Names and values hold no comma, blank or equals sign.
  */
 
-import { unreachable } from '../../../src/assert.ts';
+import { unreachable } from '../../../src/util/assert.ts';
 import type { Effect, ReplyText } from './operation.ts';
 
 export const cellCommands = [

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
-import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
-import { deletedRowState, encodeRowState } from '../../../src/repl/owner/row-state.ts';
-import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
-import { rowType } from '../../../src/repl/rows/head.ts';
-import { decisionRow } from '../../../src/repl/transactions/row-lock.ts';
+import { must } from '../../../src/util/assert.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { deletedRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
+import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import { rowType } from '../../../src/keyspace/rows/head.ts';
+import { decisionRow } from '../../../src/keyspace/state/row-lock.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf, transactionsOf } from './inside.ts';

@@ -1,6 +1,6 @@
 /** Directed schedules about direct changes (src/repl/coordinator/turns.ts); see schedules.ts. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import { clusterOf } from './inside-repair.ts';
 import { machineName } from './setting.ts';

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
-import { deletedRowState } from '../../../src/repl/owner/row-state.ts';
-import { headKey } from '../../../src/repl/rows/row-key.ts';
-import { STAMPS_PER_MS } from '../../../src/repl/register/hlc.ts';
+import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
+import { headKey } from '../../../src/keyspace/rows/row-key.ts';
+import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { differingRows } from './equality.ts';
 import { rowOf } from './inside.ts';
 import { clusterOf, compared, knownSlots, repairOf } from './inside-repair.ts';

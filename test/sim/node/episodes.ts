@@ -4,7 +4,7 @@
  * at a time has lost writes, and no acknowledged write may be missing, unless the swarm says `losesWrites`.
  */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import { keyName } from './client.ts';

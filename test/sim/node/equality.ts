@@ -1,6 +1,6 @@
 /** Whether all owners of a slot hold the same rows, and what the nodes say of that themselves. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { busMethod } from '../../../src/cluster/bus-method.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
@@ -9,10 +9,10 @@ import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
 import type { OwnerEndpoint } from '../../../src/repl/owner/owner-endpoint.ts';
 import { ANY_DATABASE, decodeList, encodeListRequest } from '../../../src/repl/owner/slot-list.ts';
-import { type RowName, slotOfRow } from '../../../src/repl/register/owner-message.ts';
-import { versionText, type Version } from '../../../src/repl/register/version.ts';
-import { RowHasher, SLOT_WORDS } from '../../../src/repl/repair/hash-trees.ts';
-import { Head } from '../../../src/repl/rows/head.ts';
+import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { versionText, type Version } from '../../../src/keyspace/versions/version.ts';
+import { RowHasher, SLOT_WORDS } from '../../../src/repl/owner/hash-trees.ts';
+import { Head } from '../../../src/keyspace/rows/head.ts';
 import { memberOf, topologyOf } from './inside.ts';
 
 const PAGE_ROWS = 4_096;

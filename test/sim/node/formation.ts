@@ -3,7 +3,7 @@
  * runs, so their machines start from what the disks held then. It is made once in a process and is always the same.
  */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { DiskImage } from '../disk.ts';
 import { EventLoop } from '../event-loop.ts';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IDLE_MS } from '../../../src/repl/register/hlc.ts';
+import { IDLE_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { machineAt, restart } from './restart-steps.ts';
 import { Stage } from './stage.ts';
 

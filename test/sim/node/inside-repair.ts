@@ -1,6 +1,6 @@
 /** What the checks see of a node's repairs: its hash trees, comparisons and purges. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
 import type { NodeCluster } from '../../../src/node/cluster.ts';

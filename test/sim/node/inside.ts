@@ -1,12 +1,13 @@
 /** What the checks see of a node's inside, past its commands: the topology in force, and rows as this owner holds them. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
-import { type OwnerAnswer, type RowName, slotOfRow } from '../../../src/repl/register/owner-message.ts';
-import { headKey, slotOfHead } from '../../../src/repl/rows/row-key.ts';
+import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
+import { headKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
-import { versionText } from '../../../src/repl/register/version.ts';
+import { versionText } from '../../../src/keyspace/versions/version.ts';
 
 /** The parts of a node that the checks look at. */
 interface Inside {

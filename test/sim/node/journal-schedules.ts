@@ -1,9 +1,9 @@
 /** Directed schedules (schedules.ts) about journals: rows that change together, without locks. */
 
-import { must } from '../../../src/assert.ts';
-import { decodeJournal, type Journal } from '../../../src/repl/journal/journal-state.ts';
+import { must } from '../../../src/util/assert.ts';
+import { decodeJournal, type Journal } from '../../../src/repl/owner/journal-state.ts';
 import type { Owner } from '../../../src/repl/owner/owner.ts';
-import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { clusterOf, repairOf } from './inside-repair.ts';
 import { idOf, rowOf } from './inside.ts';
 import type { Machine } from './machine.ts';

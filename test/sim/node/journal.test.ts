@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
-import { worth } from '../../../src/repl/journal/journal-demand.ts';
-import { journalRowOf, slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { must } from '../../../src/util/assert.ts';
+import { worth } from '../../../src/repl/lease/journal-demand.ts';
+import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';
 import { machineName } from './setting.ts';

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
-import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
+import { must } from '../../../src/util/assert.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { idOf, rowOf, transactionsOf } from './inside.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';

@@ -4,7 +4,7 @@
  * lost for good, and a new node takes its place. In the end every owner must have every row.
  */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { differingRows, rowsToCopy } from './equality.ts';
 import { idOf } from './inside.ts';
 import { repairOf } from './inside-repair.ts';

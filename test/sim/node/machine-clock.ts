@@ -1,6 +1,6 @@
 /** The clocks of one simulated machine: the wall clock is skewed, drifts and jumps; the monotonic one drifts along. */
 
-import type { Clock } from '../../../src/env.ts';
+import type { Clock } from '../../../src/env/env.ts';
 import type { EventLoop } from '../event-loop.ts';
 
 export class MachineClock implements Clock {

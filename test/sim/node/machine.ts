@@ -5,8 +5,8 @@
 
 import { Config } from '../../../src/config/config.ts';
 import { NO_MACHINE } from '../../../src/run/machine.ts';
-import type { Env, Log, LogFields } from '../../../src/env.ts';
-import { assert, must } from '../../../src/assert.ts';
+import type { Env, Log, LogFields } from '../../../src/env/env.ts';
+import { assert, must } from '../../../src/util/assert.ts';
 import { FileManifest } from '../../../src/engine/manifest/file.ts';
 import { Node } from '../../../src/node/node.ts';
 import { noProgress } from '../../../src/tools/progress.ts';

@@ -106,7 +106,7 @@ export const mutants = {
   },
   resendsWhatIsUncertain: {
     why: 'a forwarded change whose outcome is unknown is sent to the next owner',
-    file: 'repl/coordinator/forward.js',
+    file: 'repl/forwarding/forward.js',
     find: '        else\n            this.giveUp(change);',
     replace: '        else\n            this.declined(change);',
     nodes: 3,
@@ -116,7 +116,7 @@ export const mutants = {
   },
   believesLearnerReplies: {
     why: 'a client is answered as a learner reply says, though the own copy has not taken it',
-    file: 'repl/coordinator/forward.js',
+    file: 'repl/forwarding/forward.js',
     find: 'if (sequence === undefined)',
     replace: 'if (sequence === null)',
     nodes: 3,
@@ -306,7 +306,7 @@ export const mutants = {
   },
   purgesByTime: {
     why: 'deleted rows are removed once they are old enough, whoever is away',
-    file: 'repl/repair/purge.js',
+    file: 'repl/purge/purge.js',
     find: 'const groups = absent.reduce(',
     replace:
       'for (const group of due) {\n' +
@@ -324,7 +324,7 @@ export const mutants = {
   },
   purgesPastHints: {
     why: 'deleted rows are removed while a member is away that owns none of them, but has a write for their slot in a hint',
-    file: 'repl/repair/purge.js',
+    file: 'repl/purge/purge.js',
     find: 'absent.length > 0 && !(await weakWrites.mayPass(floor))',
     replace: 'false',
     nodes: 5,
@@ -334,7 +334,7 @@ export const mutants = {
   },
   purgesPastJournals: {
     why: 'the journal of many slots goes on under a ballot from before a purge',
-    file: 'repl/journal/owner-journals.js',
+    file: 'repl/owner/owner-journals.js',
     find: 'this.parts.promises.raiseSlot(open.home, floor);',
     replace: ';',
     nodes: 3,
@@ -344,7 +344,7 @@ export const mutants = {
   },
   takesBehindForBusy: {
     why: 'owners whose rows differ count as converged, as if the changes were on their way',
-    file: 'repl/repair/convergence.js',
+    file: 'repl/purge/convergence.js',
     find: 'return isListed && (await this.areOverwritten(old));',
     replace: 'return isListed;',
     nodes: 3,
@@ -423,7 +423,7 @@ export const mutants = {
   },
   closesOnlyWithItself: {
     why: 'a node proposes again and again an entry that only it has taken again, and that the others have gone beyond',
-    file: 'repl/journal/journal-closer.js',
+    file: 'repl/lease/journal-closer.js',
     find: 'abstaining.add(home);',
     replace: ';',
     nodes: 3,
@@ -433,7 +433,7 @@ export const mutants = {
   },
   leavesRefusedJournalOpen: {
     why: 'a move proposes for ever an open journal that one of the two owners who are left cannot take',
-    file: 'repl/journal/owner-journals.js',
+    file: 'repl/owner/owner-journals.js',
     find: 'isFound && isOpen',
     replace: 'false',
     nodes: 3,
@@ -453,7 +453,7 @@ export const mutants = {
   },
   losesToRepairs: {
     why: 'a write below quorum gives way to any newer version, though that is a repair of an older write',
-    file: 'repl/coordinator/level-run.js',
+    file: 'repl/eventual/level-run.js',
     find: 'if (this.leaveHint(holder))',
     replace: 'if (holder < 0)',
     nodes: 3,
@@ -473,7 +473,7 @@ export const mutants = {
   },
   forgetsLeaves: {
     why: 'the hash tree does not follow a row that is written again',
-    file: 'repl/repair/hash-trees.js',
+    file: 'repl/owner/hash-trees.js',
     find: 'this.hasher.replace(key, start, end, before, after, base);',
     replace: ';',
     nodes: 3,
@@ -483,7 +483,7 @@ export const mutants = {
   },
   trustsOldTrees: {
     why: 'hash trees of the last clean stop count after a crash too',
-    file: 'repl/repair/hash-trees.js',
+    file: 'repl/owner/hash-trees.js',
     find: 'await values.setValue(TREES, new Uint8Array(0));',
     replace: '',
     nodes: 3,
@@ -503,7 +503,7 @@ export const mutants = {
   },
   forgetsAcceptedEntries: {
     why: 'an owner that has missed what became of an entry gives it up, though its vote has counted',
-    file: 'repl/journal/owner-journals.js',
+    file: 'repl/owner/owner-journals.js',
     find: 'const hindrance = chosen === undefined ? undefined : this.entries.write(chosen);',
     replace: 'const hindrance = undefined;',
     nodes: 3,
@@ -512,7 +512,7 @@ export const mutants = {
   },
   writesPartOfEntry: {
     why: 'an owner writes only some of the rows that were changed together',
-    file: 'repl/journal/entry-rows.js',
+    file: 'repl/owner/entry-rows.js',
     find: 'for (const [row, state] of entry.writes) {',
     replace: 'for (const [row, state] of [...entry.writes].slice(0, 1)) {',
     nodes: 3,
@@ -521,7 +521,7 @@ export const mutants = {
   },
   tellsOfNothing: {
     why: 'the node of a client learns from the journal that a transaction is committed which has written nothing and must run again',
-    file: 'repl/journal/journal-turn.js',
+    file: 'repl/lease/journal-turn.js',
     find: 'run.learner === learner && this.isMade(run)',
     replace: 'run.learner === learner',
     nodes: 3,
@@ -530,7 +530,7 @@ export const mutants = {
   },
   answersBeforeChosen: {
     why: 'the writer of a journal answers though nobody else has what was changed',
-    file: 'repl/journal/journal-writer.js',
+    file: 'repl/lease/journal-writer.js',
     find: "if (outcome.kind === 'done') {",
     replace: 'if (outcome !== undefined) {',
     nodes: 3,
@@ -540,7 +540,7 @@ export const mutants = {
   },
   waitsForWriter: {
     why: 'changes go on being sent to the writer of a journal, which declines them',
-    file: 'repl/journal/journals.js',
+    file: 'repl/lease/journals.js',
     find: 'if (this.writerOf(slot) === member)',
     replace: 'if (member < 0)',
     nodes: 3,
@@ -553,14 +553,14 @@ export const mutants = {
     file: 'repl/transactions/transaction-batch.js',
     find: 'states.has(row) && !isLockedState(states.get(row))',
     replace: 'states.has(row)',
-    also: { file: 'repl/journal/journal-writer.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
+    also: { file: 'repl/lease/journal-writer.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
     nodes: 3,
     swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
     seed: 7,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',
-    file: 'repl/journal/journals.js',
+    file: 'repl/lease/journals.js',
     find: 'const isNewest = this.same.isKnown(span) && (await this.same.areSame(kept, id, followers));',
     replace: 'const isNewest = true;',
     nodes: 3,

@@ -9,8 +9,8 @@
  * bytes up to their window.
  */
 
-import { assert } from '../../../src/assert.ts';
-import type { Connection, ConnectionEvents, Listener, Network } from '../../../src/env.ts';
+import { assert } from '../../../src/util/assert.ts';
+import type { Connection, ConnectionEvents, Listener, Network } from '../../../src/env/env.ts';
 import type { EventLoop, Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import { calmNetwork, type NetworkFaults } from './network-faults.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { transactionMutants } from '../transaction/mutants.ts';
 import { History } from './history.ts';
 import { patched, type Patch } from './mutant-loader.ts';

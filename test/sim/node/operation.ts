@@ -4,7 +4,7 @@
  * which writes it comes from.
  */
 
-import { must, unreachable } from '../../../src/assert.ts';
+import { must, unreachable } from '../../../src/util/assert.ts';
 import { applyCell, cellWords, inOrder, type CellOperation } from './collection-model.ts';
 
 export type Single =

@@ -5,14 +5,14 @@ import type { Patch } from './mutant-loader.ts';
 export const outcomeMutants = {
   retriesWhatWasApplied: {
     why: 'the origin sends a write again although the lineage has its receipt',
-    file: 'repl/outcome/outcome-finder.js',
+    file: 'repl/forwarding/outcome-finder.js',
     find: 'return { result: walked.found };',
     replace: "return 'not-applied';",
     seed: 1,
   },
   runsExpiredRequests: {
     why: 'a coordinator that returns runs a write that its origin has made elsewhere in the meantime',
-    file: 'repl/outcome/tracked-request.js',
+    file: 'repl/forwarding/tracked-request.js',
     find: 'return id < stamp && stamp <= expiry;',
     replace: 'return id < stamp;',
     seed: 1,

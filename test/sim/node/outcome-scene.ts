@@ -1,9 +1,9 @@
 /**
  * One node fails while clients of the other nodes count, in every way in which a write can be forwarded. They must see no
- * error, and each increment must be made exactly once (src/repl/outcome/).
+ * error, and each increment must be made exactly once (src/repl/forwarding/).
  */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import { clusterOf } from './inside-repair.ts';
 import { Stage } from './stage.ts';

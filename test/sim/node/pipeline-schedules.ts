@@ -1,6 +1,6 @@
 /** Directed schedules about the order of pipelined commands (src/run/cluster/pipeline-order.ts); see schedules.ts. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import type { ReplyText } from './operation.ts';
 import { PipelinesCompany } from './pipelines-company.ts';

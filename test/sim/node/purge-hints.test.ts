@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { deletedRows, purge, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
 import { Stage } from './stage.ts';

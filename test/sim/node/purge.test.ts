@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
-import { lockedState } from '../../../src/repl/owner/row-state.ts';
+import { must } from '../../../src/util/assert.ts';
+import { lockedState } from '../../../src/keyspace/state/row-state.ts';
 import { Prng } from '../prng.ts';
 import { SimDisk } from '../disk.ts';
 import { differingRows } from './equality.ts';

@@ -1,6 +1,6 @@
 /** Directed schedules about reads in groups (src/repl/coordinator/read-groups.ts); see schedules.ts. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { Stage } from './stage.ts';
 
 /** Until who is out of reach is known to be. */

@@ -5,7 +5,7 @@ import type { Mutant } from './mutants.ts';
 export const recoveryMutants = {
   staysStuckAfterPowerLoss: {
     why: 'a recovering owner waits until pending entries of journals are written, which needs its own vote',
-    file: 'repl/owner/slot-recovery.js',
+    file: 'repl/recovery/slot-recovery.js',
     find: 'answers[at] === undefined ? busMethod.RECALL : busMethod.RECALL_HELD',
     replace: 'busMethod.RECALL',
     nodes: 3,
@@ -15,7 +15,7 @@ export const recoveryMutants = {
   },
   finishesRecoveryAtStop: {
     why: 'a clean stop marks a recovery as finished, and the next run votes without acknowledged writes',
-    file: 'repl/owner/slot-recovery.js',
+    file: 'repl/recovery/slot-recovery.js',
     find: 'await new Promise(() => undefined);',
     replace: 'return;',
     nodes: 3,

@@ -1,7 +1,7 @@
 /** Directed schedules (schedules.ts) about nodes that recover writes which they may have lost. */
 
-import { must } from '../../../src/assert.ts';
-import { sleep } from '../../../src/env.ts';
+import { must } from '../../../src/util/assert.ts';
+import { sleep } from '../../../src/env/env.ts';
 import { SimDisk } from '../disk.ts';
 import { Prng } from '../prng.ts';
 import { insist, machineAt, restart } from './restart-steps.ts';

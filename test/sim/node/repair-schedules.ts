@@ -1,12 +1,12 @@
 /** Directed schedules (schedules.ts) about owners that hold different rows, and deleted rows that must not return. */
 
-import { assert, must } from '../../../src/assert.ts';
+import { assert, must } from '../../../src/util/assert.ts';
 import { priority } from '../../../src/cluster/frame.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
-import { deletedRowState } from '../../../src/repl/owner/row-state.ts';
-import { STAMPS_PER_MS } from '../../../src/repl/register/hlc.ts';
-import { slotOfRow } from '../../../src/repl/register/owner-message.ts';
-import { headKey } from '../../../src/repl/rows/row-key.ts';
+import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
+import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { headKey } from '../../../src/keyspace/rows/row-key.ts';
 import { differingRows } from './equality.ts';
 import { built, clusterOf, compared, purge, repairOf, whole } from './inside-repair.ts';
 import { memberOf, rowOf } from './inside.ts';

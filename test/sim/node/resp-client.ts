@@ -1,7 +1,7 @@
 /** One connection of a simulated client: sends commands, gives back replies as text, or says that it broke. */
 
 import { createRequire } from 'node:module';
-import type { Connection, ConnectionEvents, Network } from '../../../src/env.ts';
+import type { Connection, ConnectionEvents, Network } from '../../../src/env/env.ts';
 import { replyText, type ReplyText } from './operation.ts';
 
 interface ReplyParser {

@@ -1,6 +1,6 @@
 /** Steps of the schedules in which nodes are restarted. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import type { Machine } from './machine.ts';
 import type { Stage } from './stage.ts';
 

@@ -3,8 +3,8 @@
  * the product (schedules.test.ts); a wrong product may name one that notices it (mutants.ts).
  */
 
-import { must } from '../../../src/assert.ts';
-import { ZERO_VERSION } from '../../../src/repl/register/version.ts';
+import { must } from '../../../src/util/assert.ts';
+import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { noFaults } from '../disk.ts';
 import {
   collidingChanges,

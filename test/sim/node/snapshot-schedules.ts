@@ -1,6 +1,6 @@
 /** Directed schedules (schedules.ts) in which a node's disk is put back to a snapshot that is only moments old. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import { insist, machineAt, restart } from './restart-steps.ts';
 import { Stage } from './stage.ts';

@@ -1,6 +1,6 @@
 /** A formed cluster on which nothing goes wrong by itself, for directed schedules. */
 
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import type { Node } from '../../../src/node/node.ts';
 import { EventLoop, type Life } from '../event-loop.ts';
 import { Prng } from '../prng.ts';

@@ -5,8 +5,8 @@
  * `onClose` is called once and last; nothing is called on a process that is dead.
  */
 
-import { must } from '../../../src/assert.ts';
-import type { Connection, ConnectionEvents } from '../../../src/env.ts';
+import { must } from '../../../src/util/assert.ts';
+import type { Connection, ConnectionEvents } from '../../../src/env/env.ts';
 import type { Life } from '../event-loop.ts';
 import type { Host, SimNetwork } from './network.ts';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { must } from '../../../src/assert.ts';
+import { must } from '../../../src/util/assert.ts';
 import { differingRows } from './equality.ts';
 import { Stage } from './stage.ts';
 import { clusterOf, idOf, rowOf } from './inside.ts';

@@ -2,7 +2,7 @@
  * Wrong transactions, as patches of compiled files (../node/mutant-loader.ts): the simulation must catch each.
  * `npm run sim -- --transactions --mutant NAME --seeds 500`. A reader that does not look again when a lane has gone on is
  * wrong too, but only when that happens between its two reads; so is one that asks again for a lock that it may still be taking
- * away, and one that does not decide what only reads: test/repl/transaction.test.ts brings all of them about.
+ * away, and one that does not decide what only reads: test/repl/transactions/transaction.test.ts brings all of them about.
  */
 
 import type { Patch } from '../node/mutant-loader.ts';
@@ -52,7 +52,7 @@ export const transactionMutants = {
   },
   readsUnderLock: {
     why: 'a reader shows the old value although the transaction may be committed',
-    file: 'repl/coordinator/row-reader.js',
+    file: 'repl/reads/row-reader.js',
     find: 'isLockedState(outcome.state) && level.takesAnyCopy !== true',
     replace: 'false',
     seed: 23,

@@ -6,7 +6,7 @@
  */
 
 import { ErrorReply, type Reply, NullArray } from '../../../src/commands/reply.ts';
-import { isLockedState } from '../../../src/repl/owner/row-state.ts';
+import { isLockedState } from '../../../src/keyspace/state/row-state.ts';
 import { show } from '../../support/command-runner.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { Prng } from '../prng.ts';

@@ -1,6 +1,6 @@
 /** `npm run follow`: the differential test of REPLICAOF (run.ts). */
 
-import { messageOf } from '../../../src/env.ts';
+import { messageOf } from '../../../src/env/env.ts';
 import { commandLine, refuse } from '../../support/command-line.ts';
 import { runDifferential } from './run.ts';
 import { SHAPES } from './source.ts';

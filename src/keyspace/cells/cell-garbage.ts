@@ -1,0 +1,157 @@
+/**
+ * Cells that no head refers to: what a large collection leaves behind when it is deleted, replaced or expired. The
+ * batch that ends it writes one node-local record, so that DEL costs the same for ten elements and ten million:
+ *
+ * ```
+ * "cells" | generation u64 BE | head of the row                value: empty, or the number of its elements, u64 BE
+ * ```
+ *
+ * The collector deletes the cells a few at a time, the rest of a large collection with one range delete, then the
+ * record. Once a collection is known to be large its cells are not looked for: the walk would sort its whole slot, at
+ * a microsecond a key, and delay whoever fills the key again. Nobody reads such cells, so there is no hurry; after a
+ * crash it goes on where it was.
+ */
+
+import { compareBytes } from '../../util/bytes.ts';
+import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
+import { CellElements, cellRange, deleteCell } from './element-cells.ts';
+import { readCollectionHead } from './element-pack.ts';
+import { type Elements, keyAfter } from './elements.ts';
+import { firstKeys } from '../rows/first-keys.ts';
+import type { Head } from '../rows/head.ts';
+import { localKey, readStamp, writeStamp } from '../rows/row-key.ts';
+
+const PREFIX = localKey('cells');
+
+/** Cells deleted in one turn: about half a millisecond. */
+const GARBAGE_BATCH_CELLS = 500;
+
+/**
+ * Beyond this many, one range delete: every look-up compares with it until it is in a table, so it must be worth it.
+ */
+const DELETED_ONE_BY_ONE = 10_000;
+
+const NOTHING = new Uint8Array(0);
+
+/**
+ * Adds the end of a row's cells. Where a view has taken all elements, the last few are deleted at once and nothing is
+ * left behind for the collector, which would have to pass all that were taken before.
+ */
+export function endCells(batch: Batch, before: Head, head: Uint8Array, headLength: number, emptied?: Elements): void {
+  const { generation } = before;
+  const isEmptied = emptied?.base instanceof CellElements && emptied.base.generation === generation;
+  if (!isEmptied || emptied.dropped.length > 0 || emptied.staged.length > GARBAGE_BATCH_CELLS) {
+    putGarbage(batch, before, head, headLength);
+    return;
+  }
+  const cells = { head, headLength, generation };
+  for (const { tag, key, stored } of emptied.staged) {
+    if (stored) deleteCell(batch, cells, tag, key);
+  }
+}
+
+/** Adds the garbage record for the cells of a head that ends, or whose elements do. */
+function putGarbage(batch: Batch, before: Head, head: Uint8Array, headLength: number): void {
+  const { count } = readCollectionHead(before.bytes as Uint8Array, before.valueStart);
+  let value = NOTHING;
+  if (count > DELETED_ONE_BY_ONE) writeStamp((value = new Uint8Array(8)), 0, count);
+  batch.put(garbageKey(before.generation, head, headLength), value);
+}
+
+/** Key of the record of cells that were left behind. */
+export function garbageKey(generation: number, head: Uint8Array, headLength: number): Uint8Array {
+  const key = new Uint8Array(PREFIX.length + 8 + headLength);
+  key.set(PREFIX);
+  writeStamp(key, PREFIX.length, generation);
+  key.set(head.subarray(0, headLength), PREFIX.length + 8);
+  return key;
+}
+
+/** The cells that were left behind in a store, and their collector. */
+export class CellGarbage {
+  private readonly store: Store;
+  private readonly batch: Batch;
+  private readonly found = new Found();
+  /** The record whose cells are being deleted. */
+  private record: Uint8Array | undefined = undefined;
+  /** Where to go on: a walk from the first cell would pass all that are deleted already. */
+  private from: Uint8Array = PREFIX;
+  private deleted = 0;
+  /** Generations that are being written ahead of their heads (cells-ahead.ts): not garbage. */
+  private readonly spared = new Set<number>();
+
+  constructor(store: Store) {
+    this.store = store;
+    this.batch = store.newBatch();
+  }
+
+  /** Deletes up to GARBAGE_BATCH_CELLS cells one by one. True: there may be more. Throws `EngineError`. */
+  async collect(): Promise<boolean> {
+    const { store, batch } = this;
+    // Records before it are deleted too; those that were added there since are met on the next round.
+    const record = await this.nextRecord();
+    if (record === undefined) {
+      const wasBehind = this.record !== undefined;
+      this.record = undefined;
+      return wasBehind;
+    }
+    const head = record.subarray(PREFIX.length + 8);
+    const [lower, upper] = cellRange(head, head.length, readStamp(record, PREFIX.length));
+    if (this.record === undefined || compareBytes(this.record, record) !== 0) this.begin(record, lower);
+    const size = await this.sizeOf(record);
+    // The change that wrote these cells ahead was installed since the record was met.
+    if (size === undefined) return true;
+    const isLarge = Math.max(size, this.deleted) > DELETED_ONE_BY_ONE;
+    const cells = isLarge ? [] : await firstKeys(store, { lower: this.from, upper }, GARBAGE_BATCH_CELLS);
+    if (store.refusal !== undefined) return false;
+    batch.clear();
+    if (isLarge) batch.deleteRange(this.from, upper);
+    else for (const cell of cells) batch.delete(cell);
+    if (cells.length < GARBAGE_BATCH_CELLS) batch.delete(record);
+    this.from = keyAfter(cells.at(-1) ?? upper);
+    this.deleted += cells.length;
+    store.write(batch, true);
+    return true;
+  }
+
+  /** Keeps the collector off this generation until `spareNoLonger`. */
+  spare(generation: number): void {
+    this.spared.add(generation);
+  }
+
+  spareNoLonger(generation: number): void {
+    this.spared.delete(generation);
+  }
+
+  private async nextRecord(): Promise<Uint8Array | undefined> {
+    const range = { lower: this.record ?? PREFIX, upper: pastPrefix() };
+    const records = await firstKeys(this.store, range, this.spared.size + 1);
+    return records.find((record) => !this.spared.has(readStamp(record, PREFIX.length)));
+  }
+
+  /**
+   * How many elements a record says there were, 0 if it does not; undefined: the record is gone. Throws
+   * `EngineError`.
+   */
+  private async sizeOf(record: Uint8Array): Promise<number | undefined> {
+    const { store, found } = this;
+    for (;;) {
+      const outcome = store.get(record, record.length, found);
+      if (outcome === lookup.ABSENT) return undefined;
+      if (outcome === lookup.FOUND) return found.end === found.start ? 0 : readStamp(found.bytes, found.start);
+      await store.fetch(record);
+    }
+  }
+
+  private begin(record: Uint8Array, lower: Uint8Array): void {
+    this.record = record;
+    this.from = lower;
+    this.deleted = 0;
+  }
+}
+
+function pastPrefix(): Uint8Array {
+  const past = PREFIX.slice();
+  past[past.length - 1] = (past.at(-1) as number) + 1;
+  return past;
+}

@@ -1,0 +1,167 @@
+/**
+ * The keys of a collection's elements in arbitrary order, so that a random one costs no walk: a walk would pass the
+ * tombstones of earlier draws. Derived; may be dropped at any time.
+ *
+ * ```
+ * keys     u32 length | key, one behind the other, with those that are gone among them
+ * places   where the key with this number stands in `keys`
+ * index    open addressing by the key's hash: its number, counted from 1; 0: free. At most half full
+ * ```
+ *
+ * Invariants: each key has one number below `count`; bytes of `keys` are never written again, so what was drawn stays.
+ */
+
+import { compareRanges, EMPTY } from '../../util/bytes.ts';
+import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { hashKey } from '../../engine/table/bloom-filter.ts';
+import { ElementGathering } from './element-gathering.ts';
+import type { ElementSteps } from './element-steps.ts';
+
+/** Elements of a bag at most: about 40 MB with short keys. */
+export const MAX_BAGGED = 1_000_000;
+
+const LENGTH_BYTES = 4;
+const FIRST_KEYS = 64;
+
+export class ElementBag {
+  count = 0;
+  private keys = EMPTY;
+  private end = 0;
+  /** Bytes of deleted keys. */
+  private gone = 0;
+  private places = new Uint32Array(FIRST_KEYS);
+  private index = new Uint32Array(2 * FIRST_KEYS);
+  private gathering: ElementGathering | undefined = undefined;
+  private finish: () => void = () => {};
+
+  /** Memory in use, estimated. */
+  get bytes(): number {
+    return this.keys.length + this.places.byteLength + this.index.byteLength;
+  }
+
+  /** All elements are in it. */
+  get isReady(): boolean {
+    return this.gathering === undefined;
+  }
+
+  /** Takes the elements of a walk, in slices. `ended(false)`: the bag is of no use. */
+  gather(steps: ElementSteps, rest: () => Promise<void>, ended: (isDone: boolean) => void): void {
+    const gathering = new ElementGathering(steps, (key) => this.add(key), rest);
+    this.gathering = gathering;
+    this.finish = (): void => {
+      if (this.gathering === undefined) return;
+      this.gathering = undefined;
+      for (const { key, by } of gathering.noted ?? []) this.changed(key, by > 0);
+      ended(gathering.noted !== undefined);
+    };
+    gathering.run().then(this.finish, () => ended(false));
+  }
+
+  /** Takes some more at once, for a caller that would otherwise wait through many turns full of draws. */
+  hasten(count: number): void {
+    if (this.gathering?.advance(count) === true) this.finish();
+  }
+
+  /** Follows a change that is now in the store. */
+  changed(key: Uint8Array, isThere: boolean): void {
+    if (this.gathering !== undefined) this.gathering.note(key, isThere ? 1 : -1);
+    else if (isThere) this.add(key);
+    else this.remove(key);
+  }
+
+  /** Requires: 0 ≤ number < count. The caller must not change the bytes. */
+  at(number: number): Uint8Array {
+    const start = (this.places[number] as number) + LENGTH_BYTES;
+    return this.keys.subarray(start, start + readU32(this.keys, start - LENGTH_BYTES));
+  }
+
+  private add(key: Uint8Array): void {
+    if (this.find(key) >= 0) return;
+    if (this.count === this.places.length) this.growPlaces();
+    if (this.end + LENGTH_BYTES + key.length > this.keys.length) this.growKeys(LENGTH_BYTES + key.length);
+    const place = this.end;
+    writeU32(this.keys, place, key.length);
+    this.keys.set(key, place + LENGTH_BYTES);
+    this.end += LENGTH_BYTES + key.length;
+    this.places[this.count++] = place;
+    this.enter(this.count, hashKey(key, 0, key.length));
+  }
+
+  /** The last key takes over its number. */
+  private remove(key: Uint8Array): void {
+    const at = this.find(key);
+    if (at < 0) return;
+    const number = (this.index[at] as number) - 1;
+    this.free(at);
+    this.count--;
+    this.gone += LENGTH_BYTES + key.length;
+    if (number === this.count) return;
+    const last = this.at(this.count);
+    this.index[this.find(last)] = number + 1;
+    this.places[number] = this.places[this.count] as number;
+  }
+
+  /** Where the key stands in the index; -1: nowhere. */
+  private find(key: Uint8Array): number {
+    const { index, keys, places } = this;
+    const mask = index.length - 1;
+    for (let at = hashKey(key, 0, key.length) & mask; index[at] !== 0; at = (at + 1) & mask) {
+      const start = (places[(index[at] as number) - 1] as number) + LENGTH_BYTES;
+      const end = start + readU32(keys, start - LENGTH_BYTES);
+      if (end - start === key.length && compareRanges(keys, start, end, key, 0, key.length) === 0) return at;
+    }
+    return -1;
+  }
+
+  private enter(entry: number, hash: number): void {
+    const { index } = this;
+    const mask = index.length - 1;
+    let at = hash & mask;
+    while (index[at] !== 0) at = (at + 1) & mask;
+    index[at] = entry;
+  }
+
+  /** Frees an index slot and moves up displaced entries behind it. */
+  private free(at: number): void {
+    const { index } = this;
+    const mask = index.length - 1;
+    let hole = at;
+    index[hole] = 0;
+    for (let i = (hole + 1) & mask; index[i] !== 0; i = (i + 1) & mask) {
+      const key = this.at((index[i] as number) - 1);
+      const home = hashKey(key, 0, key.length) & mask;
+      if (((i - home) & mask) < ((i - hole) & mask)) continue;
+      index[hole] = index[i] as number;
+      index[i] = 0;
+      hole = i;
+    }
+  }
+
+  private growPlaces(): void {
+    const places = new Uint32Array(2 * this.places.length);
+    places.set(this.places);
+    this.places = places;
+    this.index = new Uint32Array(2 * places.length);
+    for (let number = 0; number < this.count; number++) {
+      const key = this.at(number);
+      this.enter(number + 1, hashKey(key, 0, key.length));
+    }
+  }
+
+  /** Makes room for more keys, dropping deleted ones. */
+  private growKeys(wanted: number): void {
+    const before = this.keys;
+    const keys = new Uint8Array(Math.max(1024, 2 * (this.end - this.gone + wanted)));
+    let end = 0;
+    for (let number = 0; number < this.count; number++) {
+      const start = this.places[number] as number;
+      const next = start + LENGTH_BYTES + readU32(before, start);
+      keys.set(before.subarray(start, next), end);
+      this.places[number] = end;
+      end += next - start;
+    }
+    this.keys = keys;
+    this.end = end;
+    this.gone = 0;
+  }
+}

@@ -1,0 +1,411 @@
+/**
+ * The elements of a large collection, each a cell of its own in the store. The key of a cell:
+ *
+ * ```
+ * head of the row | CELL_ELEMENT u8 | generation u64 BE | tag u8 | key of the element
+ * ```
+ *
+ * The generation is the stamp of the commit that put the collection into cells. So each life of a key has a range of
+ * its own: what a DEL leaves behind is never met by a walk over the next life, and is collected later
+ * (cell-garbage.ts).
+ *
+ * A cell's value is its version (see `putElement`), then the element's value.
+ */
+
+import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
+import { writeU32 } from '../../cluster/big-endian.ts';
+import { type Batch, type Cursor, Found, lookup, type Store } from '../../engine/store.ts';
+import type { CellMemory, CellNote } from './cell-memory.ts';
+import type { EdgeRun } from './edge-run.ts';
+import { ElementBag, MAX_BAGGED } from './element-bag.ts';
+import type { ElementRanks } from './element-ranks.ts';
+import { ELEMENT_HEADER } from '../rows/head.ts';
+import { heapGuard } from '../rows/heap-guard.ts';
+import { CELL_ELEMENT, writeStamp } from '../rows/row-key.ts';
+import { type DroppedRange, ELEMENT } from './elements.ts';
+import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
+import { KeyQueue, MAX_QUEUED } from './key-queue.ts';
+import type { ListBlocks } from './list-blocks.ts';
+import { Miss } from '../rows/miss.ts';
+import { RangeSizes, rangeWithout } from './range-sizes.ts';
+
+/** A bag is made once there was a draw for this many elements: a draw costs as much as a hundred steps of a walk. */
+const DRAWS_SHARE = 128;
+
+/** Elements that a draw adds to a bag that is not ready: they take about as long as the draw itself. */
+const HASTENED_ELEMENTS = 50;
+
+/** Bytes of a cell's key between the head of the row and the element's. */
+const CELL_PREFIX_BYTES = 10;
+
+/** The key of an element's cell, in a new array. */
+export function cellKey(
+  head: Uint8Array,
+  headLength: number,
+  generation: number,
+  tag: number,
+  key: Uint8Array,
+): Uint8Array {
+  const cell = new Uint8Array(headLength + CELL_PREFIX_BYTES + key.length);
+  writeCellPrefix(cell, head, headLength, generation, tag);
+  cell.set(key, headLength + CELL_PREFIX_BYTES);
+  return cell;
+}
+
+function writeCellPrefix(
+  cell: Uint8Array,
+  head: Uint8Array,
+  headLength: number,
+  generation: number,
+  tag: number,
+): void {
+  writeCellPrefixAt(cell, 0, head, headLength, generation, tag);
+}
+
+function writeCellPrefixAt(
+  cell: Uint8Array,
+  at: number,
+  head: Uint8Array,
+  headLength: number,
+  generation: number,
+  tag: number,
+): void {
+  for (let i = 0; i < headLength; i++) cell[at + i] = head[i] as number;
+  cell[at + headLength] = CELL_ELEMENT;
+  writeStamp(cell, at + headLength + 1, generation);
+  cell[at + headLength + CELL_PREFIX_BYTES - 1] = tag;
+}
+
+/** The collection that an element belongs to. */
+export interface CellOwner {
+  readonly head: Uint8Array;
+  readonly headLength: number;
+  readonly generation: number;
+}
+
+/** As `CellOwner`, with the version that its elements are written with. */
+export interface CellWriter extends CellOwner {
+  readonly stamp: number;
+  readonly actor: number;
+}
+
+/** Adds the cell of an element to a batch, in place. */
+export function putCell(batch: Batch, writer: CellWriter, tag: number, key: Uint8Array, value: Uint8Array): void {
+  const { head, headLength, generation } = writer;
+  const keyLength = headLength + CELL_PREFIX_BYTES + key.length;
+  const offset = batch.reservePut(keyLength, ELEMENT_HEADER + value.length);
+  const { bytes } = batch;
+  writeCellPrefixAt(bytes, offset, head, headLength, generation, tag);
+  copyInto(bytes, offset + headLength + CELL_PREFIX_BYTES, key);
+  const at = offset + keyLength;
+  writeStamp(bytes, at, writer.stamp);
+  writeU32(bytes, at + 8, writer.actor);
+  copyInto(bytes, at + ELEMENT_HEADER, value);
+}
+
+/** Adds the deletion of an element's cell to a batch, in place. */
+export function deleteCell(batch: Batch, owner: CellOwner, tag: number, key: Uint8Array): void {
+  const { head, headLength, generation } = owner;
+  const offset = batch.reserveDelete(headLength + CELL_PREFIX_BYTES + key.length);
+  writeCellPrefixAt(batch.bytes, offset, head, headLength, generation, tag);
+  copyInto(batch.bytes, offset + headLength + CELL_PREFIX_BYTES, key);
+}
+
+const NO_RANGES: readonly DroppedRange[] = [];
+
+/** Changes of elements in cells: `staged` after `dropped`. */
+export interface CellChanges {
+  /** `value` undefined: a deletion; `stored` false: it was never there. */
+  readonly staged: readonly {
+    readonly tag: number;
+    readonly key: Bytes;
+    readonly value: Bytes | undefined;
+    readonly stored?: boolean;
+  }[];
+  readonly dropped?: readonly DroppedRange[];
+}
+
+/** Adds changes of elements to a batch. */
+export function putCellChanges(batch: Batch, writer: CellWriter, { staged, dropped = NO_RANGES }: CellChanges): void {
+  const { head, headLength, generation } = writer;
+  for (const { tag, lower, upper } of dropped) {
+    const cell = (key: Bytes): Uint8Array => cellKey(head, headLength, generation, tag, key);
+    batch.deleteRange(cell(lower), cell(upper));
+  }
+  for (const { tag, key, value, stored } of staged) {
+    if (value !== undefined) putCell(batch, writer, tag, key, value);
+    else if (stored !== false) deleteCell(batch, writer, tag, key);
+  }
+}
+
+/** First key of the cells of a generation, and the first key after them. */
+export function cellRange(head: Uint8Array, headLength: number, generation: number): readonly [Uint8Array, Uint8Array] {
+  return [cellKey(head, headLength, generation, 0, EMPTY), cellKey(head, headLength, generation, 0xff, EMPTY)];
+}
+
+/** Tag and key of the element that a cell holds. */
+function elementOfCell(cell: Uint8Array, headLength: number): { readonly tag: number; readonly key: Uint8Array } {
+  const start = headLength + CELL_PREFIX_BYTES;
+  return { tag: cell[start - 1] as number, key: cell.subarray(start) };
+}
+
+/** Look-ups write their keys and find their answers here: one for all, since none outlasts its turn. */
+let scratch = new Uint8Array(512);
+const found = new Found();
+const viewer = new Viewer();
+
+export class CellElements implements ElementBase {
+  private readonly store: Store;
+  private readonly head: Uint8Array;
+  private readonly headLength: number;
+  private readonly saw: (sequence: number) => void;
+  private readonly memory: CellMemory | undefined;
+  readonly generation: number;
+
+  /**
+   * `saw` is told the sequence of what was read. head[0, headLength) must not change while the elements are used.
+   * With a `memory`, walks skip what it knows to be empty and tell it what they find.
+   */
+  constructor(
+    store: Store,
+    head: Uint8Array,
+    headLength: number,
+    generation: number,
+    saw: (sequence: number) => void,
+    memory?: CellMemory,
+  ) {
+    this.store = store;
+    this.memory = memory;
+    this.head = head;
+    this.headLength = headLength;
+    this.generation = generation;
+    this.saw = saw;
+  }
+
+  /** Throws `Miss`. */
+  find(tag: number, key: Uint8Array): Uint8Array | undefined {
+    const length = this.writeCell(tag, key);
+    const outcome = this.store.get(scratch, length, found);
+    if (outcome === lookup.MISS) {
+      const missed = scratch.slice(0, length);
+      throw new Miss(() => this.store.fetch(missed));
+    }
+    if (found.sequence !== 0) this.saw(found.sequence);
+    return outcome === lookup.ABSENT ? undefined : viewer.view(found.bytes, found.start + ELEMENT_HEADER, found.end);
+  }
+
+  steps(tag: number, range: TagRange): ElementSteps {
+    const { head, headLength, generation } = this;
+    const isAtEdge = (range.reverse === true ? range.upper : range.lower) === undefined;
+    const note = isAtEdge ? this.note() : this.memory?.find(head, headLength, generation);
+    const narrowed = note === undefined ? range : note.narrowed(tag, range);
+    const lower = cellKey(head, headLength, generation, tag, narrowed.lower ?? EMPTY);
+    const upper =
+      narrowed.upper === undefined
+        ? cellKey(head, headLength, generation, tag + 1, EMPTY)
+        : cellKey(head, headLength, generation, tag, narrowed.upper);
+    // A walk may pass any record of the store; what it shows is at least as old as the last one.
+    this.saw(this.store.lastSequence);
+    if (compareBytes(lower, upper) >= 0) return NO_STEPS;
+    return new CellSteps(
+      this.store.cursor({ lower, upper, reverse: range.reverse === true }),
+      headLength + CELL_PREFIX_BYTES,
+      note === undefined ? undefined : { note, tag, range: narrowed, changes: note.changes },
+    );
+  }
+
+  /** What is remembered of these elements; undefined: nothing is remembered of any. */
+  note(): CellNote | undefined {
+    return this.memory?.open(this.head, this.headLength, this.generation);
+  }
+
+  /** As `ListBlocks.keep`, for a list. */
+  keepBlock(blocks: ListBlocks, first: number, values: Uint8Array[]): void {
+    const before = blocks.bytes;
+    blocks.keep(first, values);
+    this.memory?.grew(blocks.bytes - before);
+  }
+
+  /**
+   * The ranks of the elements of a tag, of which the store has `total`; undefined: they are not kept. Throws `Miss`
+   * while they are computed.
+   */
+  ranks(tag: number, total: number): ElementRanks | undefined {
+    const { memory } = this;
+    const ranks = this.note()?.ranks(tag);
+    if (memory === undefined || ranks === undefined) return undefined;
+    if (ranks.built && ranks.total !== total) ranks.forget();
+    if (!ranks.built) {
+      ranks.build((range) => this.steps(tag, range), memory.rest);
+      memory.grew(ranks.bytes);
+    }
+    return ranks.total === total ? ranks : undefined;
+  }
+
+  /**
+   * The keys of all elements with tag ELEMENT, of which the store has `total`, to draw from; undefined: they are not
+   * kept, or not yet. They are gathered after so many draws that the walk adds little.
+   */
+  bag(total: number): ElementBag | undefined {
+    const { memory } = this;
+    const note = total > MAX_BAGGED ? undefined : this.note();
+    if (memory === undefined || note === undefined) return undefined;
+    const { bag } = note;
+    bag?.hasten(HASTENED_ELEMENTS);
+    if (bag?.isReady === true) {
+      if (bag.count === total) return bag;
+      note.bag = undefined;
+    }
+    if (note.bag !== undefined || ++note.draws * DRAWS_SHARE < total) return undefined;
+    note.draws = 0;
+    const begun = new ElementBag();
+    note.bag = begun;
+    begun.gather(this.steps(ELEMENT, {}), memory.rest, (isDone) => {
+      if (isDone) memory.grew(begun.bytes);
+      else if (note.bag === begun) note.bag = undefined;
+    });
+    return undefined;
+  }
+
+  /**
+   * The elements next to an end of a tag: at least the first `count`, or all there are; undefined: they are not kept.
+   * Throws `Miss`.
+   */
+  edge(tag: number, reverse: boolean, count: number): EdgeRun | undefined {
+    const run = this.note()?.edgeRun(tag, reverse);
+    if (run === undefined || run.knows(count)) return run;
+    run.fill(this.steps(tag, { reverse }));
+    this.memory?.grew(run.bytes);
+    return run.knows(count) ? run : undefined;
+  }
+
+  /**
+   * The keys with tag ELEMENT that are stored from now on, in a collection of `total`; undefined: they are not kept. Requires: no stored key is at
+   * or above `past`.
+   */
+  queue(total: number, past: Uint8Array): KeyQueue | undefined {
+    const note = total > MAX_QUEUED / 2 ? undefined : this.note();
+    if (note === undefined || note.queue?.isSpoilt === false) return note?.queue;
+    this.memory?.grew(2 * total * past.length);
+    return (note.queue = new KeyQueue(past));
+  }
+
+  /** Packed size in bytes of the elements in a range, without those in these other ranges. Throws `Miss`. */
+  bytesIn(range: DroppedRange, others: readonly DroppedRange[]): number {
+    const note = this.note();
+    const sizes = note === undefined ? new RangeSizes() : (note.sizes ??= new RangeSizes());
+    const walk = ({ tag, lower, upper }: DroppedRange): ElementSteps => this.steps(tag, { lower, upper });
+    const rest = this.memory?.rest ?? (() => Promise.resolve());
+    return rangeWithout(range, others).reduce((sum, part) => sum + sizes.of(part, walk, rest), 0);
+  }
+
+  /** Every element, whatever its tag, copied. Throws `Miss`. */
+  *all(): Generator<PackedElement, void> {
+    const { head, headLength, generation } = this;
+    const [lower, upper] = cellRange(head, headLength, generation);
+    this.saw(this.store.lastSequence);
+    const cursor = this.store.cursor({ lower, upper });
+    let missed = false;
+    try {
+      for (let made = 0; ; made++) {
+        const step = cursor.next();
+        if (step === lookup.ABSENT) return;
+        if (step === lookup.MISS) {
+          missed = true;
+          throw new Miss(() => loadRest(cursor, made));
+        }
+        const { tag, key } = elementOfCell(cursor.key, headLength);
+        yield { tag, key: copyOf(key), value: copyOf(cursor.value.subarray(ELEMENT_HEADER)) };
+      }
+    } finally {
+      if (!missed) cursor.close();
+    }
+  }
+
+  /** A walk over every element, by tag and then by key. Must be closed. */
+  everyStep(): CellSteps {
+    const { head, headLength, generation } = this;
+    const [lower, upper] = cellRange(head, headLength, generation);
+    this.saw(this.store.lastSequence);
+    return new CellSteps(this.store.cursor({ lower, upper }), headLength + CELL_PREFIX_BYTES, undefined);
+  }
+
+  private writeCell(tag: number, key: Uint8Array): number {
+    const { head, headLength, generation } = this;
+    const start = headLength + CELL_PREFIX_BYTES;
+    const length = start + key.length;
+    if (length > scratch.length) scratch = new Uint8Array(2 * length);
+    writeCellPrefix(scratch, head, headLength, generation, tag);
+    copyInto(scratch, start, key);
+    return length;
+  }
+}
+
+/** Loads the block that a walk missed after `made` steps, and as many steps further on: see `loadAhead`. */
+async function loadRest(cursor: Cursor, made: number): Promise<void> {
+  try {
+    await cursor.load();
+    for (let ahead = 0; ahead < made; ahead++) {
+      const step = cursor.next();
+      if (step === lookup.ABSENT) return;
+      if (step === lookup.MISS) await cursor.load();
+    }
+  } finally {
+    cursor.close();
+  }
+}
+
+/** An empty walk. */
+const NO_STEPS: ElementSteps = { key: EMPTY, value: EMPTY, next: () => false, close: () => {} };
+
+/** The start of a walk: the memory is told once the first element is found. */
+interface Edge {
+  readonly note: CellNote;
+  readonly tag: number;
+  readonly range: TagRange;
+  /** The note's `changes` when the walk was opened. */
+  readonly changes: number;
+}
+
+class CellSteps implements ElementSteps {
+  private readonly cursor: Cursor;
+  private readonly prefix: number;
+  private edge: Edge | undefined;
+
+  constructor(cursor: Cursor, prefix: number, edge: Edge | undefined) {
+    this.cursor = cursor;
+    this.prefix = prefix;
+    this.edge = edge;
+  }
+
+  /** Of the element that the last step stands on. */
+  get tag(): number {
+    return this.cursor.key[this.prefix - 1] as number;
+  }
+
+  get key(): Uint8Array {
+    return this.cursor.key.subarray(this.prefix);
+  }
+
+  get value(): Uint8Array {
+    return this.cursor.value.subarray(ELEMENT_HEADER);
+  }
+
+  /** Throws `Miss`: await its `load`, then step again. */
+  next(): boolean {
+    heapGuard.step();
+    const step = this.cursor.next();
+    if (step === lookup.MISS) throw new Miss(() => this.cursor.load());
+    if (this.edge !== undefined && step === lookup.FOUND) this.tellEdge(this.edge);
+    return step === lookup.FOUND;
+  }
+
+  close(): void {
+    this.cursor.close();
+  }
+
+  private tellEdge({ note, tag, range, changes }: Edge): void {
+    this.edge = undefined;
+    if (note.changes === changes) note.sawEdge(tag, range, this.key);
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * Elements by rank, in the order of their keys. Small collections, and those packed in their heads, are walked; large
+ * ones in cells keep the ranks of their elements (element-ranks.ts).
+ */
+
+import { compareBytes } from '../../util/bytes.ts';
+import { CellElements } from './element-cells.ts';
+import type { ElementRanks, Start } from './element-ranks.ts';
+import type { Elements } from './elements.ts';
+import type { TagRange } from './element-steps.ts';
+
+/** Up to this many elements a walk is as quick. */
+const WALKED_ELEMENTS = 256;
+
+/** Number of the elements of a tag in a range. `total`: number of all elements of the tag. Throws `Miss`. */
+export function countIn(elements: Elements, tag: number, range: TagRange, total: number): number {
+  const ranks = ranksOf(elements, tag, total);
+  if (ranks === undefined) {
+    let count = 0;
+    elements.each(tag, range, () => {
+      count++;
+    });
+    return count;
+  }
+  const { lower, upper } = range;
+  if (lower !== undefined && upper !== undefined && compareBytes(lower, upper) >= 0) return 0;
+  const before = lower === undefined ? 0 : countBefore(elements, ranks, tag, lower);
+  const end = upper === undefined ? total : countBefore(elements, ranks, tag, upper);
+  return end - before;
+}
+
+/** Where to begin a walk whose first element is the one at `place`. Requires: 0 ≤ place < total. Throws `Miss`. */
+export function startAt(
+  elements: Elements,
+  tag: number,
+  { place, total, reverse }: { place: number; total: number; reverse: boolean },
+): Start {
+  const skip = reverse ? total - 1 - place : place;
+  const ranks = skip > WALKED_ELEMENTS && elements.staged.length === 0 ? ranksOf(elements, tag, total) : undefined;
+  return ranks === undefined ? { range: { reverse }, skip } : ranks.startAt(place, reverse);
+}
+
+/** Undefined: a walk is as good. Throws `Miss` while they are computed. */
+function ranksOf(elements: Elements, tag: number, total: number): ElementRanks | undefined {
+  const { base, staged } = elements;
+  if (!(base instanceof CellElements) || total <= WALKED_ELEMENTS) return undefined;
+  let added = 0;
+  for (const each of staged) if (each.tag === tag) added += Number(each.value !== undefined) - Number(each.stored);
+  return base.ranks(tag, total - added);
+}
+
+function countBefore(elements: Elements, ranks: ElementRanks, tag: number, key: Uint8Array): number {
+  const { base, staged } = elements;
+  let count = ranks.rankOf(key, (range) => base.steps(tag, range));
+  for (const each of staged) {
+    if (each.tag !== tag || compareBytes(each.key, key) >= 0) continue;
+    count += Number(each.value !== undefined) - Number(each.stored);
+  }
+  return count;
+}

@@ -1,0 +1,290 @@
+/**
+ * Ranks of elements in the order of their keys, for large collections in cells: how many stand before a key, and
+ * which stands at a rank, without a walk from the start.
+ *
+ * ```
+ * buckets   least key | number of elements      a bucket reaches to the least key of the next
+ * sums      a Fenwick tree over the numbers, made anew when buckets come or go
+ * ```
+ *
+ * A rank is found by the buckets before it and a walk within one. Derived data: made by one walk over a snapshot, in
+ * slices, plus the commits noted meanwhile. Every later commit is followed.
+ *
+ * Invariants: least keys ascend; the count of a bucket is that of the elements in its range; `total` is their sum.
+ */
+
+import { compareBytes, copyOf, EMPTY } from '../../util/bytes.ts';
+import { ElementGathering, SLICE_ELEMENTS } from './element-gathering.ts';
+import { eachStep, loadAhead } from './elements.ts';
+import type { ElementSteps, TagRange } from './element-steps.ts';
+import { Miss } from '../rows/miss.ts';
+
+/** Elements of a new bucket. */
+const BUCKET_ELEMENTS = 128;
+
+/** When a bucket has this many elements everything is rebuilt: walking through it takes half a millisecond. */
+const MAX_BUCKET = 1024;
+
+/** Memory of a bucket besides its key, in bytes. */
+const BUCKET_OVERHEAD = 250;
+
+interface Bucket {
+  least: Uint8Array;
+  count: number;
+}
+
+/** Where to begin a walk, and how many elements to skip. */
+export interface Start {
+  readonly range: TagRange;
+  readonly skip: number;
+}
+
+export type Walk = (range: TagRange) => ElementSteps;
+
+export class ElementRanks {
+  private buckets: Bucket[] = [];
+  private sums: Float64Array | undefined = undefined;
+  total = 0;
+  private building: Building | undefined = undefined;
+  private isBuilt = false;
+  /** No key is above it. */
+  private greatest: Uint8Array = EMPTY;
+  /** Memory in use, estimated. */
+  bytes = 0;
+
+  get built(): boolean {
+    return this.isBuilt;
+  }
+
+  /**
+   * Builds the buckets unless they are there. Throws `Miss` when that takes more than a turn: its `load` builds the
+   * rest in slices. `walk` shows the elements as they are in the store.
+   */
+  build(walk: Walk, rest: () => Promise<void>): void {
+    if (this.isBuilt) return;
+    const { building } = this;
+    if (building !== undefined) throw new Miss(() => building.done);
+    this.greatest = lastKey(walk);
+    const begun = new Building(walk({}), rest);
+    if (begun.gathering.advance(SLICE_ELEMENTS)) {
+      this.finish(begun);
+      return;
+    }
+    this.building = begun;
+    const done = begun.gathering.run().then(
+      () => this.finish(begun),
+      (error: unknown) => {
+        this.building = undefined;
+        throw error;
+      },
+    );
+    begun.done = done;
+    throw new Miss(() => done);
+  }
+
+  /** Follows a change that is now in the store: one element more (1), one less (-1), or as many (0). */
+  changed(key: Uint8Array, by: number): void {
+    if (by === 0) return;
+    if (this.building !== undefined) this.building.gathering.note(key, by);
+    if (this.isBuilt) this.count(key, by);
+  }
+
+  /** How many elements stand before `key`. Requires: built. Throws `Miss`. */
+  rankOf(key: Uint8Array, walk: Walk): number {
+    const at = this.bucketOf(key);
+    if (at < 0) return 0;
+    const rank = this.sumBefore(at);
+    const { least } = this.buckets[at] as Bucket;
+    if (compareBytes(least, key) >= 0) return rank;
+    return rank + countSteps(walk({ lower: least, upper: key }));
+  }
+
+  /**
+   * Where to begin a walk, forwards or backwards, whose first element is the one at `place`. Requires: built, 0 ≤
+   * place < total.
+   */
+  startAt(place: number, reverse: boolean): Start {
+    const { buckets } = this;
+    let at = this.placeIn(place);
+    const before = this.sumBefore(at);
+    if (!reverse) return { range: { lower: (buckets[at] as Bucket).least }, skip: place - before };
+    const skip = before + (buckets[at] as Bucket).count - 1 - place;
+    at++;
+    const next = buckets[at];
+    return { range: next === undefined ? { reverse } : { upper: next.least, reverse }, skip };
+  }
+
+  private finish({ buckets, gathering: { noted } }: Building): void {
+    this.building = undefined;
+    this.buckets = buckets;
+    this.sums = undefined;
+    this.isBuilt = true;
+    this.total = 0;
+    this.bytes = 0;
+    for (const bucket of buckets) {
+      this.total += bucket.count;
+      this.bytes += sizeOf(bucket);
+    }
+    if (noted === undefined) this.forget();
+    else for (const { key, by } of noted) this.count(key, by);
+  }
+
+  /** Forgets everything. */
+  forget(): void {
+    this.isBuilt = false;
+    this.buckets = [];
+    this.sums = undefined;
+    this.total = 0;
+    this.bytes = 0;
+  }
+
+  private count(key: Uint8Array, by: number): void {
+    this.total += by;
+    const at = this.bucketOf(key);
+    const { buckets } = this;
+    if (by > 0 && this.begins(key, at)) return;
+    const bucket = buckets[at];
+    // A change was missed: the buckets are rebuilt.
+    if (bucket === undefined || bucket.count + by < 0) {
+      this.forget();
+      return;
+    }
+    bucket.count += by;
+    if (bucket.count > MAX_BUCKET) this.forget();
+    else if (bucket.count === 0) {
+      buckets.splice(at, 1);
+      this.sums = undefined;
+      this.bytes -= sizeOf(bucket);
+    } else this.add(at, by);
+  }
+
+  /**
+   * Counts a new element in a bucket of its own if it stands before all others, or after all others when the last
+   * bucket is full: so elements pushed at either end get buckets of their own. False: neither is the case.
+   */
+  private begins(key: Uint8Array, at: number): boolean {
+    const { buckets } = this;
+    const [first] = buckets;
+    if (at < 0 && first !== undefined && first.count < BUCKET_ELEMENTS) {
+      first.least = copyOf(key);
+      first.count++;
+      this.add(0, 1);
+      return true;
+    }
+    const isGreatest = buckets.length === 0 || compareBytes(key, this.greatest) > 0;
+    if (isGreatest) this.greatest = copyOf(key);
+    const isFull = isGreatest && (buckets.at(-1)?.count ?? 0) >= BUCKET_ELEMENTS;
+    if (at >= 0 && !isFull) return false;
+    const bucket = { least: copyOf(key), count: 1 };
+    buckets.splice(at + 1, 0, bucket);
+    this.sums = undefined;
+    this.bytes += sizeOf(bucket);
+    return true;
+  }
+
+  /** Index of the bucket that a key belongs to; -1: the key stands before all. */
+  private bucketOf(key: Uint8Array): number {
+    const { buckets } = this;
+    let low = 0;
+    let high = buckets.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (compareBytes((buckets[middle] as Bucket).least, key) <= 0) low = middle + 1;
+      else high = middle;
+    }
+    return low - 1;
+  }
+
+  private tree(): Float64Array {
+    let { sums } = this;
+    if (sums !== undefined) return sums;
+    const { buckets } = this;
+    sums = new Float64Array(buckets.length + 1);
+    for (let i = 1; i < sums.length; i++) {
+      sums[i] = (sums[i] as number) + (buckets[i - 1] as Bucket).count;
+      const parent = i + (i & -i);
+      if (parent < sums.length) sums[parent] = (sums[parent] as number) + (sums[i] as number);
+    }
+    this.sums = sums;
+    return sums;
+  }
+
+  private add(at: number, by: number): void {
+    const { sums } = this;
+    if (sums === undefined) return;
+    for (let i = at + 1; i < sums.length; i += i & -i) sums[i] = (sums[i] as number) + by;
+  }
+
+  /** Elements in the buckets before index `at`. */
+  private sumBefore(at: number): number {
+    const sums = this.tree();
+    let sum = 0;
+    for (let i = at; i > 0; i -= i & -i) sum += sums[i] as number;
+    return sum;
+  }
+
+  /** Index of the bucket that has the element at `place`. */
+  private placeIn(place: number): number {
+    const sums = this.tree();
+    let at = 0;
+    let left = place;
+    let step = 1;
+    while (step * 2 < sums.length) step *= 2;
+    for (; step > 0; step >>= 1) {
+      const next = at + step;
+      if (next < sums.length && (sums[next] as number) <= left) {
+        at = next;
+        left -= sums[next] as number;
+      }
+    }
+    return Math.min(at, this.buckets.length - 1);
+  }
+}
+
+/** The buckets while the first walk makes them. */
+class Building {
+  readonly buckets: Bucket[] = [];
+  readonly gathering: ElementGathering;
+  done: Promise<void> = Promise.resolve();
+
+  constructor(steps: ElementSteps, rest: () => Promise<void>) {
+    this.gathering = new ElementGathering(steps, (key) => this.take(key), rest);
+  }
+
+  private take(key: Uint8Array): void {
+    const { buckets } = this;
+    let last = buckets.at(-1);
+    if (last === undefined || last.count === BUCKET_ELEMENTS) {
+      last = { least: copyOf(key), count: 0 };
+      buckets.push(last);
+    }
+    last.count++;
+  }
+}
+
+/** Counts the steps and closes the walk. Throws `Miss`. */
+function countSteps(steps: ElementSteps): number {
+  let count = 0;
+  try {
+    while (steps.next()) count++;
+  } catch (thrown) {
+    if (!(thrown instanceof Miss)) throw thrown;
+    throw new Miss(() => loadAhead(steps, thrown, count));
+  }
+  steps.close();
+  return count;
+}
+
+/** The greatest key. Throws `Miss`. */
+function lastKey(walk: Walk): Uint8Array {
+  let last: Uint8Array = EMPTY;
+  eachStep(walk({ reverse: true }), (key) => {
+    last = copyOf(key);
+    return false;
+  });
+  return last;
+}
+
+function sizeOf({ least }: Bucket): number {
+  return least.length + BUCKET_OVERHEAD;
+}

@@ -1,0 +1,536 @@
+/**
+ * The elements of a collection (hash, list, set, sorted set, stream) as one view sees and changes them: an ordered
+ * map from (tag, key) to value. Small ones are packed into the row's head, large ones stand in cells of their own;
+ * commands do not see the difference.
+ *
+ * Tags tell kinds of elements apart; the file of a type says which it uses. Those with tag ELEMENT are counted:
+ * `count` is what HLEN, LLEN, SCARD, ZCARD and XLEN answer. `meta` holds a few bytes of the type's own (list: its
+ * first position; stream: its last id) that stand in the head and are written with every change.
+ *
+ * Invariants: what is staged shadows the base for every later read; a walk sees the elements as they were when it
+ * began. Keys and values are kept as given until the view commits, in the same turn: nobody may change their bytes.
+ * Bytes returned by `get` or a walk belong to the store; those of a walk are valid until its next step. What is
+ * written back or kept longer must be copied.
+ */
+
+import { assert } from '../../util/assert.ts';
+import { type Bytes, compareBytes, EMPTY, latin1 } from '../../util/bytes.ts';
+import { heapGuard } from '../rows/heap-guard.ts';
+import { Miss } from '../rows/miss.ts';
+import { packCollection, PackedElements, readCollectionHead } from './element-pack.ts';
+import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
+
+/** Tag of the elements that are counted: fields, members, list positions, entries. Tags go from here to 0xfe. */
+export const ELEMENT = 0x10;
+
+/** A change that is not written yet; `value` undefined: a deletion. */
+export interface StagedElement {
+  readonly tag: number;
+  readonly key: Uint8Array;
+  value: Uint8Array | undefined;
+  /** The base has it. */
+  readonly stored: boolean;
+}
+
+/** The keys of a tag in [lower, upper). */
+export interface DroppedRange {
+  readonly tag: number;
+  readonly lower: Uint8Array;
+  readonly upper: Uint8Array;
+  /** Packed size of its elements, without those of ranges that were dropped before; undefined: not known yet. */
+  readonly bytes?: number;
+}
+
+/** Changes of earlier commands that are not written yet; count and meta are those after them. */
+export interface EarlierChanges {
+  readonly staged: readonly StagedElement[];
+  readonly dropped: readonly DroppedRange[];
+}
+
+/** Shared by all and never added to: a new array each would be garbage of each command. */
+const NO_CHANGES: StagedElement[] = [];
+const NO_RANGES: readonly DroppedRange[] = [];
+
+/** Up to this many changes are spliced into the packed bytes one by one; for more, all elements are packed again. */
+const SPLICED_CHANGES = 4;
+
+/** Up to this many changes since the last walk are inserted into the sorted ones; with more, all are sorted again. */
+const INSERTED_CHANGES = 16;
+
+/** Beyond this many changes a map finds them, once they were searched so often: making it takes as long as many searches. */
+const LINEAR_CHANGES = 12;
+const LINEAR_SEARCHES = 16;
+
+/** What a change of the elements says of their row. */
+interface TouchedRow {
+  dirty: boolean;
+  replaced: boolean;
+  isSeen: boolean;
+}
+
+export class Elements {
+  readonly base: ElementBase;
+  /** Elements with tag ELEMENT. */
+  count: number;
+  /** What `meta` was before this view. */
+  metaBefore: Uint8Array;
+  private metaBytes: Uint8Array;
+  /** The changes of this view, in the order in which they were made. */
+  staged: StagedElement[] = NO_CHANGES;
+  /** Ranges in which it deletes everything stored, before the changes in `staged`. */
+  dropped: readonly DroppedRange[] = NO_RANGES;
+  private places: Map<string, StagedElement> | undefined = undefined;
+  private searches = 0;
+  /** The changes sorted by key, as a walk needed them: a prefix of `staged`. */
+  private sorted: StagedElement[] = NO_CHANGES;
+  /** The key that was looked up in `places` last: most are asked for twice. */
+  private namedKey: Uint8Array | undefined = undefined;
+  private namedTag = 0;
+  private name = '';
+  private readonly row: TouchedRow;
+
+  constructor(row: TouchedRow, base: ElementBase, count: number, meta: Uint8Array, before?: EarlierChanges) {
+    this.row = row;
+    this.base = base;
+    this.count = count;
+    this.metaBefore = meta;
+    this.metaBytes = meta;
+    if (before === undefined) return;
+    this.staged = before.staged.slice();
+    this.dropped = before.dropped.slice();
+  }
+
+  /** What was staged is now in the store, and so in `base`: starts afresh. */
+  clearStaged(): void {
+    this.metaBefore = this.metaBytes;
+    this.staged = NO_CHANGES;
+    this.dropped = NO_RANGES;
+    this.places = undefined;
+    this.searches = 0;
+    this.sorted = NO_CHANGES;
+    this.namedKey = undefined;
+  }
+
+  get meta(): Bytes {
+    return this.metaBytes;
+  }
+
+  set meta(bytes: Uint8Array) {
+    this.metaBytes = bytes;
+    this.touch();
+  }
+
+  /** The value; valid until the turn ends. Throws `Miss`. */
+  get(tag: number, key: Uint8Array): Bytes | undefined {
+    const staged = this.change(tag, key);
+    return staged === undefined ? this.stored(tag, key) : staged.value;
+  }
+
+  /** Throws `Miss`. */
+  has(tag: number, key: Uint8Array): boolean {
+    return this.get(tag, key) !== undefined;
+  }
+
+  /** Sets an element; true when there was none. Throws `Miss`. */
+  set(tag: number, key: Uint8Array, value: Uint8Array): boolean {
+    const staged = this.change(tag, key);
+    if (staged === undefined) {
+      const stored = this.stored(tag, key) !== undefined;
+      this.stage(tag, key, value, stored);
+      if (!stored) this.counted(tag, 1);
+      return !stored;
+    }
+    const isNew = staged.value === undefined;
+    staged.value = value;
+    this.touch();
+    if (isNew) this.counted(tag, 1);
+    return isNew;
+  }
+
+  /** As `set`, for an element that the caller knows to be absent: nothing is looked up. */
+  add(tag: number, key: Uint8Array, value: Uint8Array): void {
+    const staged = this.change(tag, key);
+    if (staged === undefined) this.stage(tag, key, value, false);
+    else staged.value = value;
+    this.touch();
+    this.counted(tag, 1);
+  }
+
+  /** As `add`, for many elements with one value, whose keys ascend. Requires: nothing is staged. */
+  addRising(tag: number, keys: readonly Uint8Array[], value: Uint8Array): void {
+    assert(this.staged.length === 0, 'nothing is staged');
+    heapGuard.step(keys.length);
+    this.staged = keys.map((key) => ({ tag, key, value, stored: false }));
+    this.sorted = this.staged.slice();
+    this.places = undefined;
+    this.touch();
+    if (tag === ELEMENT) this.count += keys.length;
+  }
+
+  /** As `set`, for an element that the caller knows to exist. */
+  replace(tag: number, key: Uint8Array, value: Uint8Array): void {
+    const staged = this.change(tag, key);
+    if (staged === undefined) this.stage(tag, key, value, true);
+    else staged.value = value;
+    this.touch();
+  }
+
+  /** Deletes an element; true when it was there. Throws `Miss`. */
+  delete(tag: number, key: Uint8Array): boolean {
+    return this.take(tag, key) !== undefined;
+  }
+
+  /** As `delete`, for an element that the caller knows to exist: nothing is looked up. */
+  drop(tag: number, key: Uint8Array): void {
+    const staged = this.change(tag, key);
+    if (staged === undefined) this.stage(tag, key, undefined, true);
+    else staged.value = undefined;
+    this.touch();
+    this.counted(tag, -1);
+  }
+
+  /** As `drop`, for many elements that are stored and of which no change is staged. */
+  dropStored(tag: number, keys: readonly Uint8Array[]): void {
+    for (const key of keys) this.stage(tag, key, undefined, true);
+    if (tag === ELEMENT) this.count -= keys.length;
+  }
+
+  /** Deletes an element and returns its value, valid until the turn ends. Throws `Miss`. */
+  take(tag: number, key: Uint8Array): Bytes | undefined {
+    const value = this.get(tag, key);
+    if (value !== undefined) this.drop(tag, key);
+    return value;
+  }
+
+  /** Deletes the elements in a range at a cost that does not grow with their number, which the caller must know. */
+  dropRange(range: DroppedRange, count: number): void {
+    for (const each of this.staged) if (isIn(range, each.tag, each.key)) each.value = undefined;
+    this.dropped = [...this.dropped, range];
+    if (range.tag === ELEMENT) this.count -= count;
+    this.touch();
+  }
+
+  /** A walk over the elements of a tag, in the byte order of their keys. Must be closed. */
+  walk(tag: number, range: TagRange = {}): ElementSteps {
+    const { dropped } = this;
+    const whole = this.base.steps(tag, range);
+    const base = dropped.length === 0 ? whole : new LeftSteps(whole, tag, dropped);
+    const staged = this.stagedIn(tag, range);
+    return staged.length === 0 ? base : new MergedSteps(base, staged, range.reverse === true);
+  }
+
+  /** Calls `visit` with each element until it returns false. Key and value are valid during the call. Throws `Miss`. */
+  each(tag: number, range: TagRange, visit: (key: Bytes, value: Bytes) => boolean | void): void {
+    eachStep(this.walk(tag, range), visit);
+  }
+
+  /** The elements after the changes, of every tag, by tag and then by key. Throws `Miss`. */
+  merged(): PackedElement[] {
+    const changes = this.inOrder();
+    const merged: PackedElement[] = [];
+    let at = 0;
+    const put = ({ tag, key, value }: StagedElement): void => {
+      if (value !== undefined) merged.push({ tag, key, value });
+    };
+    for (const element of this.base.all()) {
+      if (this.isDropped(element.tag, element.key)) continue;
+      let order = -1;
+      while (at < changes.length) {
+        order = compareElements(changes[at] as StagedElement, element);
+        if (order > 0) break;
+        put(changes[at++] as StagedElement);
+        if (order === 0) break;
+      }
+      if (order !== 0) merged.push(element);
+    }
+    while (at < changes.length) put(changes[at++] as StagedElement);
+    return merged;
+  }
+
+  /** As `merged`, in any order; deletions of elements that were never stored may be among them. Throws `Miss`. */
+  whole(): readonly { readonly tag: number; readonly key: Uint8Array; readonly value: Uint8Array | undefined }[] {
+    return this.base === PackedElements.NONE ? this.staged : this.merged();
+  }
+
+  /**
+   * Writes the collection after the changes, packed, to `into` if there is room; returns its length in any case.
+   * Throws `Miss`.
+   */
+  writePacked(into: Uint8Array): number {
+    const { base, staged, count, meta } = this;
+    const [change] = staged;
+    if (base instanceof PackedElements && change !== undefined && this.dropped.length === 0) {
+      if (staged.length === 1) return base.writeChanged(count, meta, change, into);
+      const length = base.writeMerged(count, meta, this.inOrder(), into);
+      if (length !== undefined) return length;
+    }
+    const packed = this.packed();
+    if (packed.length <= into.length) into.set(packed);
+    return packed.length;
+  }
+
+  /** The collection after the changes, packed (element-pack.ts). Throws `Miss`. */
+  packed(): Uint8Array {
+    const { base, staged, count, meta } = this;
+    if (!(base instanceof PackedElements) || staged.length > SPLICED_CHANGES) {
+      return packCollection(count, meta, this.merged());
+    }
+    let elements = base;
+    let bytes: Uint8Array | undefined;
+    for (const change of staged) {
+      bytes = elements.changed(count, meta, change);
+      if (staged.length > 1) elements = new PackedElements(bytes, readCollectionHead(bytes).end);
+    }
+    return bytes ?? packCollection(count, meta, this.merged());
+  }
+
+  private stored(tag: number, key: Uint8Array): Uint8Array | undefined {
+    return this.isDropped(tag, key) ? undefined : this.base.find(tag, key);
+  }
+
+  /** Whether a stored element is in a dropped range. */
+  isDropped(tag: number, key: Uint8Array): boolean {
+    return this.dropped.length > 0 && this.dropped.some((range) => isIn(range, tag, key));
+  }
+
+  private touch(): void {
+    const { row } = this;
+    row.dirty = true;
+    row.replaced = true;
+    row.isSeen = true;
+  }
+
+  private counted(tag: number, by: 1 | -1): void {
+    if (tag === ELEMENT) this.count += by;
+  }
+
+  private stage(tag: number, key: Uint8Array, value: Uint8Array | undefined, stored: boolean): void {
+    heapGuard.step(2);
+    heapGuard.grew(this.staged.length + 1);
+    const change: StagedElement = { tag, key, value, stored };
+    // Most commands change one element: an array that is pushed to reserves room for many.
+    if (this.staged.length === 0) this.staged = [change];
+    else this.staged.push(change);
+    this.places?.set(this.nameOf(tag, key), change);
+    this.touch();
+  }
+
+  private change(tag: number, key: Uint8Array): StagedElement | undefined {
+    const { staged } = this;
+    if (staged.length === 0) return undefined;
+    if (staged.length > LINEAR_CHANGES && (this.places !== undefined || ++this.searches > LINEAR_SEARCHES)) {
+      this.places ??= new Map(staged.map((each) => [placeName(each.tag, each.key), each]));
+      return this.places.get(this.nameOf(tag, key));
+    }
+    for (let i = 0; i < staged.length; i++) {
+      const each = staged[i] as StagedElement;
+      if (each.tag === tag && isSame(each.key, key)) return each;
+    }
+    return undefined;
+  }
+
+  private nameOf(tag: number, key: Uint8Array): string {
+    if (key !== this.namedKey || tag !== this.namedTag) {
+      this.name = placeName(tag, key);
+      this.namedKey = key;
+      this.namedTag = tag;
+    }
+    return this.name;
+  }
+
+  /** The staged changes by tag and then by key. A few new ones are inserted, more are sorted. */
+  private inOrder(): readonly StagedElement[] {
+    const { staged } = this;
+    const added = staged.length - this.sorted.length;
+    if (added === 0) return this.sorted;
+    if (added > INSERTED_CHANGES) return (this.sorted = staged.toSorted(compareElements));
+    if (this.sorted === NO_CHANGES) this.sorted = [];
+    const { sorted } = this;
+    for (let i = sorted.length; i < staged.length; i++) {
+      const change = staged[i] as StagedElement;
+      const place = placeIn(sorted, change.tag, change.key);
+      for (let at = i; at > place; at--) sorted[at] = sorted[at - 1] as StagedElement;
+      sorted[place] = change;
+    }
+    return sorted;
+  }
+
+  private stagedIn(tag: number, { lower = EMPTY, upper, reverse = false }: TagRange): StagedElement[] {
+    if (this.staged.length === 0) return this.staged;
+    const sorted = this.inOrder();
+    const first = placeIn(sorted, tag, lower);
+    const end = upper === undefined ? placeIn(sorted, tag + 1, EMPTY) : placeIn(sorted, tag, upper);
+    const inside = sorted
+      .slice(first, Math.max(first, end))
+      .map(({ key, value, stored }) => ({ tag, key, value, stored }));
+    return reverse ? inside.reverse() : inside;
+  }
+}
+
+/** Index of the first change at or after (tag, key). */
+function placeIn(sorted: readonly StagedElement[], tag: number, key: Uint8Array): number {
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    const change = sorted[middle] as StagedElement;
+    const order = change.tag === tag ? compareBytes(change.key, key) : change.tag - tag;
+    if (order < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** The least key above this one: makes an upper bound inclusive, or a lower bound exclusive. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  const after = new Uint8Array(key.length + 1);
+  after.set(key);
+  return after;
+}
+
+/** The least key above every key with this prefix; undefined: there is none. */
+export function keyPastPrefix(prefix: Uint8Array): Uint8Array | undefined {
+  let length = prefix.length;
+  while (length > 0 && prefix[length - 1] === 0xff) length--;
+  if (length === 0) return undefined;
+  const past = prefix.slice(0, length);
+  past[length - 1] = (past[length - 1] as number) + 1;
+  return past;
+}
+
+/**
+ * Calls `visit` with each step until it returns false, then closes the walk. Key and value are valid during the call.
+ * Throws `Miss`.
+ */
+export function eachStep(steps: ElementSteps, visit: (key: Bytes, value: Bytes) => boolean | void): void {
+  let missed = false;
+  let made = 0;
+  try {
+    for (; steps.next(); made++) if (visit(steps.key, steps.value) === false) return;
+  } catch (thrown) {
+    if (!(thrown instanceof Miss)) throw thrown;
+    missed = true;
+    throw new Miss(() => loadAhead(steps, thrown, made));
+  } finally {
+    if (!missed) steps.close();
+  }
+}
+
+/**
+ * Loads the block that a walk missed after `made` steps, goes as many steps further, and closes the walk: the handler
+ * starts again after each miss, and would otherwise do so for every block on disk. No turn of this is longer than the
+ * handler's was.
+ */
+export async function loadAhead(steps: ElementSteps, missed: Miss, made: number): Promise<void> {
+  try {
+    await missed.load();
+    for (let ahead = 0; ahead < made; ahead++) {
+      try {
+        if (!steps.next()) return;
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        await thrown.load();
+      }
+    }
+  } finally {
+    steps.close();
+  }
+}
+
+function isIn(range: DroppedRange, tag: number, key: Uint8Array): boolean {
+  return tag === range.tag && compareBytes(key, range.lower) >= 0 && compareBytes(key, range.upper) < 0;
+}
+
+/** The stored elements without those in dropped ranges. */
+class LeftSteps implements ElementSteps {
+  private readonly base: ElementSteps;
+  private readonly tag: number;
+  private readonly dropped: readonly DroppedRange[];
+
+  constructor(base: ElementSteps, tag: number, dropped: readonly DroppedRange[]) {
+    this.base = base;
+    this.tag = tag;
+    this.dropped = dropped;
+  }
+
+  get key(): Uint8Array {
+    return this.base.key;
+  }
+
+  get value(): Uint8Array {
+    return this.base.value;
+  }
+
+  next(): boolean {
+    const { base, tag, dropped } = this;
+    while (base.next()) if (!dropped.some((range) => isIn(range, tag, base.key))) return true;
+    return false;
+  }
+
+  close(): void {
+    this.base.close();
+  }
+}
+
+/** The stored elements with the staged changes merged in. */
+class MergedSteps implements ElementSteps {
+  private readonly base: ElementSteps;
+  private readonly staged: readonly StagedElement[];
+  private readonly sign: 1 | -1;
+  private at = 0;
+  /** The next stored element was stepped to but not shown. */
+  private ahead = false;
+  private ended = false;
+  key: Uint8Array = EMPTY;
+  value: Uint8Array = EMPTY;
+
+  constructor(base: ElementSteps, staged: readonly StagedElement[], reverse: boolean) {
+    this.base = base;
+    this.staged = staged;
+    this.sign = reverse ? -1 : 1;
+  }
+
+  next(): boolean {
+    const { base, staged } = this;
+    for (;;) {
+      if (!this.ahead && !this.ended) {
+        this.ahead = base.next();
+        this.ended = !this.ahead;
+      }
+      const change = staged[this.at];
+      const order = change === undefined ? 1 : this.ahead ? compareBytes(change.key, base.key) * this.sign : -1;
+      if (change === undefined || order > 0) {
+        if (!this.ahead) return false;
+        this.ahead = false;
+        this.key = base.key;
+        this.value = base.value;
+        return true;
+      }
+      this.at++;
+      if (order === 0) this.ahead = false;
+      if (change.value === undefined) continue;
+      this.key = change.key;
+      this.value = change.value;
+      return true;
+    }
+  }
+
+  close(): void {
+    this.base.close();
+  }
+}
+
+function compareElements(a: { tag: number; key: Uint8Array }, b: { tag: number; key: Uint8Array }): number {
+  return a.tag === b.tag ? compareBytes(a.key, b.key) : a.tag - b.tag;
+}
+
+function placeName(tag: number, key: Uint8Array): string {
+  return String.fromCharCode(tag) + latin1(key);
+}
+
+function isSame(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  // Positions and ids differ at their ends.
+  for (let i = a.length - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
+  return true;
+}

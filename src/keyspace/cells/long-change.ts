@@ -1,0 +1,198 @@
+/**
+ * Changes that take longer than a turn of the event loop may, on a node whose rows are its own.
+ *
+ * ```
+ * handler ── throws LongChange ─▶ its rows are held ─▶ slices write a new generation of cells (cells-ahead.ts)
+ * handler, run again ◀── `View.made` ─────────────────── done
+ *    └─▶ stages the head that names them ─▶ commit: one small batch ─▶ the rows are released
+ * ```
+ *
+ * While rows are held, whoever wants to change them waits (`View.lookUp` misses), EXEC and scripts included; readers
+ * see them as they were. Whatever changes rows without naming them (FLUSHALL, SWAPDB, the expiry sweep) does not
+ * wait: the handler, when it runs again, finds the rows changed, discards what was made and starts over.
+ *
+ * Invariants: all rows of one change are held at once, in the turn in which the handler looked at them, so nobody
+ * waits for one row while holding another; a run that finds other rows in their place (SWAPDB) releases its own
+ * before it waits. What was made is installed only if every row is as it was and nothing was flushed.
+ */
+
+import { copyOf, latin1 } from '../../util/bytes.ts';
+import type { CellsAhead } from './cells-ahead.ts';
+import type { CellElements } from './element-cells.ts';
+import type { Head } from '../rows/head.ts';
+import { Miss } from '../rows/miss.ts';
+import { databaseOfHead } from '../rows/row-key.ts';
+import type { Row } from '../rows/row.ts';
+
+/** Elements changed or copied in one turn; more are done in slices. About five milliseconds on a busy machine. */
+export const LONG_ELEMENTS = 1000;
+
+/** Up to one element in this many is changed in place; for more, all are written again. */
+const REWRITTEN_SHARE = 64;
+
+/** How many of `count` elements may be removed in one turn. `cells`: per element. */
+export function mostInPlace(count: number, cells = 1): number {
+  return Math.floor(Math.max(LONG_ELEMENTS, count / REWRITTEN_SHARE) / cells);
+}
+
+/** Cells that one slice writes: one to two milliseconds. */
+export const CELLS_PER_SLICE = 500;
+
+/** Work in slices: yields a promise to wait for, or `undefined` to let others run. */
+export type Slices<T> = Generator<Promise<void> | undefined, T>;
+
+/**
+ * Makes what a row is to become; the result is passed to the handler. The rows of the view are as the handler saw
+ * them.
+ */
+export type Make = (cells: CellsAhead) => Slices<unknown>;
+
+/** Thrown by a handler that has staged nothing: run the slices, then the handler again. Only if `view.mayTakeTurns`. */
+export class LongChange {
+  readonly row: Row;
+  readonly make: Make;
+
+  /** `row`: the one that gets new cells. */
+  constructor(row: Row, make: Make) {
+    this.row = row;
+    this.make = make;
+  }
+}
+
+/** What the slices have made. */
+export interface Made {
+  /** If nothing was begun in them, the row stays as it is. */
+  readonly cells: CellsAhead;
+  /** What `make` returned. */
+  readonly answer: unknown;
+}
+
+/** What a long change needs of its host. */
+export interface TurnHost {
+  /** Resolves when others have run and the store takes writes. */
+  rest(): Promise<void>;
+}
+
+/** What it needs of the keyspace. */
+interface HoldingKeyspace {
+  /** The changes that hold rows, by the text of the head's key. */
+  readonly held: Map<string, LongRun>;
+  /** Of a physical database. */
+  flushMark(database: number): number;
+  /** Begins new cells for a row, in a generation that no head names yet. */
+  cellsAhead(row: Row): CellsAhead;
+  endCellsAhead(cells: CellsAhead): void;
+}
+
+/** The rows that a view has looked up: rows[0, rowCount). */
+interface HeldView {
+  readonly rows: readonly Row[];
+  readonly rowCount: number;
+}
+
+/** A row as it was when the change began to hold it. */
+interface HeldRow {
+  readonly name: string;
+  readonly isLive: boolean;
+  readonly stamp: number;
+  readonly actor: number;
+}
+
+/** One long change under way. */
+export class LongRun {
+  /** Settles when the rows are released. */
+  readonly over: Promise<void>;
+  private readonly keyspace: HoldingKeyspace;
+  private readonly cells: CellsAhead;
+  private readonly slices: Slices<unknown>;
+  private readonly held: readonly HeldRow[];
+  private readonly flushMarks: ReadonlyMap<number, number>;
+  private answer: unknown = undefined;
+  private isDone = false;
+  private release: () => void = () => {};
+
+  /** Holds every row that the view has looked up, and takes over the view. Throws `EngineError`. */
+  constructor(keyspace: HoldingKeyspace, view: HeldView, { row, make }: LongChange) {
+    this.keyspace = keyspace;
+    this.over = new Promise((resolve) => {
+      this.release = resolve;
+    });
+    const rows = view.rows.slice(0, view.rowCount);
+    this.cells = keyspace.cellsAhead(row);
+    this.held = rows.map(heldRow);
+    const databases = rows.map(({ head }) => databaseOfHead(head));
+    this.flushMarks = new Map(databases.map((database) => [database, keyspace.flushMark(database)]));
+    for (const { name } of this.held) keyspace.held.set(name, this);
+    this.slices = make(this.cells);
+  }
+
+  /** Runs the slices, starting at once. */
+  async run(host: TurnHost): Promise<void> {
+    const { slices, cells } = this;
+    for (;;) {
+      const step = slices.next();
+      cells.write();
+      if (step.done === true) {
+        this.answer = step.value;
+        this.isDone = true;
+        return;
+      }
+      if (step.value !== undefined) await step.value;
+      else await host.rest();
+    }
+  }
+
+  /** What was made for this row of a view; undefined: nothing, or the rows have changed since. */
+  madeFor(view: HeldView, row: Row): Made | undefined {
+    const { cells, held, flushMarks, keyspace } = this;
+    if (!this.isDone || latin1(row.head, 0, row.headLength) !== latin1(cells.head)) return undefined;
+    for (const [database, mark] of flushMarks) if (keyspace.flushMark(database) !== mark) return undefined;
+    const now = new Map(view.rows.slice(0, view.rowCount).map((each) => [nameOf(each), each]));
+    const isSame = held.every(({ name, isLive, stamp, actor }) => {
+      const found = now.get(name);
+      return found?.live === isLive && found.before.stamp === stamp && found.before.actor === actor;
+    });
+    return isSame ? { cells, answer: this.answer } : undefined;
+  }
+
+  /** Releases the rows; may be called again. What was not installed becomes garbage and is never used. */
+  end(): void {
+    const { keyspace, held, cells } = this;
+    this.isDone = false;
+    this.slices.return(undefined);
+    for (const { name } of held) if (keyspace.held.get(name) === this) keyspace.held.delete(name);
+    keyspace.endCellsAhead(cells);
+    this.release();
+  }
+}
+
+function nameOf({ head, headLength }: { head: Uint8Array; headLength: number }): string {
+  return latin1(head, 0, headLength);
+}
+
+function heldRow(row: Row): HeldRow {
+  const before: Head = row.before;
+  return { name: nameOf(row), isLive: row.live, stamp: before.stamp, actor: before.actor };
+}
+
+/** Copies a collection that stands in cells. */
+export function* copyCells(base: CellElements, meta: Uint8Array, cells: CellsAhead): Slices<void> {
+  cells.begin();
+  cells.meta = copyOf(meta);
+  const steps = base.everyStep();
+  try {
+    for (let made = 0; ;) {
+      try {
+        if (!steps.next()) return;
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        yield thrown.load();
+        continue;
+      }
+      cells.add(steps.tag, steps.key, steps.value);
+      if (++made % CELLS_PER_SLICE === 0) yield undefined;
+    }
+  } finally {
+    steps.close();
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * The indexes by deadline, and the walk over what is due. They are derived from the heads by whoever writes these, and
+ * never sent to another node:
+ *
+ * ```
+ * rows      0x4000 u16 BE | u64 BE: the row's deadline, in ms | head key of the row              (value empty)
+ * hashes    0x4001 u16 BE "fields" | u64 BE: the time that the hash's meta names | its head key  (value empty)
+ * ```
+ *
+ * Invariant: each live row with a deadline has its entry, and so has each hash with deadlines of fields
+ * (field-deadlines.ts). There may be others, of rows that a flush mark has ended: the walk drops them when they are due.
+ */
+
+import { type Bytes, compareBytes, EMPTY } from '../../util/bytes.ts';
+import { isCorruption } from '../../engine/engine-error.ts';
+import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
+import { readMetaStamp } from '../cells/element-pack.ts';
+import { keyAfter } from '../cells/elements.ts';
+import { firstKeys } from './first-keys.ts';
+import { Head, headFlag, readHead, rowType } from './head.ts';
+import { databaseOfHead, EXPIRY_PREFIX, localKey, readStamp, slotOfHead, writeStamp } from './row-key.ts';
+
+/**
+ * For each index a time before which it has no entry, in ms. A sweep begins there: locks that are released before they expire leave
+ * tombstones, which would otherwise be passed ten times a second until they are compacted.
+ */
+export interface FirstDue {
+  rows: number;
+  fields: number;
+}
+
+/** Which rows a flush has ended. */
+export interface FlushMarks {
+  /** Whether a row with this version is under a mark. `database`: physical. */
+  isFlushed(database: number, slot: number, stamp: number, actor: number): boolean;
+}
+
+/** What a walk needs of the keyspace. */
+export interface DueState extends FlushMarks {
+  readonly firstDue: FirstDue;
+}
+
+export interface DeadlineIndex {
+  readonly prefix: Bytes;
+  readonly of: keyof FirstDue;
+  /** When the row with this head is due; 0: never. */
+  dueMs(head: Head): number;
+}
+
+export const rowDeadlines: DeadlineIndex = {
+  prefix: Uint8Array.of(EXPIRY_PREFIX >>> 8, EXPIRY_PREFIX & 0xff),
+  of: 'rows',
+  dueMs: (head) => head.expiresAtMs,
+};
+
+export const fieldDeadlines: DeadlineIndex = {
+  prefix: localKey('fields'),
+  of: 'fields',
+  dueMs(head) {
+    if (head.type !== rowType.HASH || head.bytes === undefined || (head.flags & headFlag.APART) !== 0) return 0;
+    return readMetaStamp(head.bytes, head.valueStart);
+  },
+};
+
+/** The entry of a row. */
+export function indexEntry(index: DeadlineIndex, dueMs: number, key: Bytes): Uint8Array {
+  const entry = new Uint8Array(entryLength(index, key.length));
+  writeEntry(entry, 0, index, dueMs, key, key.length);
+  return entry;
+}
+
+function entryLength({ prefix }: DeadlineIndex, keyLength: number): number {
+  return prefix.length + 8 + keyLength;
+}
+
+function writeEntry(
+  target: Uint8Array,
+  start: number,
+  { prefix }: DeadlineIndex,
+  dueMs: number,
+  key: Bytes,
+  keyLength: number,
+): void {
+  const at = start + prefix.length;
+  for (let i = 0; i < prefix.length; i++) target[start + i] = prefix[i] as number;
+  writeStamp(target, at, dueMs);
+  for (let i = 0; i < keyLength; i++) target[at + 8 + i] = key[i] as number;
+}
+
+/**
+ * Moves the entries of a row whose head was `before`, and is now `after`. Without `before`: adds them. The batch must be written
+ * within the turn.
+ */
+export function indexRow(
+  batch: Batch,
+  first: FirstDue,
+  key: Bytes,
+  keyLength: number,
+  before: Head | undefined,
+  after: Head,
+): void {
+  const old = before === undefined ? 0 : before.expiresAtMs;
+  const due = after.expiresAtMs;
+  if (old !== due) {
+    move(batch, rowDeadlines, old, due, key, keyLength);
+    if (due !== 0 && due < first.rows) first.rows = due;
+  }
+  const oldFields = before === undefined ? 0 : fieldDeadlines.dueMs(before);
+  const fields = fieldDeadlines.dueMs(after);
+  if (oldFields !== fields) {
+    move(batch, fieldDeadlines, oldFields, fields, key, keyLength);
+    if (fields !== 0 && fields < first.fields) first.fields = fields;
+  }
+}
+
+function move(batch: Batch, index: DeadlineIndex, old: number, now: number, key: Bytes, keyLength: number): void {
+  const length = entryLength(index, keyLength);
+  if (old !== 0) {
+    const offset = batch.reserveDelete(length);
+    writeEntry(batch.bytes, offset, index, old, key, keyLength);
+  }
+  if (now !== 0) {
+    const offset = batch.reservePut(length, 0);
+    writeEntry(batch.bytes, offset, index, now, key, keyLength);
+  }
+}
+
+/** What a walk is told of a row: go on; begin with it again, since a part of it is still due; or stop for now. */
+export type Ended = 'on' | 'again' | 'stop';
+
+/** Ends what is due of the row with this head key and head, in the turn of the call, or begins to. */
+export type DueEnding = (key: Uint8Array, head: Head) => Ended | Promise<Ended>;
+
+export class DueWalk {
+  private readonly store: Store;
+  private readonly state: DueState;
+  private readonly index: DeadlineIndex;
+  private readonly most: number;
+  private readonly batch: Batch;
+  private readonly found = new Found();
+  private readonly head = new Head();
+  /** The last entry that was dealt with; undefined: begin with the first. */
+  private after: Uint8Array | undefined = undefined;
+
+  /** `most`: entries looked at in one `sweep`. */
+  constructor(options: { store: Store; state: DueState; index: DeadlineIndex; most: number }) {
+    this.store = options.store;
+    this.state = options.state;
+    this.index = options.index;
+    this.most = options.most;
+    this.batch = options.store.newBatch();
+  }
+
+  /**
+   * Calls `end` for the next rows that are due, the earliest first. True: there may be more. Rows that a damaged table
+   * may hold are passed over until the walk has reached its end. `mayWrite` is asked in the turn of each write. Rejects
+   * with an `EngineError`.
+   */
+  async sweep(nowMs: number, mayWrite: () => boolean, end: DueEnding): Promise<boolean> {
+    const { store, index, most, found, head } = this;
+    const entries = await this.dueEntries(nowMs);
+    for (const entry of entries) {
+      const key = entry.subarray(index.prefix.length + 8);
+      if (await this.isReadable(key)) {
+        if (store.refusal !== undefined || !mayWrite()) return false;
+        const outcome = store.get(key, key.length, found);
+        if (outcome === lookup.MISS) return true;
+        // Dropped at once: by the next turn the row may be back with the same deadline, and so with the same entry.
+        const isDue = outcome === lookup.FOUND && this.isDue(entry, key);
+        const ended = isDue ? await end(key, head) : this.drop(entry);
+        if (ended !== 'on') return ended === 'again';
+      }
+      this.after = entry;
+    }
+    if (entries.length === most) return true;
+    this.after = undefined;
+    return false;
+  }
+
+  /** The next entries that are due. */
+  private async dueEntries(nowMs: number): Promise<Uint8Array[]> {
+    const { store, index, after, most } = this;
+    const upper = indexEntry(index, nowMs + 1, EMPTY);
+    // If the clock was set back, the walk may have been further.
+    if (after !== undefined && compareBytes(after, upper) < 0) {
+      return await firstKeys(store, { lower: keyAfter(after), upper }, most);
+    }
+    const first = this.state.firstDue;
+    const fromMs = first[index.of];
+    if (fromMs > nowMs) return [];
+    // What is written while the walk waits for the disk lowers it again.
+    first[index.of] = Infinity;
+    let leastMs = fromMs;
+    try {
+      const entries = await firstKeys(store, { lower: indexEntry(index, fromMs, EMPTY), upper }, most);
+      leastMs = entries[0] === undefined ? nowMs + 1 : readStamp(entries[0], index.prefix.length);
+      return entries;
+    } finally {
+      first[index.of] = Math.min(first[index.of], leastMs);
+    }
+  }
+
+  /** Loads a row into memory; false: a damaged table may hold it. */
+  private async isReadable(key: Uint8Array): Promise<boolean> {
+    const { store, found } = this;
+    try {
+      while (store.get(key, key.length, found) === lookup.MISS) await store.fetch(key);
+      return true;
+    } catch (error) {
+      if (isCorruption(error)) return false;
+      throw error;
+    }
+  }
+
+  /** Whether the row that was found still has the deadline of this entry. */
+  private isDue(entry: Uint8Array, key: Uint8Array): boolean {
+    const { found, head, index, state } = this;
+    readHead(head, found.bytes, found.start, found.end);
+    if (index.dueMs(head) !== readStamp(entry, index.prefix.length)) return false;
+    return !state.isFlushed(databaseOfHead(key), slotOfHead(key), head.stamp, head.actor);
+  }
+
+  private drop(entry: Uint8Array): Ended {
+    this.batch.clear();
+    this.batch.delete(entry);
+    this.store.write(this.batch);
+    return 'on';
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * The row that a view's last commit has changed, kept for its next command: clients often push to or pop from the
+ * same list in a row, and its head then need not be looked up and read again.
+ *
+ * Invariant: the kept row is as the store has it, as long as nothing else was written. Only rows with elements in
+ * cells and no deadline are kept: the heads of others hold more to read, or change with time.
+ */
+
+import type { Bytes } from '../../util/bytes.ts';
+import { CellElements } from '../cells/element-cells.ts';
+import type { Elements } from '../cells/elements.ts';
+import { type Head, headFlag, rowType, type RowType } from './head.ts';
+import { HEAD_OVERHEAD } from './row-key.ts';
+import type { Row } from './row.ts';
+
+/** Such a head holds only a count and a few meta bytes: 17 bytes for a list, at most. */
+const MAX_VALUE_BYTES = 32;
+
+export class KeptRow {
+  private row: Row | undefined = undefined;
+  /** Its elements; what the commit has written is still staged in them. */
+  private elements: Elements | undefined = undefined;
+  private type: RowType = rowType.DELETED;
+  private stamp = 0;
+  private actor = 0;
+  private modifiedStamp = 0;
+  private modifiedActor = 0;
+  private generation = 0;
+  private readonly value = new Uint8Array(MAX_VALUE_BYTES);
+  private valueLength = 0;
+  /** Sequence of the commit. */
+  sequence = 0;
+  private writeCount = -1;
+
+  /**
+   * Notes a commit that wrote only this row, with this head; the store is now at `writeCount`.
+   */
+  note(row: Row, head: Head, sequence: number, writeCount: number): void {
+    const { valueStart } = head;
+    const length = head.valueEnd - valueStart;
+    if ((head.flags & ~headFlag.MODIFIED) !== headFlag.CELLS || !row.live || length > MAX_VALUE_BYTES) return;
+    this.row = row;
+    // A collection that has just moved into cells does not have them in its base.
+    this.elements = row.elements?.base instanceof CellElements ? row.elements : undefined;
+    this.type = head.type;
+    this.stamp = head.stamp;
+    this.actor = head.actor;
+    this.modifiedStamp = head.modifiedStamp;
+    this.modifiedActor = head.modifiedActor;
+    this.generation = head.generation;
+    for (let i = 0; i < length; i++) this.value[i] = (head.bytes as Bytes)[valueStart + i] as number;
+    this.valueLength = length;
+    this.sequence = sequence;
+    this.writeCount = writeCount;
+  }
+
+  /**
+   * The kept row, as if just looked up, if its key is bytes[start, end) and nothing was written since. It is
+   * forgotten in any case. Requires: the row was reset after its commit, and still has its key.
+   */
+  take(writeCount: number, database: number, bytes: Uint8Array, start: number, end: number): Row | undefined {
+    const { row } = this;
+    if (row === undefined) return undefined;
+    this.row = undefined;
+    if (writeCount !== this.writeCount || !isHeadOf(row, database, bytes, start, end)) return undefined;
+    const { before } = row;
+    before.type = row.type = this.type;
+    before.flags = headFlag.CELLS;
+    before.stamp = this.stamp;
+    before.actor = this.actor;
+    before.modifiedStamp = this.modifiedStamp;
+    before.modifiedActor = this.modifiedActor;
+    before.generation = this.generation;
+    before.bytes = this.value;
+    before.valueEnd = this.valueLength;
+    row.counted = true;
+    row.live = true;
+    row.elements = this.elements;
+    this.elements?.clearStaged();
+    return row;
+  }
+}
+
+/**
+ * Whether the row's key is bytes[start, end), which must have no zero byte: those are escaped in a head key. The keys of an
+ * application mostly differ at their ends.
+ */
+export function isHeadOf(
+  { head, headLength }: Row,
+  database: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): boolean {
+  if (headLength !== end - start + HEAD_OVERHEAD || head[2] !== database) return false;
+  for (let i = end - 1, at = headLength - 2; i >= start; i--, at--) {
+    const byte = bytes[i] as number;
+    if (byte !== head[at] || byte === 0) return false;
+  }
+  return true;
+}

@@ -1,0 +1,337 @@
+/**
+ * What a node knows about its keyspace as a whole: the number of rows, flush marks, the map of databases. It is kept
+ * in memory and rebuilt from this node's local rows and the WALs.
+ *
+ * Local rows of this node:
+ *
+ * ```
+ * "flush"      256 × u64 BE: flush mark (stamp) of each physical database; rows at or below it do not exist
+ * "databases"  256 × u8: physical database of each logical one
+ * "counts"     see row-counts.ts
+ * "expiring"   see expiring-counts.ts
+ * "locks"      see locked-rows.ts
+ * "mark…"      flush marks of a slot: see slot-marks.ts
+ * "cells…"     cells that no head names any more: see cell-garbage.ts
+ * "fields…"    hashes whose fields have deadlines: see deadline-index.ts
+ * "dropped"    u16 BE each: slots whose rows have left this node with the batch that wrote this
+ * ```
+ */
+
+import { type Bytes, copyOf, EMPTY } from '../../util/bytes.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import { Found, lookup, type Batch, type Store, type StoreHooks } from '../../engine/store.ts';
+import { type FirstDue, rowDeadlines } from './deadline-index.ts';
+import { countExpiring } from './expiring-counts.ts';
+import { Head, headFlag, readHead, rowType } from './head.ts';
+import { LockedRows, LOCKS_KEY } from './locked-rows.ts';
+import { readNow } from './read-now.ts';
+import {
+  databaseOfHead,
+  EXPIRY_PREFIX,
+  headEnd,
+  LOCAL_PREFIX,
+  localKey,
+  readStamp,
+  slotOfHead,
+  writeStamp,
+} from './row-key.ts';
+import { RowCounts } from './row-counts.ts';
+import {
+  decodeMarkRecord,
+  encodeMarkRecord,
+  EVERY_DATABASE,
+  type RowsLeft,
+  SlotMarks,
+  slotMarkKey,
+  slotOfMarkKey,
+} from '../state/slot-marks.ts';
+
+export const FLUSH_KEY: Uint8Array = localKey('flush');
+export const DATABASES_KEY: Uint8Array = localKey('databases');
+const COUNTS_KEY = localKey('counts');
+const EXPIRING_KEY = localKey('expiring');
+
+/** A deleted row with any of these flags still says something. */
+const HELD_FLAGS = headFlag.LOCKED | headFlag.EXPIRES;
+export const DROPPED_KEY: Uint8Array = localKey('dropped');
+
+/**
+ * Hears of each row right after it was written, whoever wrote it. What follows the versions of many rows hangs here:
+ * the reports for client-side caching, and the hash trees that owners compare.
+ */
+export interface RowListener {
+  /** Whether it wants to hear: asked before each call. */
+  readonly isListening: boolean;
+  /**
+   * The row with the head key key[start, end) had the head `before`, and now has `after`; both are valid during the
+   * call. undefined: it had none, or one under a flush mark. Rows that end by a mark, or leave this node with their
+   * slot, are not told one by one. It must not read or write rows, nor run what may: the next listener gets the same memory.
+   */
+  wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void;
+  /** Rows of the slot have ended, or left, without being told one by one. */
+  upset?(slot: number): void;
+}
+
+/** What the keyspace learns while the store replays its WALs; pass `hooks` to the store before it opens. */
+export class KeyspaceState {
+  readonly counts = new RowCounts();
+  readonly locked = new LockedRows();
+  readonly flushMarks = new Float64Array(256);
+  /** Flush marks of slots, used in a cluster. */
+  readonly slotMarks = new SlotMarks();
+  /** Slots whose marks may not be in a table yet. */
+  readonly freshMarks = new Set<number>();
+  /**
+   * Databases of slots, as slot × 256 + database, whose mark arrived when newer rows were there: their collections
+   * may have cells from before the mark, so compaction must not act on it.
+   */
+  readonly lateMarks = new Set<number>();
+  readonly databases = Uint8Array.from({ length: 256 }, (_, i) => i);
+  readonly firstDue: FirstDue = { rows: 0, fields: 0 };
+  private readonly listeners: RowListener[] = [];
+  /**
+   * For each slot the stamp up to which its deleted rows are gone: all owners have them, and nothing older can come back
+   * (purge/purge.ts).
+   */
+  readonly floors = new Float64Array(SLOT_COUNT);
+  /**
+   * Whether every row is counted. What this node has written to the system database as an owner is not: the users and
+   * functions of a cluster that has shrunk to one node.
+   */
+  countsAll = true;
+  private readonly head = new Head();
+  /** Key of the head that was replayed last. */
+  private replayed: Uint8Array = EMPTY;
+  private readonly durableMarks = new Float64Array(256);
+  /** By database (EVERY_DATABASE too): for each slot the stamp of the mark that compaction may act on. */
+  private readonly durableSlots = new Map<number, Float64Array>();
+  private store: Store | undefined = undefined;
+
+  readonly hooks: StoreHooks = {
+    onReplay: (key, value) => this.replay(key, value),
+    onFreeze: (batch) => this.putCounts(batch),
+  };
+
+  /** From now on it hears of each row. */
+  listen(listener: RowListener): void {
+    this.listeners.push(listener);
+  }
+
+  /** Rows of the slot have changed in another way than by `wrote`. */
+  upset(slot: number): void {
+    for (const listener of this.listeners) listener.upset?.(slot);
+  }
+
+  /** Counts a row that was just written, and tells the listeners; arguments as for `RowListener.wrote`. */
+  wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
+    if ((after.flags & (headFlag.BORN | headFlag.DIED)) !== 0) {
+      const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
+      this.counts.note(key[start + 2] as number, slot, after.flags);
+    }
+    const oldDeadline = before === undefined ? 0 : before.expiresAtMs;
+    if (oldDeadline !== after.expiresAtMs) {
+      this.counts.expiring.note(key[start + 2] as number, oldDeadline, after.expiresAtMs);
+    }
+    this.locked.note(key, start, end, after);
+    const { listeners } = this;
+    for (let i = 0; i < listeners.length; i++) {
+      const listener = listeners[i] as RowListener;
+      if (listener.isListening) listener.wrote(key, start, end, before, after);
+    }
+  }
+
+  /** Whether a row is gone: deleted, and known to be so by all owners. What is left of it may be removed. */
+  isGone(slot: number, head: Head): boolean {
+    return (
+      head.type === rowType.DELETED && head.stamp <= (this.floors[slot] as number) && (head.flags & HELD_FLAGS) === 0
+    );
+  }
+
+  /** Whether a row would be gone if a transaction had not left its lock there. */
+  isLeftLocked(slot: number, head: Head): boolean {
+    return head.type === rowType.DELETED && head.stamp <= (this.floors[slot] as number) && head.lock !== undefined;
+  }
+
+  /** Whether a record of this version is under a flush mark. */
+  isFlushed(database: number, slot: number, stamp: number, actor: number): boolean {
+    return stamp <= (this.flushMarks[database] as number) || this.slotMarks.covers(slot, database, stamp, actor);
+  }
+
+  putCounts(batch: Batch): void {
+    batch.put(COUNTS_KEY, this.counts.encode());
+    batch.put(EXPIRING_KEY, this.counts.expiring.encode());
+    this.locked.put(batch);
+  }
+
+  /** Everything that is known, as the local rows from which the next start reads it. */
+  putAll(batch: Batch): void {
+    const flush = new Uint8Array(256 * 8);
+    for (let database = 0; database < 256; database++) {
+      writeStamp(flush, database * 8, this.flushMarks[database] as number);
+    }
+    batch.put(FLUSH_KEY, flush);
+    batch.put(DATABASES_KEY, this.databases.slice());
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const marks = this.slotMarks.list(slot);
+      if (marks.length > 0) batch.put(slotMarkKey(slot), encodeMarkRecord(marks, this.rowsLeft(slot)));
+    }
+    this.putCounts(batch);
+  }
+
+  /** Rows that may have cells from before the slot's mark. */
+  private rowsLeft(slot: number): RowsLeft[] {
+    return this.counts.databases.flatMap((database) => {
+      const count = this.counts.inSlot(database, slot);
+      return count > 0 && this.lateMarks.has(slot * 256 + database) ? [{ database, count }] : [];
+    });
+  }
+
+  /** Reads from the tables what no WAL held. `mayTrustCounts`: false if rows will be counted again (recount.ts). */
+  async load(store: Store, mayTrustCounts = true): Promise<void> {
+    this.store = store;
+    const flush = await readNow(store, FLUSH_KEY);
+    if (flush !== undefined) this.readFlushMarks(flush, false);
+    const databases = await readNow(store, DATABASES_KEY);
+    if (databases !== undefined) this.databases.set(databases);
+    await this.loadSlotMarks(store);
+    const locks = await readNow(store, LOCKS_KEY);
+    if (locks !== undefined) this.locked.load(locks);
+    if (!mayTrustCounts) {
+      this.counts.reset();
+      return;
+    }
+    const expiring = await readNow(store, EXPIRING_KEY);
+    this.counts.endReplay(await readNow(store, COUNTS_KEY), expiring);
+    if (expiring === undefined) await countExpiring(store, this);
+  }
+
+  private async loadSlotMarks(store: Store): Promise<void> {
+    const cursor = store.cursor({ lower: slotMarkKey(0), upper: slotMarkKey(SLOT_COUNT) });
+    try {
+      for (;;) {
+        const step = cursor.next();
+        if (step === lookup.ABSENT) return;
+        if (step === lookup.MISS) {
+          await cursor.load();
+          continue;
+        }
+        const slot = slotOfMarkKey(cursor.key) as number;
+        const { marks, left } = decodeMarkRecord(cursor.value);
+        this.slotMarks.raise(slot, marks);
+        for (const { database, count } of left) if (count > 0) this.lateMarks.add(slot * 256 + database);
+        this.freshMarks.add(slot);
+      }
+    } finally {
+      cursor.close();
+    }
+  }
+
+  private isLate(slot: number, database: number): boolean {
+    if (this.lateMarks.size === 0) return false;
+    if (database !== EVERY_DATABASE) return this.lateMarks.has(slot * 256 + database);
+    for (let each = 0; each < EVERY_DATABASE; each++) if (this.lateMarks.has(slot * 256 + each)) return true;
+    return false;
+  }
+
+  /**
+   * By database (EVERY_DATABASE: all): for each slot the stamp up to which rows were flushed; see
+   * `durableFlushMarks`.
+   */
+  durableSlotMarks(): Map<number, Float64Array> {
+    const { durableSlots, store } = this;
+    for (const slot of this.freshMarks) {
+      if (store === undefined || !isInTable(store, slotMarkKey(slot))) continue;
+      this.freshMarks.delete(slot);
+      for (const { database, mark } of this.slotMarks.list(slot)) {
+        if (this.isLate(slot, database)) continue;
+        let stamps = durableSlots.get(database);
+        if (stamps === undefined) durableSlots.set(database, (stamps = new Float64Array(SLOT_COUNT)));
+        stamps[slot] = mark.stamp;
+      }
+    }
+    return new Map([...durableSlots].map(([database, stamps]) => [database, stamps.slice()]));
+  }
+
+  /**
+   * A copy of the flush marks that compaction may act on: those in tables. A mark still in a memtable could be lost
+   * in a power cut, and what compaction had dropped because of it would be lost without it.
+   */
+  durableFlushMarks(): Float64Array {
+    if (this.store !== undefined && isInTable(this.store, FLUSH_KEY)) this.durableMarks.set(this.flushMarks);
+    return this.durableMarks.slice();
+  }
+
+  private replay(key: Uint8Array, value: Uint8Array | undefined): void {
+    const prefix = slotOfHead(key);
+    if (prefix === EXPIRY_PREFIX) this.replayDeadline(key, value !== undefined);
+    if (value === undefined) return;
+    if (prefix < EXPIRY_PREFIX) {
+      if (headEnd(key) !== key.length) return;
+      readHead(this.head, value, 0, value.length);
+      this.counts.note(databaseOfHead(key), prefix, this.head.flags);
+      this.locked.note(key, 0, key.length, this.head);
+      this.replayed = copyOf(key);
+    } else if (prefix === LOCAL_PREFIX) {
+      if (sameKey(key, COUNTS_KEY)) this.counts.replayCounts(value);
+      if (sameKey(key, EXPIRING_KEY)) {
+        this.counts.expiring.reset();
+        this.counts.expiring.addWritten(value);
+      }
+      if (sameKey(key, FLUSH_KEY)) this.readFlushMarks(value, true);
+      if (sameKey(key, DROPPED_KEY)) this.replayDropped(value);
+      const slot = slotOfMarkKey(key);
+      if (slot !== undefined) this.replayMark(slot, value);
+    }
+  }
+
+  /**
+   * An entry of the deadline index was written or deleted. Behind the row's head it says what became of the deadline,
+   * unless the row is new and the entry an old one; elsewhere it is an entry without a row that was dropped.
+   */
+  private replayDeadline(entry: Uint8Array, isPut: boolean): void {
+    const at = rowDeadlines.prefix.length;
+    const key = entry.subarray(at + 8);
+    if (!sameKey(key, this.replayed) || (!isPut && (this.head.flags & headFlag.BORN) !== 0)) return;
+    const deadlineMs = readStamp(entry, at);
+    this.counts.expiring.note(databaseOfHead(key), isPut ? 0 : deadlineMs, isPut ? deadlineMs : 0);
+  }
+
+  private replayMark(slot: number, value: Uint8Array): void {
+    for (const { database, count } of decodeMarkRecord(value).left) this.counts.set(database, slot, count);
+  }
+
+  private replayDropped(value: Uint8Array): void {
+    for (let at = 0; at + 1 < value.length; at += 2) {
+      this.counts.clearSlot(((value[at] as number) << 8) | (value[at + 1] as number));
+    }
+  }
+
+  /** `replayed`: the record was met in a WAL, so what it flushes is flushed now, with the newest stamp. */
+  private readFlushMarks(bytes: Uint8Array, replayed: boolean): void {
+    let newest = 0;
+    for (let database = 0; database < 256; database++) newest = Math.max(newest, readStamp(bytes, database * 8));
+    for (let database = 0; database < 256; database++) {
+      const mark = readStamp(bytes, database * 8);
+      if (replayed && mark === newest) this.counts.clear(database);
+      this.flushMarks[database] = mark;
+    }
+  }
+}
+
+/** Whether the newest record of `key` is in a table, as far as is known without reading the disk. */
+function isInTable(store: Store, key: Uint8Array): boolean {
+  const found = new Found();
+  try {
+    const outcome = store.get(key, key.length, found);
+    // What is missed is in a table; what is found there has sequence 0.
+    return outcome === lookup.MISS || (outcome === lookup.FOUND && found.sequence === 0);
+  } catch (error) {
+    if (error instanceof EngineError) return false;
+    throw error;
+  }
+}
+
+function sameKey(a: Uint8Array, b: Uint8Array): boolean {
+  return Buffer.compare(a, b) === 0;
+}

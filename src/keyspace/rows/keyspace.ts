@@ -1,0 +1,316 @@
+/**
+ * The keyspace of one node: rows in a store, their counts, the flush marks, the map of databases and the expiry
+ * index. While the node has the only copy of its data, a commit is one local batch. What it knows besides its rows is
+ * in keyspace-state.ts.
+ *
+ * Invariants: the counts equal the number of heads that are neither deleted nor under a flush mark; every such head
+ * with a deadline has its entry in the expiry index.
+ */
+
+import type { Batch, Store } from '../../engine/store.ts';
+import { CellGarbage } from '../cells/cell-garbage.ts';
+import { CellMemory } from '../cells/cell-memory.ts';
+import { CellsAhead } from '../cells/cells-ahead.ts';
+import { CellElements } from '../cells/element-cells.ts';
+import { collectionHeadLength, packCollection, writeCollectionHead } from '../cells/element-pack.ts';
+import type { Elements } from '../cells/elements.ts';
+import { ExpectedRows } from './expected-rows.ts';
+import { Head, headFlag, MAX_INLINE_BYTES } from './head.ts';
+import type { Hlc } from '../versions/hlc.ts';
+import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from './keyspace-state.ts';
+import type { LongRun } from '../cells/long-change.ts';
+import type { CountedRows } from './row-counts.ts';
+import { databaseOfHead, headKey, localKey, writeStamp } from './row-key.ts';
+import type { Version } from '../versions/version.ts';
+import { LocalExpiry } from './local-expiry.ts';
+import type { PausedView } from './paused-view.ts';
+import { RowWriter } from './row-writer.ts';
+import { View } from './view.ts';
+import type { Row } from './row.ts';
+
+/** Physical databases are one byte; number 255 is for Kvorum's own rows. */
+export const DATABASE_LIMIT = 255;
+
+export class Keyspace {
+  readonly store: Store;
+  private readonly state: KeyspaceState;
+  private readonly hlc: Hlc;
+  private readonly actor: number;
+  private readonly batch: Batch;
+  /** Rows that are about to be looked up. */
+  readonly expected: ExpectedRows;
+  private readonly garbage: CellGarbage;
+  private readonly expiry: LocalExpiry;
+  private readonly writer: RowWriter;
+  /** Where the elements of a small collection are packed. */
+  private readonly inline = new Uint8Array(MAX_INLINE_BYTES);
+  /** Rows that the sweeper, or a write, found expired. */
+  expiredRows = 0;
+  /** Time spent looking for expired rows, for INFO. */
+  sweptUs = 0;
+  /** Fields past their deadline that were removed since the start. */
+  expiredFields = 0;
+  /** Called for each row that the sweeper has ended, with its physical key. */
+  onExpired: ((head: Uint8Array) => void) | undefined = undefined;
+  /** Called for each hash of which fields were swept; `isGone`: none was left. */
+  onExpiredFields: ((head: Uint8Array, isGone: boolean) => void) | undefined = undefined;
+  /** Changes since the start: rdb_changes_since_last_save in INFO. */
+  changes = 0;
+  /** What is remembered of collections in cells. */
+  readonly cells = new CellMemory();
+  /** Rows held by a change that takes several turns, by the latin1 text of their head keys. */
+  readonly held = new Map<string, LongRun>();
+  /** Set while a script waits for its next slice. */
+  paused: PausedView | undefined = undefined;
+
+  constructor(options: { store: Store; state: KeyspaceState; hlc: Hlc; actor: number }) {
+    this.store = options.store;
+    this.expected = new ExpectedRows(options.store);
+    this.state = options.state;
+    this.hlc = options.hlc;
+    this.actor = options.actor;
+    this.batch = options.store.newBatch();
+    this.writer = new RowWriter(this.batch, options.state.firstDue);
+    this.garbage = new CellGarbage(options.store);
+    this.expiry = new LocalExpiry(this, options.state);
+  }
+
+  newView(): View {
+    return new View(this, this.store);
+  }
+
+  physicalDatabase(logical: number): number {
+    return this.state.databases[logical] as number;
+  }
+
+  /** The logical database that maps to this physical one. */
+  logicalDatabase(physical: number): number {
+    return this.state.databases.indexOf(physical);
+  }
+
+  flushMark(physical: number): number {
+    return this.state.flushMarks[physical] as number;
+  }
+
+  /** Whether a record of this version is under a flush mark. */
+  isFlushed(physical: number, slot: number, stamp: number, actor: number): boolean {
+    return this.state.isFlushed(physical, slot, stamp, actor);
+  }
+
+  /** Number of rows in a physical database, including expired ones that were not met yet. */
+  size(physical: number): number {
+    return this.state.counts.total(physical);
+  }
+
+  /** Number of rows in a physical database that have a deadline, and the mean time that they have left. */
+  expiring(physical: number, nowMs: number): { readonly expires: number; readonly meanTtlMs: number } {
+    const { counts } = this.state;
+    const expires = Math.min(counts.expiring.total(physical), counts.total(physical));
+    return { expires, meanTtlMs: expires === 0 ? 0 : counts.expiring.meanTtlMs(physical, nowMs) };
+  }
+
+  /** Number of rows in a slot of a logical database. */
+  sizeOfSlot(logical: number, slot: number): number {
+    return this.state.counts.inSlot(this.physicalDatabase(logical), slot);
+  }
+
+  /** Loads the head of a key into memory. */
+  async prefetch(database: number, key: Uint8Array): Promise<void> {
+    await this.store.fetch(headKey(this.physicalDatabase(database), key));
+  }
+
+  /** The first slot in [from, end) in which a physical database has rows; `end` if there is none. */
+  nextSlotWithRows(physical: number, from: number, end: number): number {
+    return this.state.counts.nextSlot(physical, from, end);
+  }
+
+  get counts(): CountedRows {
+    return this.state.counts;
+  }
+
+  /** A copy of the map of databases. */
+  copyDatabases(): Uint8Array {
+    return this.state.databases.slice();
+  }
+
+  /**
+   * Writes what the view staged, all or nothing, and returns the sequence to await (0: nothing was staged). The state
+   * in memory changes after the write: `write` may freeze the memtable first, and the counts at the end of the frozen
+   * one must not include this batch.
+   */
+  commit(view: View): number {
+    const batch = this.batch;
+    batch.clear();
+    const flushStamp = view.flushes.size > 0 ? this.putFlush(batch, view.flushes) : 0;
+    if (view.databases !== undefined) batch.put(DATABASES_KEY, view.databases);
+    const { rows, rowCount } = view;
+    let stamp = 0;
+    // A batch that only removes frees space, and is taken even on a full disk.
+    let frees = view.databases === undefined;
+    for (let i = 0; i < rowCount; i++) {
+      const row = rows[i] as Row;
+      if (!row.dirty) continue;
+      if (row.live) frees = false;
+      if (stamp === 0) stamp = this.hlc.next(view.nowMs);
+      this.putRow(row, stamp, view.showsBytes);
+    }
+    if (batch.count === 0) return 0;
+    const sequence = this.store.write(batch, frees);
+    if (flushStamp !== 0) this.flushed(view.flushes, flushStamp);
+    if (view.databases !== undefined) this.state.databases.set(view.databases);
+    view.keep(this.writer.after, sequence);
+    for (let i = 0; i < rowCount; i++) this.wrote(rows[i] as Row, view);
+    return sequence;
+  }
+
+  /**
+   * Ends some rows past their deadline. True: there may be more. Waits for the disk where needed. `mayWrite`: whether
+   * the rows still belong to this node alone once they have been read. Rejects with an `EngineError`.
+   */
+  sweepExpired(nowMs: number, mayWrite = (): boolean => true): Promise<boolean> {
+    return this.expiry.sweepRows(nowMs, mayWrite);
+  }
+
+  /** As `sweepExpired`, for fields of hashes. */
+  sweepFields(nowMs: number, mayWrite = (): boolean => true): Promise<boolean> {
+    return this.expiry.sweepFields(nowMs, mayWrite);
+  }
+
+  /** Ends the row with this head key and head, which is past its deadline. Throws `EngineError`. */
+  expire(key: Uint8Array, before: Head): void {
+    const { writer, batch } = this;
+    batch.clear();
+    const after = writer.begin(key, key.length, before, true);
+    after.stamp = this.hlc.next();
+    after.actor = this.actor;
+    // Expiry is not a change by a user: the modification version stays, so WATCH does not see it, as in Redis.
+    after.modifiedStamp = before.modifiedStamp;
+    after.modifiedActor = before.modifiedActor;
+    writer.end();
+    this.store.write(batch);
+    this.state.wrote(key, 0, key.length, before, after);
+    this.expiredRows++;
+    this.onExpired?.(key);
+  }
+
+  /** Deletes some cells that no head refers to. True: there may be more. Throws `EngineError`. */
+  collectGarbage(): Promise<boolean> {
+    return this.garbage.collect();
+  }
+
+  /**
+   * A new generation of cells for a row, to be written before the head that names it. `version`: as in `CellsAhead`.
+   * Throws `EngineError`.
+   */
+  cellsAhead({ head, headLength }: Pick<Row, 'head' | 'headLength'>, version?: Version): CellsAhead {
+    const { store, actor, garbage } = this;
+    const parts = { store, head: head.slice(0, headLength), generation: this.hlc.next(), actor };
+    const cells = new CellsAhead(version === undefined ? parts : { ...parts, version });
+    garbage.spare(cells.generation);
+    return cells;
+  }
+
+  /** A head refers to them by now, or never will. */
+  endCellsAhead({ generation }: CellsAhead): void {
+    this.garbage.spareNoLonger(generation);
+  }
+
+  private putRow(row: Row, stamp: number, showsBytes: boolean): void {
+    const { writer, actor } = this;
+    const { before, live, elements, value } = row;
+    if (!live && !row.counted) return;
+    const after = writer.begin(row.head, row.headLength, before, row.counted);
+    after.stamp = stamp;
+    after.actor = actor;
+    describe(after, row);
+    if (live) {
+      if (elements !== undefined && row.replaced) this.putElements(elements, stamp);
+      else if (value !== undefined) writer.putString(value);
+      else writer.keepValue();
+      if (row.isWrittenAhead) writer.adoptCells();
+    }
+    // A head in front of cells has no bytes that a reply could show.
+    const isInCells = (after.flags & before.flags & headFlag.CELLS) !== 0;
+    writer.end(isInCells || !showsBytes, row.emptied);
+  }
+
+  /** Adds the changed elements, or all of them when the collection moves out of its head. */
+  private putElements(elements: Elements, stamp: number): void {
+    const { writer, inline } = this;
+    const { base, count, meta } = elements;
+    if (base instanceof CellElements) writer.putCells(base.generation, elements);
+    else {
+      if (elements.staged.length <= MAX_INLINE_BYTES) {
+        const length = elements.writePacked(inline);
+        if (length <= MAX_INLINE_BYTES) {
+          writer.putInHead(inline, length);
+          return;
+        }
+      }
+      writer.putCells(stamp, { staged: elements.whole() });
+    }
+    // With elements in cells, meta bytes are limited only by the batch.
+    if (collectionHeadLength(count, meta) > inline.length) writer.putInHead(packCollection(count, meta, []));
+    else writer.putInHead(inline, writeCollectionHead(inline, count, meta));
+  }
+
+  private wrote(row: Row, { flushes }: View): void {
+    if (!row.dirty) return;
+    this.changes++;
+    const { head, headLength, before } = row;
+    if ((before.flags & headFlag.CELLS) !== 0 && row.replaced) this.remember(row);
+    if (row.expired) this.expiredRows++;
+    // It came and went in the same view.
+    if (!row.live && !row.counted) return;
+    const isFlushed = row.flushed || (flushes.size > 0 && flushes.has(databaseOfHead(head)));
+    // The last head that was written: all rows of a commit have the same version.
+    const { after } = this.writer;
+    describe(after, row);
+    after.flags = row.live === row.counted ? 0 : row.live ? headFlag.BORN : headFlag.DIED;
+    this.state.wrote(head, 0, headLength, isFlushed ? undefined : before, after);
+  }
+
+  /** Tells the cell memory what became of a row that was in cells. */
+  private remember({ head, headLength, before, elements }: Row): void {
+    const { generation } = before;
+    if (elements?.base instanceof CellElements && elements.base.generation === generation) {
+      this.cells.committed(head, headLength, generation, elements);
+    } else this.cells.forget(head, headLength, generation);
+  }
+
+  /** Adds the marks that end every row of these databases; returns their stamp. */
+  private putFlush(batch: Batch, databases: ReadonlySet<number>): number {
+    const stamp = this.hlc.next();
+    const { counts, flushMarks } = this.state;
+    const marks = new Uint8Array(256 * 8);
+    let left = 0;
+    for (let database = 0; database < 256; database++) {
+      const flushed = databases.has(database);
+      if (!flushed) left += counts.total(database);
+      writeStamp(marks, database * 8, flushed ? stamp : (flushMarks[database] as number));
+    }
+    // With no rows left anywhere the space is freed at once; else compaction drops the rows under the mark. A long
+    // change in another database may be making its first row: no count has its cells yet.
+    if (left === 0 && this.state.countsAll && this.held.size === 0)
+      batch.deleteRange(Uint8Array.of(0, 0), localKey(''));
+    batch.put(FLUSH_KEY, marks);
+    return stamp;
+  }
+
+  private flushed(databases: ReadonlySet<number>, stamp: number): void {
+    for (const database of databases) {
+      this.changes += this.state.counts.total(database);
+      this.state.counts.clear(database);
+      this.state.flushMarks[database] = stamp;
+    }
+  }
+}
+
+/** Sets what a view has made of a row, apart from its value. Requires: `after` has its version. */
+function describe(after: Head, row: Row): void {
+  const { before, isSeen } = row;
+  after.type = row.type;
+  after.expiresAtMs = row.expiresAtMs;
+  after.modifiedStamp = isSeen ? after.stamp : before.modifiedStamp;
+  after.modifiedActor = isSeen ? after.actor : before.modifiedActor;
+}

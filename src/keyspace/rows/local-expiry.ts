@@ -1,0 +1,97 @@
+/**
+ * Expiry on a node that has the only copy of its data: what is due ends with a write of its own. In a cluster it is a
+ * change (owner/cluster-expiry.ts).
+ */
+
+import { latin1 } from '../../util/bytes.ts';
+import { DueWalk, type Ended, fieldDeadlines, type DueState, rowDeadlines } from './deadline-index.ts';
+import { earliestDeadline, removeDueFields, tidyDeadlines } from './field-deadlines.ts';
+import type { Store } from '../../engine/store.ts';
+import { type Head, rowType } from './head.ts';
+import { Miss } from './miss.ts';
+import { databaseOfHead, keyOfHead } from './row-key.ts';
+import type { View } from './view.ts';
+
+/** Rows ended in one turn: about a millisecond. */
+export const SWEPT_ROWS = 200;
+
+/** Fields removed in one turn: about half a millisecond. */
+const SWEPT_FIELDS = 200;
+
+/** A hash whose blocks cannot be kept in memory long enough is left to a later sweep. */
+const MAX_ROUNDS = 100;
+
+/** What it needs of the keyspace. */
+interface ExpiringKeyspace {
+  readonly store: Store;
+  /** By head key: rows that a long change holds. */
+  readonly held: ReadonlyMap<string, unknown>;
+  expiredFields: number;
+  readonly onExpiredFields: ((head: Uint8Array, isGone: boolean) => void) | undefined;
+  newView(): View;
+  logicalDatabase(physical: number): number;
+  commit(view: View): number;
+  /** Ends the row with this head key and head. Throws `EngineError`. */
+  expire(key: Uint8Array, before: Head): void;
+}
+
+export class LocalExpiry {
+  private readonly keyspace: ExpiringKeyspace;
+  private readonly view: View;
+  private readonly rows: DueWalk;
+  private readonly hashes: DueWalk;
+
+  constructor(keyspace: ExpiringKeyspace, state: DueState) {
+    const { store } = keyspace;
+    this.keyspace = keyspace;
+    this.view = keyspace.newView();
+    this.rows = new DueWalk({ store, state, index: rowDeadlines, most: SWEPT_ROWS });
+    this.hashes = new DueWalk({ store, state, index: fieldDeadlines, most: 1 });
+  }
+
+  /** See `DueWalk.sweep`. */
+  sweepRows(nowMs: number, mayWrite: () => boolean): Promise<boolean> {
+    return this.rows.sweep(nowMs, mayWrite, (key, head) => {
+      this.keyspace.expire(key, head);
+      return 'on';
+    });
+  }
+
+  /** As `sweepRows`, for the fields of one hash. */
+  sweepFields(nowMs: number, mayWrite: () => boolean): Promise<boolean> {
+    return this.hashes.sweep(nowMs, mayWrite, (key) => this.endFields(key, nowMs, mayWrite));
+  }
+
+  private async endFields(key: Uint8Array, nowMs: number, mayWrite: () => boolean): Promise<Ended> {
+    const { held, store } = this.keyspace;
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      // A long change holds it: the sweep would wait until that is done.
+      if (held.has(latin1(key))) return 'on';
+      if (store.refusal !== undefined || !mayWrite()) return 'stop';
+      try {
+        return this.removeFields(key, nowMs) ? 'again' : 'on';
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        await thrown.load();
+      }
+    }
+    return 'on';
+  }
+
+  /** True: more fields are due. Throws `Miss`. */
+  private removeFields(key: Uint8Array, nowMs: number): boolean {
+    const { keyspace, view } = this;
+    view.begin(0, nowMs);
+    const row = view.row(keyOfHead(key), keyspace.logicalDatabase(databaseOfHead(key)));
+    if (!row.live || row.type !== rowType.HASH) return false;
+    const elements = view.elements(row);
+    const removed = removeDueFields(elements, nowMs, SWEPT_FIELDS);
+    tidyDeadlines(elements);
+    const dueMs = earliestDeadline(elements.meta);
+    view.removeIfEmpty(row);
+    keyspace.commit(view);
+    keyspace.expiredFields += removed;
+    if (removed > 0) keyspace.onExpiredFields?.(key, !row.live);
+    return dueMs !== 0 && dueMs <= nowMs;
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * The number of live rows of each physical database and slot, exact across restarts without reading old values.
+ *
+ * The counts are the last record of every memtable (`encode`); each later head in the WAL carries BORN or DIED. So
+ * after a restart they are the newest counts written, plus what the replayed heads say (`replay…`, then `settle`).
+ * Format, repeated: `u8 database | u16 BE slot | u32 BE live rows`, without zero counts.
+ */
+
+import { assert } from '../../util/assert.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { ExpiringCounts } from './expiring-counts.ts';
+import { headFlag } from './head.ts';
+import { SYSTEM_DATABASE } from './row-key.ts';
+
+const ENTRY_LENGTH = 7;
+
+/** A row by its index among the rows of a slot. */
+export interface RowPlace {
+  readonly slot: number;
+  readonly row: number;
+}
+
+/** The live rows of physical databases, including expired ones that were not met yet. */
+export interface CountedRows {
+  total(database: number): number;
+  inSlot(database: number, slot: number): number;
+  /** Where the row with this index is, counting slot by slot; the first place if there are fewer rows. */
+  slotOfRow(database: number, row: number): RowPlace;
+}
+
+/** The rows of one database, counted by slot. */
+export class SlotCounts implements CountedRows {
+  private readonly slots: Uint32Array;
+
+  constructor(slots: Uint32Array) {
+    this.slots = slots;
+  }
+
+  total(): number {
+    return this.slots.reduce((sum, count) => sum + count, 0);
+  }
+
+  inSlot(_database: number, slot: number): number {
+    return this.slots[slot] ?? 0;
+  }
+
+  slotOfRow(_database: number, row: number): RowPlace {
+    return rowPlaceIn(this.slots, row);
+  }
+}
+
+function rowPlaceIn(slots: ArrayLike<number>, row: number): RowPlace {
+  let left = row;
+  for (let slot = 0; slot < slots.length; slot++) {
+    const count = slots[slot] as number;
+    if (left < count) return { slot, row: left };
+    left -= count;
+  }
+  return { slot: 0, row: 0 };
+}
+
+export class RowCounts implements CountedRows {
+  private readonly totals = new Float64Array(256);
+  private readonly bySlot: (Int32Array | undefined)[] = Array.from({ length: 256 });
+  /** Replay: whether written counts were met, and which databases were flushed before that. */
+  private baseKnown = false;
+  private readonly flushedInReplay = new Set<number>();
+  /** Replay: (database, slot) pairs, and whole slots, whose count was set before any written counts were met. */
+  private readonly setInReplay = new Set<number>();
+  private readonly clearedInReplay = new Set<number>();
+  /** Those of the rows that have a deadline. */
+  readonly expiring = new ExpiringCounts();
+
+  add(database: number, slot: number, change: number): void {
+    const slots = (this.bySlot[database] ??= new Int32Array(SLOT_COUNT));
+    slots[slot] = (slots[slot] as number) + change;
+    this.totals[database] = (this.totals[database] as number) + change;
+  }
+
+  clear(database: number): void {
+    this.totals[database] = 0;
+    this.bySlot[database] = undefined;
+    this.expiring.keepPart(database, 0);
+    this.flushedInReplay.add(database);
+  }
+
+  /** A flush of the slot has left this many rows. */
+  set(database: number, slot: number, count: number): void {
+    this.shrink(database, slot, count - this.inSlot(database, slot));
+    if (!this.baseKnown) this.setInReplay.add(placeOf(database, slot));
+  }
+
+  /** The slot has left this node. */
+  clearSlot(slot: number): void {
+    for (let database = 0; database < 256; database++) {
+      const count = this.inSlot(database, slot);
+      if (count !== 0) this.shrink(database, slot, -count);
+    }
+    if (!this.baseKnown) this.clearedInReplay.add(slot);
+  }
+
+  /** Rows of a slot have ended, or left, without being looked at. */
+  private shrink(database: number, slot: number, change: number): void {
+    const before = this.total(database);
+    this.add(database, slot, change);
+    if (before > 0) this.expiring.keepPart(database, this.total(database) / before);
+  }
+
+  total(database: number): number {
+    return this.totals[database] as number;
+  }
+
+  inSlot(database: number, slot: number): number {
+    return this.bySlot[database]?.[slot] ?? 0;
+  }
+
+  /** The databases of clients that may have rows. */
+  get databases(): readonly number[] {
+    return this.bySlot.flatMap((slots, database) =>
+      slots === undefined || database === SYSTEM_DATABASE ? [] : [database],
+    );
+  }
+
+  /** Rows of the slot in all databases. */
+  ofSlot(slot: number): number {
+    let count = 0;
+    for (const slots of this.bySlot) count += slots?.[slot] ?? 0;
+    return count;
+  }
+
+  /** The first slot in [from, end) with rows; `end` if there is none. */
+  nextSlot(database: number, from: number, end: number): number {
+    const slots = this.bySlot[database];
+    if (slots === undefined) return end;
+    for (let slot = from; slot < end; slot++) if (slots[slot] !== 0) return slot;
+    return end;
+  }
+
+  slotOfRow(database: number, row: number): RowPlace {
+    return rowPlaceIn(this.bySlot[database] ?? [], row);
+  }
+
+  /** A head with these flags was written, now or in a WAL that is replayed. */
+  note(database: number, slot: number, flags: number): void {
+    if ((flags & headFlag.BORN) !== 0) this.add(database, slot, 1);
+    if ((flags & headFlag.DIED) !== 0) this.add(database, slot, -1);
+  }
+
+  /** Written counts met in a WAL: they include everything before them. */
+  replayCounts(bytes: Uint8Array): void {
+    this.totals.fill(0);
+    this.bySlot.fill(undefined);
+    this.flushedInReplay.clear();
+    this.setInReplay.clear();
+    this.clearedInReplay.clear();
+    this.baseKnown = true;
+    this.addWritten(bytes);
+  }
+
+  /** No rows at all, before they are counted. */
+  reset(): void {
+    this.totals.fill(0);
+    this.bySlot.fill(undefined);
+    this.baseKnown = true;
+    this.expiring.reset();
+  }
+
+  /**
+   * Ends the replay. `written`: the newest counts in the tables, and those of rows with deadlines, used if the WALs had
+   * none.
+   */
+  endReplay(written: Uint8Array | undefined, expiring?: Uint8Array): void {
+    if (!this.baseKnown && written !== undefined) {
+      const parts = this.addWritten(written);
+      if (expiring !== undefined) this.expiring.addWritten(expiring, (database) => parts.get(database) ?? 0);
+    }
+    this.baseKnown = true;
+    this.setInReplay.clear();
+    this.clearedInReplay.clear();
+    // A row of the system database may have been written by an owner, which does not count it, and deleted since.
+    for (let database = 0; database < SYSTEM_DATABASE; database++) {
+      assert((this.totals[database] as number) >= 0, 'a database has no fewer than zero rows');
+    }
+  }
+
+  encode(): Uint8Array {
+    let entries = 0;
+    this.forEach(() => entries++);
+    const bytes = new Uint8Array(entries * ENTRY_LENGTH);
+    let at = 0;
+    this.forEach((database, slot, count) => {
+      bytes[at] = database;
+      bytes[at + 1] = slot >>> 8;
+      bytes[at + 2] = slot & 0xff;
+      writeU32(bytes, at + 3, count);
+      at += ENTRY_LENGTH;
+    });
+    return bytes;
+  }
+
+  /** Returns the part of each database's written rows that was still there when the replay began. */
+  private addWritten(bytes: Uint8Array): Map<number, number> {
+    const written = new Map<number, number>();
+    const added = new Map<number, number>();
+    for (let at = 0; at + ENTRY_LENGTH <= bytes.length; at += ENTRY_LENGTH) {
+      const database = bytes[at] as number;
+      const slot = ((bytes[at + 1] as number) << 8) | (bytes[at + 2] as number);
+      const count = readU32(bytes, at + 3);
+      written.set(database, (written.get(database) ?? 0) + count);
+      if (this.flushedInReplay.has(database) || this.clearedInReplay.has(slot)) continue;
+      if (this.setInReplay.has(placeOf(database, slot))) continue;
+      this.add(database, slot, count);
+      added.set(database, (added.get(database) ?? 0) + count);
+    }
+    return new Map([...added].map(([database, count]) => [database, count / (written.get(database) as number)]));
+  }
+
+  private forEach(visit: (database: number, slot: number, count: number) => void): void {
+    this.bySlot.forEach((slots, database) => {
+      slots?.forEach((count, slot) => {
+        if (count !== 0) visit(database, slot, count);
+      });
+    });
+  }
+}
+
+function placeOf(database: number, slot: number): number {
+  return database * SLOT_COUNT + slot;
+}

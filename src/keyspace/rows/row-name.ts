@@ -1,0 +1,57 @@
+/** The name of a row, and the names of the rows that a node keeps for itself. */
+
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+
+/** Name of a row: its physical head key as a latin1 string. Its first two characters are the slot. */
+export type RowName = string;
+
+export function slotOfRow(row: RowName): number {
+  return (row.charCodeAt(0) << 8) | row.charCodeAt(1);
+}
+
+/** Shortest name of a row: slot, database, terminator. */
+const MIN_NAME_LENGTH = 4;
+
+/** Whether this can be the name of a row; for names that come from other nodes. */
+export function isRowName(name: string): boolean {
+  return name.length >= MIN_NAME_LENGTH && slotOfRow(name) < SLOT_COUNT;
+}
+
+/** The name of a slot's flush mark after the slot: database 255, then the key. */
+const MARK_SUFFIX = '\u00ffflush\u0000';
+
+/** The row that keeps the flush marks of a slot. */
+export function markRowOf(slot: number): RowName {
+  return String.fromCharCode(slot >>> 8, slot & 0xff) + MARK_SUFFIX;
+}
+
+export function isMarkRow(row: RowName): boolean {
+  // Most rows differ in the database already.
+  return row.charCodeAt(2) === 0xff && row.length === 2 + MARK_SUFFIX.length && row.endsWith(MARK_SUFFIX);
+}
+
+const JOURNAL_SUFFIX = '\u00ffjournal\u0000';
+
+/** The row that keeps the journal of a slot (owner/journal-state.ts). */
+export function journalRowOf(slot: number): RowName {
+  return String.fromCharCode(slot >>> 8, slot & 0xff) + JOURNAL_SUFFIX;
+}
+
+export function isJournalRow(row: RowName): boolean {
+  return row.charCodeAt(2) === 0xff && row.length === 2 + JOURNAL_SUFFIX.length && row.endsWith(JOURNAL_SUFFIX);
+}
+
+/** Whether a promise for this row is one for every row of its slot. */
+export function speaksForSlot(row: RowName): boolean {
+  return row.charCodeAt(2) === 0xff && (isMarkRow(row) || isJournalRow(row));
+}
+
+/** Whether the row is in the system's database: flush marks, journals, and what `isSystemRow` has. */
+export function isInSystem(row: RowName): boolean {
+  return row.charCodeAt(2) === 0xff;
+}
+
+/** Whether the row is one that nodes keep for themselves, such as the decision of a transaction; flush marks are not. */
+export function isSystemRow(row: RowName): boolean {
+  return row.charCodeAt(2) === 0xff && !isMarkRow(row);
+}

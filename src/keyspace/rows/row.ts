@@ -1,0 +1,97 @@
+/** A row as a view sees it. */
+
+import type { Elements } from '../cells/elements.ts';
+import { Head, LARGE, rowType, type RowType } from './head.ts';
+import type { SiblingRow } from '../versions/siblings.ts';
+
+/** What WATCH remembers of a row: whether it was live, and its modification version. */
+export interface RowMark {
+  readonly live: boolean;
+  readonly stamp: number;
+  readonly actor: number;
+}
+
+/** Whether a row that had the mark `then` has changed since. */
+export function isRowChanged(then: RowMark, now: RowMark): boolean {
+  if (now.live !== then.live) return true;
+  // The tombstone may have been purged since: a row that was absent then, and is unknown now, has not changed.
+  if (!now.live && now.stamp === 0) return false;
+  return now.stamp !== then.stamp || now.actor !== then.actor;
+}
+
+/** One row as a view sees it: `type`, `expiresAtMs` and the value include the staged changes. */
+export class Row {
+  /** Physical key of the head: head[0, headLength). */
+  readonly head: Uint8Array;
+  headLength = 0;
+  /** The head in the store; type DELETED if there is none. */
+  readonly before: Head = new Head();
+  /** Counted as a live row before this view's changes: not deleted or flushed, but it may be past its deadline. */
+  counted = false;
+  /** Visible to readers: not deleted, expired or flushed. */
+  live = false;
+  /** It was live, but its deadline has passed. */
+  expired = false;
+  /** Whether a keyspace event says so already; several commands may share a view. */
+  isExpiryNoted = false;
+  /** Whether the view has removed expired fields of this hash, and no keyspace event says so yet. */
+  hasLostFields = false;
+  /** The store's record is under a flush mark: readers never see it. */
+  flushed = false;
+  type: RowType = rowType.DELETED;
+  expiresAtMs = LARGE;
+  /** The string that this view has set; undefined: none. */
+  value: Uint8Array | undefined = undefined;
+  /** The elements of a collection, once this view has looked at them. */
+  elements: Elements | undefined = undefined;
+  /** The elements of the collection that this view has emptied first; their deletion is staged. */
+  emptied: Elements | undefined = undefined;
+  /** The siblings that this view has set, including `value`. */
+  siblings: SiblingRow | undefined = undefined;
+  dirty = false;
+  /** The value or the existence has changed, not just the deadline. */
+  replaced = false;
+  /** WATCH and client-side caches see the change; they do not see those of a stream's consumer groups (`unseen`). */
+  isSeen = false;
+  /** Its elements are in the store already (cells-ahead.ts), under a generation that no head names yet. */
+  isWrittenAhead = false;
+
+  constructor(capacity: number) {
+    this.head = new Uint8Array(capacity);
+    this.expiresAtMs = 0;
+  }
+
+  /** Clears everything but the key. */
+  reset(): void {
+    this.before.reset();
+    this.counted = false;
+    this.live = false;
+    this.expired = false;
+    this.isExpiryNoted = false;
+    this.hasLostFields = false;
+    this.flushed = false;
+    this.type = rowType.DELETED;
+    this.expiresAtMs = 0;
+    this.value = undefined;
+    this.elements = undefined;
+    this.emptied = undefined;
+    this.siblings = undefined;
+    this.dirty = false;
+    this.replaced = false;
+    this.isSeen = false;
+    this.isWrittenAhead = false;
+  }
+
+  hasHeadOf({ head, headLength }: Row): boolean {
+    if (headLength !== this.headLength) return false;
+    for (let i = headLength - 1; i >= 0; i--) if (head[i] !== this.head[i]) return false;
+    return true;
+  }
+
+  get mark(): RowMark {
+    if (this.flushed) return NEVER_THERE;
+    return { live: this.live, stamp: this.before.modifiedStamp, actor: this.before.modifiedActor };
+  }
+}
+
+const NEVER_THERE: RowMark = { live: false, stamp: 0, actor: 0 };

@@ -1,0 +1,599 @@
+/**
+ * A view: the rows as one command (or one EXEC) sees them, and the changes that it stages.
+ *
+ * Handlers are synchronous. Reads look at the staged rows first, then at the store. A read that would need the disk
+ * throws a `Miss`; the dispatcher loads the block and runs the handler again from the start, which is safe because
+ * nothing is written before `Keyspace.commit(view)`.
+ *
+ * Invariants: a row is looked up at most once per view; a staged change is visible to every later read;
+ * `sequenceSeen` is at least the sequence of every record that was read.
+ */
+
+import { type Bytes, copyOf, EMPTY, latin1, Viewer } from '../../util/bytes.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import { Found, lookup, type Store } from '../../engine/store.ts';
+import { placeOf, PLACES, recurringText } from '../../util/recurring-text.ts';
+import type { CellsAhead } from '../cells/cells-ahead.ts';
+import type { CellMemory } from '../cells/cell-memory.ts';
+import { CellElements } from '../cells/element-cells.ts';
+import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
+import { Elements } from '../cells/elements.ts';
+import type { ExpectedRows, Ranges } from './expected-rows.ts';
+import { ELEMENT_HEADER, Head, headFlag, readHead, rowType, type RowType } from './head.ts';
+import { heapGuard } from './heap-guard.ts';
+import { isHeadOf, KeptRow } from './kept-row.ts';
+import type { CountedRows } from './row-counts.ts';
+import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '../cells/long-change.ts';
+import { Miss } from './miss.ts';
+import type { PausedView } from './paused-view.ts';
+import { readDelta } from '../state/row-delta.ts';
+import { databaseOfHead, elementKey, headKey, maxHeadLength, slotOfHead, writeHeadKeyOf } from './row-key.ts';
+import { Row } from './row.ts';
+import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
+import { type RowSource, WholeDatabase } from './row-source.ts';
+import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
+import { EMPTY_ROW, type Sibling, type SiblingRow } from '../versions/siblings.ts';
+
+/** What a view needs of its keyspace. */
+interface ViewedKeyspace extends ScannedKeyspace {
+  readonly counts: CountedRows;
+  /** Rows of long changes, by the text of their head's key. */
+  readonly held: ReadonlyMap<string, LongRun>;
+  readonly paused: PausedView | undefined;
+  readonly expected: ExpectedRows;
+  readonly cells: CellMemory;
+  physicalDatabase(logical: number): number;
+  logicalDatabase(physical: number): number;
+  /** The physical database of each logical one. */
+  copyDatabases(): Uint8Array;
+}
+
+/** The head's long value is missing, or is another one: `kvorum repair` has lost it. */
+const LOST_VALUE = 'the value of this key was lost with a damaged table; set or delete the key';
+
+/** Beyond this many rows a map finds them: keys with one hash tag, as those of a queue, differ at their ends only. */
+const LINEAR_ROWS = 32;
+
+/** Among up to this many rows one is recognized by its key, before its head key is made. */
+const FAMILIAR_ROWS = 32;
+
+/** Slot, database and terminator. */
+const HEAD_BYTES_BESIDE_KEY = 4;
+
+/**
+ * Rows that a view reuses for its next command, and room for their keys, so that a small command creates no objects.
+ * Nobody may keep a row beyond the command that asked for it.
+ */
+const POOLED_ROWS = 256;
+const POOLED_HEAD_BYTES = 256;
+
+export class View {
+  readonly keyspace: ViewedKeyspace;
+  private readonly store: Store;
+  private readonly source: RowSource | undefined;
+  private readonly found = new Found();
+  private readonly viewer = new Viewer();
+  /** The client's logical database. */
+  database = 0;
+  /** The command's wall clock in ms: the same moment for all its keys. */
+  nowMs = 0;
+  /** Deadlines up to this time have passed. It is `nowMs`, except for commands of a source (run/following.ts). */
+  expiryMs = 0;
+  /** The highest sequence of a record that was read or written: the reply waits for it. */
+  sequenceSeen = 0;
+  /** Whether somebody may still read bytes of the rows' old values after the commit. */
+  showsBytes = true;
+  /** The rows that it has looked up: rows[0, rowCount). Those after that belong to earlier commands. */
+  readonly rows: Row[] = [];
+  rowCount = 0;
+  private readonly pool: Row[] = [];
+  /** The pool's rows in use: pool[0, taken). */
+  private taken = 0;
+  private byHead: Map<string, Row> | undefined = undefined;
+  /** Of more than FAMILIAR_ROWS rows, the one that was asked for last in each place. */
+  private recent: (Row | undefined)[] | undefined = undefined;
+  /** The row of the last commit. */
+  private readonly kept = new KeptRow();
+  /** Physical databases that this view flushes. */
+  readonly flushes = new Set<number>();
+  /** The map of databases after this view's SWAPDBs; undefined: as before. */
+  databases: Uint8Array | undefined = undefined;
+  /** Whether looking at a row held by a long change is a miss until that is done; readers need not wait. */
+  waitsForHeld = true;
+  /** It has counted, walked over or changed a whole database. */
+  private hasSeenAll = false;
+  /** Whether a handler may throw `LongChange`. */
+  mayTakeTurns = false;
+  /** The long change of this view's command, if it has run. */
+  long: LongRun | undefined = undefined;
+
+  /** With a `source` rows come from there, and only walks and counts use the store. */
+  constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
+    this.keyspace = keyspace;
+    this.store = store;
+    this.source = source;
+  }
+
+  private readonly saw = (sequence: number): void => {
+    if (sequence > this.sequenceSeen) this.sequenceSeen = sequence;
+  };
+
+  /** Forgets everything staged and starts a command at `nowMs` in `database`. */
+  begin(database: number, nowMs: number): void {
+    this.database = database;
+    this.nowMs = this.expiryMs = nowMs;
+    this.sequenceSeen = 0;
+    this.showsBytes = true;
+    this.hasSeenAll = false;
+    // Emptying the array would free its memory, only to allocate it again for the next command.
+    this.rowCount = 0;
+    if (this.rows.length > POOLED_ROWS) this.rows.length = 0;
+    for (let i = 0; i < this.taken; i++) (this.pool[i] as Row).reset();
+    this.taken = 0;
+    this.byHead = this.recent = undefined;
+    if (this.flushes.size > 0) this.flushes.clear();
+    this.databases = undefined;
+  }
+
+  /** Physical database of a logical one, including this view's SWAPDBs. */
+  physicalDatabase(logical: number): number {
+    return this.databases === undefined ? this.keyspace.physicalDatabase(logical) : (this.databases[logical] as number);
+  }
+
+  /** Whether its rows were given to it: all others are missed. */
+  get isGiven(): boolean {
+    return this.source !== undefined;
+  }
+
+  /** The row of `key`, live or not, in the client's database or in `database`. Throws `Miss`. */
+  row(key: Uint8Array, database = this.database): Row {
+    return this.rowIn(key, 0, key.length, database);
+  }
+
+  /** The row of the key bytes[start, end). Throws `Miss`. */
+  rowIn(bytes: Uint8Array, start: number, end: number, database = this.database): Row {
+    const { rows, rowCount } = this;
+    const physical = this.physicalDatabase(database);
+    if (rowCount === 0) {
+      const kept = this.taken === 0 ? this.takeKept(bytes, start, end, physical) : undefined;
+      if (kept !== undefined) return kept;
+    } else if (rowCount <= FAMILIAR_ROWS) {
+      // Scripts and transactions ask for the same rows again and again: the newest first.
+      for (let i = rowCount - 1; i >= 0; i--) {
+        const familiar = rows[i] as Row;
+        if (isHeadOf(familiar, physical, bytes, start, end)) return familiar;
+      }
+    } else {
+      const recent = (this.recent ??= Array<Row | undefined>(PLACES));
+      const place = placeOf(bytes, end, end - start);
+      const row = recent[place];
+      if (row !== undefined && isHeadOf(row, physical, bytes, start, end)) return row;
+      return (recent[place] = this.rowByHead(bytes, start, end, physical));
+    }
+    return this.rowByHead(bytes, start, end, physical);
+  }
+
+  /** Requires: if there are at most FAMILIAR_ROWS rows, none has this key, unless it has a zero byte. */
+  private rowByHead(bytes: Uint8Array, start: number, end: number, physical: number): Row {
+    const row = this.blank(end - start);
+    row.headLength = writeHeadKeyOf(row.head, 0, physical, bytes, start, end);
+    // Whoever compared the key itself has seen them all, unless zero bytes in it are escaped.
+    const isNew = this.rowCount <= FAMILIAR_ROWS && row.headLength === end - start + HEAD_BYTES_BESIDE_KEY;
+    const known = isNew ? undefined : this.known(row);
+    if (known !== undefined) return known;
+    this.lookUp(row);
+    this.keyspace.paused?.checkRow(row, this);
+    this.add(row);
+    this.byHead?.set(headText(row), row);
+    if (row === this.pool[this.taken]) this.taken++;
+    return row;
+  }
+
+  /** Called after its commit, with the last head written and the sequence. */
+  keep(head: Head, sequence: number): void {
+    const row = this.rows[0];
+    // Rows of the pool are reset when the next command begins.
+    if (this.rowCount !== 1 || row === undefined || row !== this.pool[0]) return;
+    if (this.flushes.size === 0) this.kept.note(row, head, sequence, this.store.writeCount);
+  }
+
+  /** The kept row, if it is the first one that the command asks for. */
+  private takeKept(bytes: Uint8Array, start: number, end: number, physical: number): Row | undefined {
+    const { kept } = this;
+    const row = kept.take(this.store.writeCount, physical, bytes, start, end);
+    if (row === undefined) return undefined;
+    if (this.flushes.size > 0 || this.keyspace.held.size > 0 || this.keyspace.paused !== undefined) {
+      row.reset();
+      return undefined;
+    }
+    this.saw(kept.sequence);
+    this.add(row);
+    this.taken = 1;
+    return row;
+  }
+
+  /** Announces that the rows of these keys, every `step`th from `first` on, are about to be looked up. */
+  expect(keys: Ranges, first: number, step: number): void {
+    if (this.source !== undefined) return;
+    this.keyspace.expected.expect(this.physicalDatabase(this.database), keys, first, step);
+  }
+
+  /** Length of a string row in bytes. Requires: row.live, type STRING. */
+  stringLength(row: Row): number {
+    if (row.value !== undefined) return row.value.length;
+    const before = row.before;
+    if ((before.flags & headFlag.SIBLINGS) !== 0) return this.string(row).length;
+    return (before.flags & headFlag.APART) !== 0 ? before.apartLength : before.valueEnd - before.valueStart;
+  }
+
+  /** Bytes of a string row, valid until the turn ends. Requires: row.live, type STRING. Throws `Miss`. */
+  string(row: Row): Bytes {
+    if (row.value !== undefined) return row.value;
+    const bytes = this.stored(row);
+    return (row.before.flags & headFlag.SIBLINGS) === 0 ? bytes : visibleSibling(bytes);
+  }
+
+  /** The siblings of a string row; without siblings its value alone. Throws `Miss`. */
+  siblings(row: Row): SiblingRow {
+    if (row.siblings !== undefined) return row.siblings;
+    if (!row.live) return EMPTY_ROW;
+    const { before } = row;
+    if ((before.flags & headFlag.SIBLINGS) !== 0) return decodeSiblings(this.stored(row));
+    const dot = { stamp: before.modifiedStamp, actor: before.modifiedActor };
+    return { vector: [dot], values: [{ dot, value: this.string(row), expiresAtMs: 0 }] };
+  }
+
+  /** Gives a row siblings, at least one; its deadline stays. */
+  setSiblings(row: Row, siblings: SiblingRow): void {
+    this.setString(row, (siblings.values.at(-1) as Sibling).value, row.expiresAtMs);
+    row.siblings = siblings;
+  }
+
+  /** The elements of a collection. Requires: row.live, not a string. Throws `Miss`. */
+  elements(row: Row): Elements {
+    if (row.elements !== undefined) return row.elements;
+    const { before } = row;
+    const { flags, generation } = before;
+    const stands = flags & (headFlag.CELLS | headFlag.APART);
+    if (this.source === undefined && stands === headFlag.CELLS) return this.elementsInCells(row);
+    if (stands === 0) {
+      const { count, meta, end } = readCollectionHead(before.bytes as Bytes, before.valueStart, before.valueEnd);
+      return (row.elements = new Elements(
+        row,
+        new PackedElements(before.bytes as Bytes, end, before.valueEnd),
+        count,
+        meta,
+      ));
+    }
+    const value = this.stored(row);
+    const { count, meta, end } = readCollectionHead(value);
+    const base =
+      (flags & headFlag.CELLS) === 0
+        ? new PackedElements(value, end)
+        : new CellElements(this.store, row.head, row.headLength, generation, this.saw, this.keyspace.cells);
+    // If the row was given: changes of earlier commands that are not written yet.
+    const isDelta = this.source !== undefined && base instanceof CellElements;
+    row.elements = new Elements(row, base, count, meta, isDelta ? readDelta(value, end) : undefined);
+    return row.elements;
+  }
+
+  /** As `elements`, without a view of the whole head. The meta bytes are copied: see KeptRow. */
+  private elementsInCells(row: Row): Elements {
+    const { head, headLength, before } = row;
+    const { count, meta } = readCollectionHead(before.bytes as Uint8Array, before.valueStart, before.valueEnd);
+    const base = new CellElements(this.store, head, headLength, before.generation, this.saw, this.keyspace.cells);
+    return (row.elements = new Elements(row, base, count, copyOf(meta)));
+  }
+
+  /**
+   * As `elements`, for walks that take more than one turn; nothing may be changed in them. If the same EXEC or script
+   * has changed something, the walk must end within the turn. Throws `Miss`.
+   */
+  lastingElements(row: Row): Elements {
+    const elements = this.elements(row);
+    const { base, count, meta, staged, dropped } = elements;
+    if (row.dirty || staged.length > 0 || dropped.length > 0) return elements;
+    return new Elements(row, base instanceof PackedElements ? base.copy() : base, count, copyOf(meta));
+  }
+
+  /** Makes the row an empty collection without a deadline, whatever it was. */
+  create(row: Row, type: RowType): Elements {
+    this.setString(row, EMPTY, 0);
+    row.type = type;
+    row.value = undefined;
+    row.elements = new Elements(row, PackedElements.NONE, 0, EMPTY);
+    return row.elements;
+  }
+
+  /** The value as it is stored. Requires: row.live. Throws `Miss`. */
+  stored(row: Row): Bytes {
+    const before = row.before;
+    if ((before.flags & headFlag.APART) === 0) {
+      return this.viewer.view(before.bytes as Bytes, before.valueStart, before.valueEnd);
+    }
+    const element = elementKey(row.head, row.headLength);
+    const found = this.found;
+    this.find(element, element.length);
+    const length = found.end - found.start - ELEMENT_HEADER;
+    if (length !== before.apartLength) throw new EngineError('corruption', LOST_VALUE);
+    return found.bytes.subarray(found.start + ELEMENT_HEADER, found.end);
+  }
+
+  /** Makes the row a string with this value and deadline (0: none), whatever it was. `value` is copied at commit. */
+  setString(row: Row, value: Uint8Array, expiresAtMs: number): void {
+    row.live = true;
+    row.expired = false;
+    row.type = rowType.STRING;
+    row.value = value;
+    row.elements = undefined;
+    row.siblings = undefined;
+    row.expiresAtMs = expiresAtMs;
+    row.replaced = true;
+    row.dirty = true;
+    row.isSeen = true;
+    row.isWrittenAhead = false;
+  }
+
+  /** Sets the deadline of a live row in ms since 1970; 0: none. */
+  setExpiry(row: Row, expiresAtMs: number): void {
+    row.expiresAtMs = expiresAtMs;
+    row.dirty = true;
+    row.isSeen = true;
+  }
+
+  /** Deletes the row; true when it was live. */
+  remove(row: Row): boolean {
+    if (!row.live) return false;
+    row.live = false;
+    row.type = rowType.DELETED;
+    row.value = undefined;
+    row.elements = undefined;
+    row.expiresAtMs = 0;
+    row.replaced = true;
+    row.dirty = true;
+    row.isSeen = true;
+    return true;
+  }
+
+  /** Deletes a collection that has lost its last element. Requires: whatever belonged to an element went with it. */
+  removeIfEmpty(row: Row): void {
+    const { elements } = row;
+    if (!row.live || elements?.count !== 0) return;
+    row.emptied ??= elements;
+    this.remove(row);
+  }
+
+  /** Makes `to` a copy of `from`, deadline included. Requires: from.live. Throws `Miss`, `LongChange`. */
+  copyRow(from: Row, to: Row): void {
+    if (from.type === rowType.STRING) {
+      this.setString(to, this.string(from), from.expiresAtMs);
+      return;
+    }
+    const source = this.elements(from);
+    const made = this.made(to);
+    if (made !== undefined) {
+      this.setWritten(to, from.type, made.cells, from.expiresAtMs);
+      return;
+    }
+    const { base } = source;
+    if (this.mayTakeTurns && source.count > LONG_ELEMENTS && base instanceof CellElements) {
+      throw new LongChange(to, (cells) => copyCells(base, source.meta, cells));
+    }
+    const elements = source.merged();
+    const target = this.create(to, from.type);
+    target.meta = source.meta;
+    for (const { tag, key, value } of elements) target.add(tag, key, value);
+    to.expiresAtMs = from.expiresAtMs;
+  }
+
+  /** What this command's long change has made for the row; undefined: nothing, or rows have changed since. */
+  made(row: Row): Made | undefined {
+    return this.long?.madeFor(this, row);
+  }
+
+  /** Makes the row the collection of these elements, whatever it was; without elements the row is removed. */
+  setWritten(row: Row, type: RowType, cells: CellsAhead, expiresAtMs: number): void {
+    if (cells.count === 0) {
+      this.remove(row);
+      return;
+    }
+    this.setString(row, EMPTY, expiresAtMs);
+    row.type = type;
+    row.value = undefined;
+    row.isWrittenAhead = true;
+    const base = new CellElements(
+      this.store,
+      row.head,
+      row.headLength,
+      cells.generation,
+      this.saw,
+      this.keyspace.cells,
+    );
+    row.elements = new Elements(row, base, cells.count, EMPTY);
+    if (cells.meta.length > 0) row.elements.meta = cells.meta;
+  }
+
+  /** Forgets rows that were only read: for walks over many. */
+  forgetUnchanged(): void {
+    this.keepRows((row) => row.dirty);
+  }
+
+  /** Removes every row of a logical database when the view commits; later reads of the view see it empty. Throws `WholeDatabase`. */
+  flush(database: number): void {
+    if (this.source !== undefined && this.source.scan === undefined) throw new WholeDatabase();
+    this.changeAll();
+    const physical = this.physicalDatabase(database);
+    this.flushes.add(physical);
+    this.keepRows((row) => databaseOfHead(row.head) !== physical);
+  }
+
+  /** Swaps two logical databases for every client when the view commits. */
+  swapDatabases(a: number, b: number): void {
+    if (this.source !== undefined) throw new WholeDatabase();
+    this.changeAll();
+    const databases = this.databases ?? this.keyspace.copyDatabases();
+    const first = databases[a] as number;
+    databases[a] = databases[b] as number;
+    databases[b] = first;
+    this.databases = databases;
+  }
+
+  private changeAll(): void {
+    this.keyspace.paused?.stop();
+    this.hasSeenAll = true;
+  }
+
+  /** Whether what it has read depends on this row of another view. */
+  hasSeen(row: Row): boolean {
+    return this.hasSeenAll || this.known(row) !== undefined;
+  }
+
+  private get counts(): CountedRows {
+    this.hasSeenAll = true;
+    const { counts } = this.source ?? this.keyspace;
+    if (counts === undefined) throw new WholeDatabase();
+    return counts;
+  }
+
+  /** Number of live rows in a slot of its database. Throws `WholeDatabase`, and `Miss` if other nodes are to be asked. */
+  sizeOfSlot(slot: number): number {
+    return this.counts.inSlot(this.physicalDatabase(this.database), slot);
+  }
+
+  /** The slot of the live row with this index in its database, and its index there. As `sizeOfSlot`. */
+  slotOfRow(index: number): { readonly slot: number; readonly row: number } {
+    return this.counts.slotOfRow(this.physicalDatabase(this.database), index);
+  }
+
+  /** Number of live rows of its database, expired ones that were not met yet included. As `sizeOfSlot`. */
+  size(): number {
+    const physical = this.physicalDatabase(this.database);
+    let size = this.flushes.has(physical) ? 0 : this.counts.total(physical);
+    for (const row of this.staged()) {
+      if (databaseOfHead(row.head) === physical) size += Number(row.live) - Number(row.counted);
+    }
+    return size;
+  }
+
+  /** A walk over the live rows of the client's database. Must be closed. Throws `WholeDatabase`. */
+  scan(options: ScanOptions = {}): RowScan {
+    const { source } = this;
+    this.hasSeenAll = true;
+    if (source === undefined) return new StoredRows(this, this.store, options);
+    if (source.scan === undefined) throw new WholeDatabase();
+    return source.scan(options);
+  }
+
+  /** To be awaited before these keys are looked up one after another; undefined: there is nothing to wait for. */
+  bring(keys: readonly Uint8Array[]): Promise<void> | undefined {
+    const physical = this.physicalDatabase(this.database);
+    return this.source?.bring?.(keys.map((key) => latin1(headKey(physical, key))));
+  }
+
+  /** The rows that it changes. */
+  staged(): Row[] {
+    return this.rows.filter((row, i) => i < this.rowCount && row.dirty);
+  }
+
+  private add(row: Row): void {
+    if (this.rowCount < this.rows.length) this.rows[this.rowCount] = row;
+    else this.rows.push(row);
+    this.rowCount++;
+    heapGuard.grew(this.rowCount);
+  }
+
+  private keepRows(stays: (row: Row) => boolean): void {
+    const { rows, rowCount } = this;
+    this.rowCount = 0;
+    for (let i = 0; i < rowCount; i++) {
+      const row = rows[i] as Row;
+      if (stays(row)) rows[this.rowCount++] = row;
+    }
+    this.byHead = this.recent = undefined;
+  }
+
+  /** A row with room for a key of `keyLength` bytes: the pool's next, or a new one. */
+  private blank(keyLength: number): Row {
+    const capacity = maxHeadLength(keyLength);
+    if (capacity > POOLED_HEAD_BYTES || this.taken >= POOLED_ROWS) return new Row(capacity);
+    let row = this.pool[this.taken];
+    if (row === undefined) this.pool.push((row = new Row(POOLED_HEAD_BYTES)));
+    return row;
+  }
+
+  /** The row with the same key that this view has already looked up. */
+  private known(row: Row): Row | undefined {
+    const { rows, rowCount } = this;
+    if (rowCount > LINEAR_ROWS) {
+      this.byHead ??= new Map(rows.slice(0, rowCount).map((each) => [headText(each), each]));
+      return this.byHead.get(headText(row));
+    }
+    for (let i = 0; i < rowCount; i++) {
+      const each = rows[i] as Row;
+      if (each.hasHeadOf(row)) return each;
+    }
+    return undefined;
+  }
+
+  private lookUp(row: Row): void {
+    const { head, headLength } = row;
+    if (this.source !== undefined) {
+      this.source.fill(head, headLength, row.before);
+      if (row.before.type !== rowType.DELETED) this.show(row);
+      return;
+    }
+    if (this.waitsForHeld && this.keyspace.held.size > 0) this.missHeld(row);
+    const found = this.found;
+    const outcome = this.store.get(head, headLength, found);
+    if (outcome === lookup.ABSENT) return;
+    if (outcome === lookup.MISS) {
+      const key = head.slice(0, headLength);
+      throw new Miss(() => this.store.fetch(key));
+    }
+    if (found.sequence > this.sequenceSeen) this.sequenceSeen = found.sequence;
+    readHead(row.before, found.bytes, found.start, found.end);
+    this.judge(row);
+  }
+
+  private missHeld(row: Row): void {
+    const run = this.keyspace.held.get(headText(row));
+    const { long } = this;
+    if (run === undefined || run === long) return;
+    throw new Miss(() => {
+      // After SWAPDB a long change that starts over has other rows: it must not hold its own while it waits for them.
+      long?.end();
+      return run.over;
+    });
+  }
+
+  private judge(row: Row): void {
+    const before = row.before;
+    const physical = databaseOfHead(row.head);
+    row.flushed = this.keyspace.isFlushed(physical, slotOfHead(row.head), before.stamp, before.actor);
+    if (before.type === rowType.DELETED || row.flushed) return;
+    if (this.flushes.has(physical)) return;
+    this.show(row);
+  }
+
+  /** The row exists; it is live unless its deadline has passed. */
+  private show(row: Row): void {
+    const before = row.before;
+    row.counted = true;
+    row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.expiryMs;
+    if (row.expired) return;
+    row.live = true;
+    row.type = before.type;
+    row.expiresAtMs = before.expiresAtMs;
+  }
+
+  private find(key: Uint8Array, length: number): void {
+    const outcome = this.store.get(key, length, this.found);
+    if (outcome === lookup.MISS) throw new Miss(() => this.store.fetch(key.slice(0, length)));
+    if (outcome === lookup.ABSENT) throw new EngineError('corruption', LOST_VALUE);
+    if (this.found.sequence > this.sequenceSeen) this.sequenceSeen = this.found.sequence;
+  }
+}
+
+function headText(row: Row): string {
+  return recurringText(row.head, 0, row.headLength);
+}

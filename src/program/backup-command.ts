@@ -1,0 +1,28 @@
+/** Runs `kvorum backup` and `kvorum restore` on the real disk and network. */
+
+import { tmpdir } from 'node:os';
+import { LmdbManifest } from '../engine/manifest/lmdb.ts';
+import { bucketOf } from '../env/bucket.ts';
+import { lockDirectory } from '../env/lock.ts';
+import { createNodeEnv } from '../env/node-env.ts';
+import { silentLog } from '../env/env.ts';
+import { noProgress, terminalProgress } from '../tools/progress.ts';
+import { runBackup } from '../tools/run-backup.ts';
+
+/** Returns the exit code of `kvorum <argv>`. */
+export function runBackupHere(argv: readonly string[]): Promise<number> {
+  const env = createNodeEnv({ log: silentLog });
+  const { disk } = env;
+  return runBackup(argv, {
+    disk,
+    env,
+    openManifest: (directory) => LmdbManifest.open(disk, directory),
+    print: (line) => console.log(line),
+    printError: (line) => console.error(line),
+    progress: process.stderr.isTTY ? terminalProgress() : noProgress,
+    lock: lockDirectory,
+    openBucket: (bucket, folder) => bucketOf(process.env, bucket, folder),
+    temporary: tmpdir(),
+    password: process.env['KVORUM_AUTH'],
+  });
+}

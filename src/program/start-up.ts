@@ -1,0 +1,66 @@
+/** What the program does around the start of a node: the limit of clients and the first log lines. */
+
+import { resolve } from 'node:path';
+import type { Config } from '../config/config.ts';
+import { OptionError } from '../config/option.ts';
+import type { Log } from '../env/env.ts';
+import type { Node } from '../node/node.ts';
+
+/** Files that a node needs for itself: tables, log, other nodes. */
+const OWN_FILES = 256;
+
+/** Lowers `maxclients` to what the operating system allows, as Redis does: clients must not take the files that the data needs. */
+export async function boundClients(config: Config, fileLimit: number, log: Log): Promise<void> {
+  const most = Math.max(fileLimit - OWN_FILES, Math.floor(fileLimit / 2));
+  const wanted = config.get('maxclients');
+  if (wanted > most) {
+    await config.set([['maxclients', String(most)]]);
+    log.warn('maxclients is lowered, since the process may open too few files: raise ulimit -n', {
+      wanted,
+      most,
+      fileLimit,
+    });
+  }
+  config.onChange('maxclients', (clients) => {
+    if (clients <= most) return;
+    throw new OptionError(
+      `The operating system is not able to handle the specified number of clients, try with ${most}`,
+    );
+  });
+}
+
+/** Logs what runs, where its data is and how to reach it. */
+export function announce(log: Log, node: Node, config: Config, version: string): void {
+  const { server } = node;
+  log.info(`Kvorum ${version}: a Redis server whose data lives on disk`, {
+    port: server.port,
+    bind: node.addresses,
+    dir: resolve(config.get('dir')),
+    process: server.machine.processId,
+    config: config.path ?? 'none',
+    appendfsync: config.get('appendfsync'),
+    keys: countRows(node),
+  });
+  const [address] = node.addresses;
+  if (address === undefined) {
+    log.info('port 0: no client is served');
+    return;
+  }
+  const password = config.get('requirepass') === '' ? '' : ' -a <requirepass>';
+  if (address.startsWith('/')) {
+    log.info(`ready: redis-cli -s ${address}${password}`);
+    return;
+  }
+  const host = address.slice(0, address.lastIndexOf(':')).replaceAll(/^\[|\]$/g, '');
+  const isLocal = host === '127.0.0.1' || host === '0.0.0.0' || host === '::' || host === '::1';
+  const tls = config.get('port') === 0 ? ' --tls --cacert <authority>' : '';
+  log.info(`ready: redis-cli${tls}${isLocal ? '' : ` -h ${host}`} -p ${server.port}${password}`);
+}
+
+function countRows({ server }: Node): number {
+  let rows = 0;
+  for (let database = 0; database < server.config.get('databases'); database++) {
+    rows += server.keyspace.size(server.keyspace.physicalDatabase(database));
+  }
+  return rows;
+}

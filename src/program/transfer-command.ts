@@ -1,0 +1,385 @@
+/** Runs `kvorum import`, `export`, `compare` and `cutover` on the real disk and network. */
+
+import { bytesText } from '../util/bytes.ts';
+import { formatHostPort } from '../config/cluster-options.ts';
+import { resolve } from 'node:path';
+import { LmdbManifest } from '../engine/manifest/lmdb.ts';
+import { DirectoryInUse, lockDirectory } from '../env/lock.ts';
+import { createNodeEnv } from '../env/node-env.ts';
+import { type Env, messageOf, monotonicMs, silentLog } from '../env/env.ts';
+import { type FolderParts, stateOfFolder } from '../node/folder-node.ts';
+import { aboutFile, exportFolder } from '../node/redis-export.ts';
+import {
+  importIntoFolder,
+  importIntoServer,
+  importNowhere,
+  type Imported,
+  type ImportRequest,
+} from '../node/redis-import.ts';
+import { compareServers, summaryOf } from '../transfer/compare.ts';
+import { CountingSink } from '../transfer/counting-sink.ts';
+import { EVERYTHING } from '../transfer/file-import.ts';
+import { type Exported, type ExportOptions, exportRows } from '../transfer/file-export.ts';
+import { TransferProgress } from '../transfer/progress.ts';
+import { RemoteDataset } from '../transfer/remote-dataset.ts';
+import { RemoteServer, type ServerAddress } from '../transfer/remote-server.ts';
+import { formatsByName } from '../rdb/format.ts';
+import { readVersion } from './version.ts';
+import { findSource } from '../transfer/source-files.ts';
+import {
+  filterFlags,
+  filterOf,
+  LineMistake,
+  parseLine,
+  positiveInteger,
+  serverAt,
+  serverFlags,
+  sourceFlags,
+  sourceHelp,
+  sourceValues,
+  tlsHelp,
+} from '../tools/transfer-line.ts';
+import { runCutover } from '../tools/cutover/run-cutover.ts';
+import { oneLine } from '../util/one-line.ts';
+
+const exitCode = { FINE: 0, PROBLEMS: 1, MISTAKE: 2 } as const;
+
+const importHelp = `kvorum import SOURCE [--dir DIR | --to HOST:PORT | --dry-run] [options]
+    Brings the data of Redis (from 2.6 on) or Valkey into Kvorum. SOURCE is dump.rdb, an append-only file, its
+    directory (appendonlydir), or a directory that has one of them. Nothing is changed in it.
+
+--dir DIR           into the data directory of a server that does not run; default: ./data
+--to HOST:PORT      into a running server, or through any of its nodes into a cluster
+--user NAME, --pass WORD     who you are there; the password may also stand in the environment variable KVORUM_AUTH
+--db N[,N...]       only these databases
+--match PATTERN     only keys that match, as in KEYS
+--replace           keys that exist get the new value; otherwise they stay as they are
+--dry-run           reads everything and says what is in it, and what could not be taken
+
+${tlsHelp}
+
+What cannot be taken over is listed, key by key. Exit codes: 0 all was taken over, 1 something was not, 2 wrong command
+line.`;
+
+const exportHelp = `kvorum export FILE [--dir DIR | --from HOST:PORT] [options]
+    Writes the data of Kvorum into the RDB file FILE, for Redis or Valkey to start with as their dump.rdb.
+
+--dir DIR           the data of a server that does not run, a checkpoint or a backup; default: ./data
+--from HOST:PORT    of a running server, or of a whole cluster by any of its nodes, key by key. What is written meanwhile
+                    may be in it or not; BGSAVE and redis-cli --rdb make a file of one moment
+--for SERVER        redis7, redis8 or valkey (9); default: redis7, unless fields of hashes expire, which needs redis8
+--functions         only the functions
+--replace           FILE may exist
+--user, --pass, --tls, --cacert, --cert, --key, --sni     for the server, as in kvorum import
+
+Exit codes: 0 all was written, 1 something was not, 2 wrong command line.`;
+
+const exportFlags = {
+  ...serverFlags,
+  help: { type: 'boolean', short: 'h' },
+  dir: { type: 'string' },
+  from: { type: 'string' },
+  for: { type: 'string' },
+  functions: { type: 'boolean' },
+  replace: { type: 'boolean' },
+} as const;
+
+const compareHelp = `kvorum compare SOURCE TARGET [options]
+    Compares two running servers, each HOST:PORT, of Kvorum, Redis or Valkey: numbers of keys, each key's type, content
+    and deadline, and the functions. Any node of a cluster stands for the whole cluster. A key that differs is read again,
+    since it may just be written.
+
+--db N[,N...], --match PATTERN     only these keys
+--sample N                         only N keys of each database
+
+--user NAME, --pass WORD     for both servers; the password may also be in the environment variable KVORUM_AUTH
+${tlsHelp}
+${sourceHelp}
+
+Exit codes: 0 no difference, 1 there are some, or not all keys could be compared, 2 wrong command line.`;
+
+const compareFlags = {
+  ...serverFlags,
+  ...sourceFlags,
+  ...filterFlags,
+  help: { type: 'boolean', short: 'h' },
+  sample: { type: 'string' },
+} as const;
+
+const importFlags = {
+  ...serverFlags,
+  ...filterFlags,
+  help: { type: 'boolean', short: 'h' },
+  dir: { type: 'string' },
+  to: { type: 'string' },
+  replace: { type: 'boolean' },
+  'dry-run': { type: 'boolean' },
+} as const;
+
+/** How often a terminal, or a file, gets a line about the progress. */
+const TERMINAL_MS = 500;
+const FILE_MS = 10_000;
+
+/** `databases` unless it is configured. */
+const USUAL_DATABASES = 16;
+
+/** Returns the exit code of `kvorum <argv>`. */
+export async function runTransferHere([name, ...args]: readonly string[]): Promise<number> {
+  const env = createNodeEnv({ log: silentLog });
+  try {
+    if (name === 'compare') return await runCompare(args, env);
+    if (name === 'cutover') return await runCutoverHere(args, env);
+    return await (name === 'export' ? runExport(args, env) : runImport(args, env));
+  } catch (error) {
+    endLine();
+    const isMistake = error instanceof LineMistake;
+    console.error(`kvorum ${name}: ${messageOf(error).split('\n').map(oneLine).join('\n')}`);
+    if (isMistake) console.error(`see kvorum ${name} --help`);
+    return isMistake ? exitCode.MISTAKE : exitCode.PROBLEMS;
+  }
+}
+
+async function runImport(args: readonly string[], env: Env): Promise<number> {
+  const { values, positionals } = parseLine(args, importFlags);
+  if (values.help === true) {
+    console.log(importHelp);
+    return exitCode.FINE;
+  }
+  const [path, ...more] = positionals;
+  if (path === undefined || more.length > 0)
+    throw new LineMistake('name one source: dump.rdb, appendonly.aof or appendonlydir');
+  const targets = [values.dir, values.to, values['dry-run']].filter((each) => each !== undefined);
+  if (targets.length > 1) throw new LineMistake('--dir, --to and --dry-run exclude one another');
+  const source = findSource(env.disk, resolve(path));
+  const request: ImportRequest = {
+    source,
+    filter: filterOf(values) ?? EVERYTHING,
+    replaces: values.replace === true,
+    tell: tellLine,
+    say: sayProgress,
+    everyMs: everyMs(),
+  };
+  const parts: FolderParts = { env, openManifest: (directory) => LmdbManifest.open(env.disk, directory) };
+  if (values['dry-run'] === true) {
+    const sink = new CountingSink(env.clock, request.tell);
+    const imported = await importNowhere(parts, sink, request);
+    endLine();
+    for (const line of sink.lines()) console.log(line);
+    return report(imported, 'could be written');
+  }
+  if (values.to !== undefined) {
+    const address = serverAt(values.to, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] });
+    const server = await RemoteServer.connect(env.network, address);
+    await server.allowReordering();
+    try {
+      return report(await importIntoServer(parts, server, request), `written to ${formatHostPort(address)}`);
+    } finally {
+      server.close();
+    }
+  }
+  const directory = resolve(values.dir ?? 'data');
+  return report(await intoLocked(parts, directory, request), `written to ${directory}`);
+}
+
+async function runExport(args: readonly string[], env: Env): Promise<number> {
+  const { values, positionals } = parseLine(args, exportFlags);
+  if (values.help === true) {
+    console.log(exportHelp);
+    return exitCode.FINE;
+  }
+  const [file, ...more] = positionals;
+  if (file === undefined || more.length > 0) throw new LineMistake('name one file to write');
+  if (values.dir !== undefined && values.from !== undefined)
+    throw new LineMistake('--dir and --from exclude one another');
+  const format = values.for === undefined ? undefined : formatsByName[values.for];
+  if (values.for !== undefined && format === undefined) {
+    throw new LineMistake(`--for ${values.for}: say ${Object.keys(formatsByName).join(', ')}`);
+  }
+  const path = resolve(file);
+  if (env.disk.exists(path) && values.replace !== true) throw new Error(`${path} exists: see --replace`);
+  const say = new TransferProgress({
+    clock: env.clock,
+    totalBytes: 0,
+    keys: () => keys,
+    say: sayProgress,
+    everyMs: everyMs(),
+  });
+  let keys = 0;
+  const options: Omit<ExportOptions, 'disk'> = {
+    path,
+    format,
+    what: values.functions === true ? 'functions' : 'everything',
+    about: aboutFile(env.clock.wallMs(), readVersion(env.disk)),
+    tell: tellLine,
+    advance(seen, bytes) {
+      keys = seen;
+      say.advance(bytes - say.doneBytes);
+    },
+  };
+  const exported = await (values.from === undefined
+    ? exportLocked(
+        { env, openManifest: (directory) => LmdbManifest.open(env.disk, directory) },
+        resolve(values.dir ?? 'data'),
+        options,
+      )
+    : exportServer(
+        env,
+        serverAt(values.from, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] }),
+        options,
+      ));
+  endLine();
+  console.log(`${exported.keys.toLocaleString('en')} keys, ${bytesText(exported.bytes)}, in ${path}`);
+  return exported.notWhole === 0 ? exitCode.FINE : exitCode.PROBLEMS;
+}
+
+/** Data that nobody changes needs no lock: a checkpoint, or a backup. */
+async function exportLocked(
+  parts: FolderParts,
+  directory: string,
+  options: Omit<ExportOptions, 'disk'>,
+): Promise<Exported> {
+  const { disk } = parts.env;
+  if (stateOfFolder(disk, directory) !== 'data') throw new Error(`${directory} has no data of Kvorum`);
+  const lock = disk.exists(`${directory}/kvorum.lock`) ? await lockDirectory(directory) : undefined;
+  try {
+    return await exportFolder(parts, directory, options);
+  } finally {
+    lock?.release();
+  }
+}
+
+async function exportServer(env: Env, address: ServerAddress, options: Omit<ExportOptions, 'disk'>): Promise<Exported> {
+  const server = await RemoteDataset.open(env.network, address);
+  const half = `${options.path}.half`;
+  if (env.disk.exists(half)) env.disk.unlink(half);
+  try {
+    const libraries = await server.libraries();
+    const nowMs = (): number => env.clock.wallMs();
+    const exported = await exportRows(libraries, (take) => server.eachRow(nowMs, take), {
+      ...options,
+      disk: env.disk,
+      path: half,
+    });
+    env.disk.rename(half, options.path);
+    return exported;
+  } finally {
+    server.close();
+    if (env.disk.exists(half)) env.disk.unlink(half);
+  }
+}
+
+async function runCompare(args: readonly string[], env: Env): Promise<number> {
+  const { values, positionals } = parseLine(args, compareFlags);
+  if (values.help === true) {
+    console.log(compareHelp);
+    return exitCode.FINE;
+  }
+  const [from, to, ...more] = positionals;
+  if (from === undefined || to === undefined || more.length > 0)
+    throw new LineMistake('name two servers: SOURCE TARGET');
+  const asked = { sample: positiveInteger('--sample', values.sample), filter: filterOf(values) ?? EVERYTHING };
+  const context = { disk: env.disk, password: process.env['KVORUM_AUTH'] };
+  const addresses = [serverAt(from, sourceValues(values), context), serverAt(to, values, context)];
+  const opened: RemoteDataset[] = [];
+  try {
+    for (const address of addresses) {
+      const dataset = await RemoteDataset.open(env.network, address);
+      opened.push(dataset);
+      const masters = dataset.shards.map(formatHostPort).join(', ');
+      if (dataset.isCluster) tellLine(`${formatHostPort(address)} belongs to a cluster with the masters ${masters}`);
+    }
+    const [source, target] = opened as [RemoteDataset, RemoteDataset];
+    const progress = throttledProgress(env);
+    const advance = (keys: number): void => progress(`comparing: ${keys.toLocaleString('en')} keys`);
+    const compared = await compareServers({ ...asked, source, target, env, tell: tellLine, advance });
+    tellLine(summaryOf(compared, asked));
+    return compared.different === 0 ? exitCode.FINE : exitCode.PROBLEMS;
+  } finally {
+    for (const dataset of opened) dataset.close();
+  }
+}
+
+async function runCutoverHere(args: readonly string[], env: Env): Promise<number> {
+  const interrupted = new AbortController();
+  // A signal, a lost terminal or a closed pipe must not leave the source closed. A second signal ends the program.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => interrupted.abort());
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => interrupted.abort());
+  await runCutover(args, {
+    env,
+    disk: env.disk,
+    password: process.env['KVORUM_AUTH'],
+    print: tellLine,
+    printHelp: (text) => console.log(text),
+    progress: throttledProgress(env),
+    signal: interrupted.signal,
+  });
+  return exitCode.FINE;
+}
+
+async function intoLocked(parts: FolderParts, directory: string, request: ImportRequest): Promise<Imported> {
+  parts.env.disk.makeDirectory(directory);
+  let lock: Awaited<ReturnType<typeof lockDirectory>>;
+  try {
+    lock = await lockDirectory(directory);
+  } catch (error) {
+    if (!(error instanceof DirectoryInUse)) throw error;
+    throw new Error(`${error.message}; to bring data into a running server say --to HOST:PORT`, { cause: error });
+  }
+  try {
+    return await importIntoFolder(parts, directory, request);
+  } finally {
+    lock?.release();
+  }
+}
+
+function report({ counts, seconds, commands, refused }: Imported, what: string): number {
+  endLine();
+  const { written, kept, expired, leftOut, libraries, highestDatabase } = counts;
+  const rate = seconds > 1 ? ` in ${seconds.toFixed(1)} s` : '';
+  console.log(`${written.toLocaleString('en')} keys ${what}${rate}`);
+  if (libraries > 0) console.log(`${libraries} libraries of functions`);
+  if (commands > 0)
+    console.log(`${commands.toLocaleString('en')} commands of the append-only file, of which ${refused} were refused`);
+  if (expired > 0) console.log(`${expired.toLocaleString('en')} keys had expired`);
+  if (kept > 0) console.log(`${kept.toLocaleString('en')} keys existed and stay as they are: see --replace`);
+  if (leftOut > 0) console.log(`${leftOut.toLocaleString('en')} things were not taken over, or not wholly: see above`);
+  if (highestDatabase >= USUAL_DATABASES) {
+    console.log(`database ${highestDatabase} has keys: the server needs databases ${highestDatabase + 1} to show them`);
+  }
+  return kept + leftOut + refused === 0 ? exitCode.FINE : exitCode.PROBLEMS;
+}
+
+let isLineOpen = false;
+
+function everyMs(): number {
+  return process.stderr.isTTY ? TERMINAL_MS : FILE_MS;
+}
+
+function tellLine(what: string): void {
+  endLine();
+  console.log(oneLine(what));
+}
+
+/** Shows one of the lines that it is given every `everyMs()`. */
+function throttledProgress({ clock }: Env): (line: string) => void {
+  let shownMs = monotonicMs(clock);
+  return (line) => {
+    if (monotonicMs(clock) - shownMs < everyMs()) return;
+    shownMs = monotonicMs(clock);
+    sayProgress(oneLine(line));
+  };
+}
+
+function sayProgress(line: string): void {
+  if (!process.stderr.isTTY) {
+    console.error(line);
+    return;
+  }
+  process.stderr.write(`\r\x1b[K${line}`);
+  isLineOpen = true;
+}
+
+function endLine(): void {
+  if (isLineOpen) process.stderr.write('\r\x1b[K');
+  isLineOpen = false;
+}

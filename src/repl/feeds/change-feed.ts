@@ -1,0 +1,125 @@
+/**
+ * Reports the rows that this owner writes to other nodes, which need it for client-side caching (CLIENT TRACKING). The
+ * receiving end is change-follower.ts.
+ *
+ * ```
+ * FOLLOW        request   u32 lease in ms; answer: u64 feed | u64 notices sent so far
+ * ROWS_WRITTEN  notice    u64 feed | u64 number | u8 1: other rows were written too, 0: none
+ *                         | rows, each u64 stamp | u32 actor | u32 length | name
+ * ```
+ * Integers are big-endian. A feed is one follower's subscription, with a number that is never reused; its notices are
+ * numbered from 0 and sent at the end of a turn. Anything else is a `DamagedError`.
+ *
+ * Invariant: until its lease ends, a follower is sent every row written, in order.
+ */
+
+import { type Bytes, latin1 } from '../../util/bytes.ts';
+import { busMethod } from '../../cluster/bus-method.ts';
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { Timers } from '../../env/env.ts';
+import { isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { type Head, rowType } from '../../keyspace/rows/head.ts';
+import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+
+/** Size limit of a notice. If a turn writes more, followers are told that any row may have changed. */
+const MAX_NOTICE_BYTES = 256 * 1024;
+
+export interface ChangeFeedWorld {
+  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  /** Of the monotonic clock. */
+  nowMs(): number;
+  /** A number that was never used before. */
+  newFeed(): number;
+  tell(name: string, method: number, payload: Uint8Array): void;
+  /** Reports a row to this node itself, at once; `undefined` for a flush. */
+  tellSelf(row: RowName | undefined, version: Version): void;
+}
+
+interface Follower {
+  readonly feed: number;
+  sent: number;
+  untilMs: number;
+}
+
+export class ChangeFeed implements RowListener {
+  /** Whether anybody follows. */
+  isListening = false;
+  private readonly world: ChangeFeedWorld;
+  private readonly followers = new Map<string, Follower>();
+  private followsSelf = false;
+  private readonly rows = new ByteWriter();
+  private isIncomplete = false;
+  private isPlanned = false;
+
+  constructor(world: ChangeFeedWorld) {
+    this.world = world;
+  }
+
+  /** Starts or stops reporting to this node itself. */
+  followSelf(follows: boolean): void {
+    this.followsSelf = follows;
+    this.isListening = follows || this.followers.size > 0;
+  }
+
+  /** Handles the request FOLLOW and returns the answer. Throws `DamagedError`. */
+  onFollow(from: string, request: Uint8Array): Uint8Array {
+    const reader = new ByteReader(request);
+    const untilMs = this.world.nowMs() + reader.u32();
+    reader.finish();
+    let follower = this.followers.get(from);
+    if (follower === undefined) {
+      follower = { feed: this.world.newFeed(), sent: 0, untilMs };
+      this.followers.set(from, follower);
+      this.isListening = true;
+    }
+    follower.untilMs = untilMs;
+    return new ByteWriter().u64(follower.feed).u64(follower.sent).finish();
+  }
+
+  /** Reports a row that was written, unless readers see what they saw before. */
+  wrote(bytes: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
+    const isFlush = bytes[start + 2] === SYSTEM_DATABASE;
+    if (isFlush ? !isMarkRow(latin1(bytes, start, end)) : looksAsBefore(before, after)) return;
+    const { stamp, actor } = after;
+    if (this.followsSelf) this.world.tellSelf(isFlush ? undefined : latin1(bytes, start, end), { stamp, actor });
+    if (this.followers.size === 0) return;
+    if (isFlush) this.isIncomplete = true;
+    else if (!this.isIncomplete) {
+      this.rows.u64(stamp).u32(actor).block(bytes.subarray(start, end));
+      if (this.rows.length > MAX_NOTICE_BYTES) this.isIncomplete = true;
+    }
+    if (this.isPlanned) return;
+    this.isPlanned = true;
+    this.world.timers.atTurnEnd(() => this.tell());
+  }
+
+  private tell(): void {
+    const { world, followers, rows } = this;
+    this.isPlanned = false;
+    const written = new ByteWriter().u8(this.isIncomplete ? 1 : 0);
+    if (!this.isIncomplete) written.raw(rows.written());
+    rows.clear();
+    this.isIncomplete = false;
+    const nowMs = world.nowMs();
+    for (const [name, follower] of followers) {
+      if (follower.untilMs < nowMs) followers.delete(name);
+      else {
+        const notice = new ByteWriter()
+          .u64(follower.feed)
+          .u64(follower.sent++)
+          .raw(written.written());
+        world.tell(name, busMethod.ROWS_WRITTEN, notice.finish());
+      }
+    }
+    this.isListening = this.followsSelf || followers.size > 0;
+  }
+}
+
+/** Locks, confirmations and moves leave the version of the last modification as it is. */
+function looksAsBefore(before: Head | undefined, after: Head): boolean {
+  if ((before?.type ?? rowType.DELETED) !== after.type) return false;
+  if (before === undefined || after.type === rowType.DELETED) return true;
+  return before.modifiedStamp === after.modifiedStamp && before.modifiedActor === after.modifiedActor;
+}

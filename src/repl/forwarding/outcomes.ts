@@ -1,0 +1,286 @@
+/**
+ * A node's part in finding out what became of forwarded writes (DESIGN.md, section 8): as their origin, as their coordinator,
+ * and as a replica that keeps links.
+ *
+ * A write of one row is looked for in that row's lineage, and a transaction in those of the journals that may have run it
+ * (outcome-finder.ts). A transaction that takes locks commits in a lane that its origin cannot know. So its coordinator first
+ * announces the lock and the answer to the origin, which agrees only while it still waits, and can read that lane later.
+ *
+ * Messages of method OUTCOME, big-endian. A notice has links (link-log.ts); a request is one of:
+ *
+ * ```
+ * greeting   empty                                           answer: empty
+ * query      u8 1 | as in link-log.ts                        answer: links
+ * announce   u8 2 | u64 id | 24 bytes lock | the answer      answer: u8 1 go ahead, 0 do not commit
+ * ```
+ */
+
+import { must } from '../../util/assert.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { AbleMembers } from '../../cluster/able-members.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import { type Env, monotonicMs, sleep } from '../../env/env.ts';
+import { WideSpans } from '../owner/span.ts';
+import { type Hlc, MAX_AHEAD_MS, msOfStamp, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
+import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { equalVersions } from '../../keyspace/versions/version.ts';
+import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../../keyspace/state/row-lock.ts';
+import { type Link, MAX_RECEIPT_BYTES } from '../lineage/link.ts';
+import { decodeLinks, type LinkQuery, readQuery, writeQuery } from '../lineage/link-log.ts';
+import { LinkRecorder } from '../lineage/link-recorder.ts';
+import { listOfRuns, type OwnRun } from './own-runs.ts';
+import { type Fence, type Outcome, OutcomeFinder } from './outcome-finder.ts';
+import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
+
+const requestKind = { QUERY: 1, ANNOUNCE: 2 } as const;
+
+/**
+ * How long a coordinator may take to propose a request; doubled each time it is postponed. After a failure the origin waits
+ * this long before it can find the outcome.
+ */
+const WINDOW_MS = 400;
+
+/** A request that was postponed this often is sent untracked, so that it cannot starve. */
+const MAX_POSTPONED = 3;
+
+const QUERY_TIMEOUT_MS = 1_000;
+
+/** Less than the time for which other nodes leave an undecided lock alone. */
+const ANNOUNCE_TIMEOUT_MS = 400;
+
+export type WriteKind = 'row' | 'transaction';
+
+/** What the origin remembers of a tracked request. */
+export interface Tracking extends TrackedRequest {
+  readonly kind: WriteKind;
+  readonly row: RowName;
+  readonly beganMs: number;
+  readonly expiresMs: number;
+  /** The last commit that the coordinator has announced. It announces another only after that one was aborted. */
+  announced: { readonly lock: RowLock; readonly answer: Uint8Array } | undefined;
+}
+
+/** What outcomes need of transactions. */
+export interface OutcomeRegisters {
+  writeNothing(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
+  /** Aborts the transaction unless it is decided. */
+  decisionOf(lock: RowLock, deadlineMs: number): Promise<'committed' | 'aborted' | 'unknown'>;
+}
+
+export interface OutcomesDeps {
+  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly view: ClusterView;
+  readonly hlc: Hlc;
+  /** Returns a copy of the answer; undefined if there is none. */
+  ask(to: MemberId, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array | undefined>;
+  tell(to: MemberId, payload: Uint8Array): void;
+}
+
+export class Outcomes {
+  readonly links: LinkRecorder;
+  readonly members: AbleMembers;
+  /** Set by the layer that can forward. */
+  registers: OutcomeRegisters | undefined = undefined;
+  private readonly deps: OutcomesDeps;
+  private readonly finder: OutcomeFinder;
+  private readonly spans: WideSpans;
+  /** Forwarded transactions that may still commit, by id. */
+  private readonly awaited = new Map<number, Tracking>();
+  /** How far the clocks of other members were ahead when they last postponed a request. */
+  private readonly aheadMs = new Map<MemberId, number>();
+  /** For INFO, since the start. */
+  readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
+
+  constructor(deps: OutcomesDeps) {
+    const { env, view, hlc } = deps;
+    this.deps = deps;
+    this.spans = new WideSpans(view);
+    this.members = new AbleMembers(view, (to) => deps.ask(to, EMPTY, QUERY_TIMEOUT_MS));
+    const nowMs = (): number => this.nowMs();
+    const send = (to: MemberId, links: Uint8Array): void => {
+      if (this.isAble(to)) deps.tell(to, links);
+    };
+    this.links = new LinkRecorder({ view, hlc, nowMs, send });
+    this.finder = new OutcomeFinder({
+      self: () => view.self,
+      nowMs,
+      sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
+      look: (row, deadlineMs) => must(this.registers, 'registers').writeNothing(row, deadlineMs),
+      ask: (query) => this.askAll(query),
+    });
+  }
+
+  close(): void {
+    this.finder.close();
+  }
+
+  // --- as the origin -----------------------------------------------------------------------------------------------
+
+  /** Begins to track a request. Returns undefined if it has to be sent untracked; otherwise `release` must follow. */
+  track(target: MemberId, row: RowName, kind: WriteKind, postponed: number): Tracking | undefined {
+    const id = postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
+    if (id === undefined) return undefined;
+    const windowMs = WINDOW_MS * 2 ** postponed;
+    const beganMs = this.nowMs();
+    const tracking: Tracking = {
+      origin: this.deps.view.self,
+      id,
+      expiry: id + (windowMs + (this.aheadMs.get(target) ?? 0)) * STAMPS_PER_MS,
+      anchor: kind === 'row' ? NO_ANCHOR : this.anchorOf(row),
+      kind,
+      row,
+      beganMs,
+      expiresMs: beganMs + windowMs,
+      announced: undefined,
+    };
+    if (kind === 'transaction') this.awaited.set(id, tracking);
+    return tracking;
+  }
+
+  /** From now on the request's transaction gets no permission to commit with locks. */
+  release({ kind, id }: Tracking): void {
+    if (kind === 'transaction') this.awaited.delete(id);
+  }
+
+  /** The target has postponed a request, when its clock had this stamp. */
+  postponed(target: MemberId, stamp: number): void {
+    this.counts.forwardsPostponed++;
+    const aheadMs = msOfStamp(stamp) - this.deps.env.clock.wallMs();
+    this.aheadMs.set(target, Math.max(0, Math.min(Math.ceil(aheadMs), MAX_AHEAD_MS)));
+  }
+
+  /** The outcome of a forwarded request, with its answer. Requires: it was released. */
+  async ofForwarded(tracking: Tracking, deadlineMs: number): Promise<Outcome<Uint8Array>> {
+    const { id, announced } = tracking;
+    let outcome: Outcome<Uint8Array>;
+    if (announced === undefined) {
+      outcome = await this.finder.find({
+        ...tracking,
+        registers: registersOf(tracking),
+        coveredRow: tracking.kind === 'row' ? undefined : tracking.row,
+        since: id,
+        deadlineMs,
+        match: (_modified, receipts) => receipts.find((receipt) => receipt.id === id)?.answer,
+      });
+    } else {
+      const decision = await must(this.registers, 'registers').decisionOf(announced.lock, deadlineMs);
+      if (decision === 'committed') outcome = { result: announced.answer };
+      else outcome = decision === 'aborted' ? 'not-applied' : 'unknown';
+    }
+    return this.counted(typeof outcome === 'object' && outcome.result.length === 0 ? 'unknown' : outcome);
+  }
+
+  /** The outcome of a write that this node has proposed itself, and will not propose again. */
+  async ofOwn<T>(newest: OwnRun<T>, deadlineMs: number): Promise<Outcome<OwnRun<T>>> {
+    const runs = listOfRuns(newest);
+    if (!runs.every(({ isTraceable }) => isTraceable)) return this.counted<OwnRun<T>>('unknown');
+    const since = runs.reduce((least, { modified }) => Math.min(least, modified.stamp), newest.modified.stamp) - 1;
+    const nowMs = this.nowMs();
+    const outcome = await this.finder.find({
+      registers: [...new Set(runs.map(({ register }) => register))],
+      coveredRow: newest.coveredRow,
+      since,
+      expiry: runs.reduce((most, { modified }) => Math.max(most, modified.stamp), 0),
+      beganMs: nowMs - Math.max(0, this.deps.env.clock.wallMs() - msOfStamp(since)),
+      expiresMs: nowMs,
+      deadlineMs,
+      match: (modified) => modified && runs.find((run) => equalVersions(run.modified, modified)),
+    });
+    return this.counted(outcome);
+  }
+
+  private counted<T>(outcome: Outcome<T>): Outcome<T> {
+    if (outcome === 'unknown') this.counts.outcomesUnknown++;
+    else if (outcome === 'not-applied') this.counts.outcomesRetried++;
+    else this.counts.outcomesApplied++;
+    return outcome;
+  }
+
+  private async askAll(query: LinkQuery): Promise<{ readonly links: readonly Link[]; readonly isComplete: boolean }> {
+    const { view, ask } = this.deps;
+    const payload = writeQuery(new ByteWriter().u8(requestKind.QUERY), query).finish();
+    const others = (view.topology?.members ?? []).filter(({ id }) => id !== view.self && view.isHealthy(id));
+    const answers = await Promise.all(others.map(({ id }) => ask(id, payload, QUERY_TIMEOUT_MS)));
+    try {
+      const links = [this.linksFor(query), ...answers].flatMap((answer) => decodeLinks(answer ?? EMPTY));
+      return { links, isComplete: !answers.includes(undefined) };
+    } catch (thrown) {
+      if (!(thrown instanceof DamagedError)) throw thrown;
+      return { links: [], isComplete: false };
+    }
+  }
+
+  // --- as the coordinator ------------------------------------------------------------------------------------------
+
+  /** The slot with the register of the wide journal that may cover the row. */
+  anchorOf(row: RowName): number {
+    return this.spans.of([slotOfRow(row)])?.home ?? NO_ANCHOR;
+  }
+
+  /** Asks the origin of a transaction whether it may commit under this lock, with this answer. */
+  async announce({ origin, id }: TrackedRequest, lock: RowLock, answer: Uint8Array): Promise<boolean> {
+    const lockBytes = new Uint8Array(LOCK_BYTES);
+    writeLock(lockBytes, 0, lock);
+    const writer = new ByteWriter().u8(requestKind.ANNOUNCE).u64(id).raw(lockBytes);
+    if (answer.length <= MAX_RECEIPT_BYTES) writer.raw(answer);
+    return (await this.deps.ask(origin, writer.finish(), ANNOUNCE_TIMEOUT_MS))?.[0] === 1;
+  }
+
+  // --- for the bus -------------------------------------------------------------------------------------------------
+
+  /** Throws `DamagedError`. */
+  answer(payload: Uint8Array): Uint8Array {
+    if (payload.length === 0) return EMPTY;
+    const reader = new ByteReader(payload);
+    const kind = reader.u8();
+    if (kind === requestKind.QUERY) return this.linksFor(readQuery(reader));
+    if (kind !== requestKind.ANNOUNCE) throw new DamagedError('an unknown request about the outcome of a write');
+    const tracking = this.awaited.get(reader.u64());
+    if (tracking === undefined) return Uint8Array.of(0);
+    const lock = readLock(reader.raw(LOCK_BYTES), 0);
+    tracking.announced = { lock, answer: Uint8Array.from(reader.raw(reader.left)) };
+    return Uint8Array.of(1);
+  }
+
+  /** Keeps the links of another node. */
+  hear(links: Uint8Array): void {
+    this.links.log.append(links, this.nowMs());
+  }
+
+  // --- parts -------------------------------------------------------------------------------------------------------
+
+  private linksFor(query: LinkQuery): Uint8Array {
+    this.links.flush();
+    return this.links.log.answer(query, this.nowMs());
+  }
+
+  private isAble(member: MemberId): boolean {
+    return this.deps.view.isHealthy(member) && this.members.knows(member);
+  }
+
+  /** Returns undefined while other nodes would refuse this node's stamps, or the disk does not take the clock's ceiling. */
+  private newId(): number | undefined {
+    const { hlc, env } = this.deps;
+    try {
+      const wallMs = env.clock.wallMs();
+      const id = hlc.next(wallMs);
+      return Math.abs(msOfStamp(id) - wallMs) <= MAX_AHEAD_MS ? id : undefined;
+    } catch (thrown) {
+      if (thrown instanceof EngineError && thrown.code === 'refused') return undefined;
+      throw thrown;
+    }
+  }
+
+  private nowMs(): number {
+    return monotonicMs(this.deps.env.clock);
+  }
+}
+
+function registersOf({ kind, row, anchor }: Tracking): readonly RowName[] {
+  if (kind === 'row') return [row];
+  const slot = slotOfRow(row);
+  return anchor === NO_ANCHOR || anchor === slot ? [journalRowOf(slot)] : [journalRowOf(anchor), journalRowOf(slot)];
+}

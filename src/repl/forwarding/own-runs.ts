@@ -1,0 +1,42 @@
+/**
+ * The runs of a write that this node proposes itself. If the register cannot tell what became of them, because another node
+ * has written in the meantime, their modification versions are looked for in the lineage (outcome-finder.ts).
+ */
+
+import { isDeletedState } from '../../keyspace/state/row-state.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+
+/** A run that has changed something, and the runs before it. */
+export interface OwnRun<T> {
+  readonly register: RowName;
+  /** If the register is that of a journal: a row that the run has changed. */
+  readonly coveredRow?: RowName;
+  readonly modified: Version;
+  /** False if the run has kept the row's modification version, so that the lineage does not show it. */
+  readonly isTraceable: boolean;
+  readonly result: T;
+  readonly earlier: OwnRun<T> | undefined;
+}
+
+/** Adds a run that has made `after` of `before`. A run under the same ballot as the last one replaces it. */
+export function withRun<T>(
+  runs: OwnRun<T> | undefined,
+  run: { row: RowName; ballot: Version; before: Uint8Array | undefined; after: Uint8Array | undefined; result: T },
+): OwnRun<T> | undefined {
+  const { row, ballot, before, after, result } = run;
+  const earlier = runs !== undefined && equalVersions(runs.modified, ballot) ? runs.earlier : runs;
+  if (after === before) return earlier;
+  const isTraceable = equalVersions(modifiedOf(after), ballot);
+  // Only the removal of an expired row deletes it without a new version, and that may be repeated.
+  if (!isTraceable && after !== undefined && isDeletedState(after)) return earlier;
+  return { register: row, modified: ballot, isTraceable, result, earlier };
+}
+
+/** The runs, the newest first. */
+export function listOfRuns<T>(runs: OwnRun<T> | undefined): OwnRun<T>[] {
+  const list: OwnRun<T>[] = [];
+  for (let run = runs; run !== undefined; run = run.earlier) list.push(run);
+  return list;
+}

@@ -1,0 +1,79 @@
+/**
+ * The envelope of a forwarded write whose outcome its origin can find out later (outcome-finder.ts). Big-endian:
+ *
+ * ```
+ * request     u8 format (6) | u32 origin | u64 id | u64 expiry | u16 anchor | the forwarded request
+ * postponed   u8 7 | u64 the newest stamp of the answering node          an answer: nothing happened
+ * ```
+ *
+ * Id and expiry are stamps of the hybrid logical clock. The request may be proposed only under a modification version between
+ * them. So once a version above the expiry is chosen for a register, the request can no longer get into it, however long its
+ * coordinator was paused. A request that has expired is postponed, and its origin sends it again.
+ */
+
+import { copyInto, pooledBytes } from '../../util/bytes.ts';
+import { readU16, readU32, writeU16, writeU32 } from '../../cluster/big-endian.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
+
+/** First byte of the envelope. */
+export const TRACKED_FORMAT = 6;
+
+export const ENVELOPE_BYTES = 23;
+
+const POSTPONED = 7;
+const POSTPONED_BYTES = 9;
+
+/** The anchor of a slot that belongs to no wide journal's range. */
+export const NO_ANCHOR = 0xffff;
+
+export interface TrackedRequest {
+  readonly origin: MemberId;
+  readonly id: number;
+  readonly expiry: number;
+  /** Of a transaction: the slot with the register of the wide journal that may run it (owner/span.ts). */
+  readonly anchor: number;
+}
+
+export function encodeTracked({ origin, id, expiry, anchor }: TrackedRequest, request: Uint8Array): Uint8Array {
+  const bytes = pooledBytes(ENVELOPE_BYTES + request.length);
+  bytes[0] = TRACKED_FORMAT;
+  writeU32(bytes, 1, origin);
+  writeStamp(bytes, 5, id);
+  writeStamp(bytes, 13, expiry);
+  writeU16(bytes, 21, anchor);
+  copyInto(bytes, ENVELOPE_BYTES, request, 0, request.length);
+  return bytes;
+}
+
+/** Whether payload[start, end) is an envelope with a request in it. */
+export function isTracked(payload: Uint8Array, start: number, end: number): boolean {
+  return payload[start] === TRACKED_FORMAT && end - start > ENVELOPE_BYTES;
+}
+
+/** Requires: `isTracked`. */
+export function readTracked(payload: Uint8Array, start: number): TrackedRequest {
+  return {
+    origin: readU32(payload, start + 1),
+    id: readStamp(payload, start + 5),
+    expiry: readStamp(payload, start + 13),
+    anchor: readU16(payload, start + 21),
+  };
+}
+
+/** Whether the request may be proposed under a modification version with this stamp. */
+export function mayRunAt({ id, expiry }: TrackedRequest, stamp: number): boolean {
+  return id < stamp && stamp <= expiry;
+}
+
+export function encodePostponed(newestStamp: number): Uint8Array {
+  const bytes = new Uint8Array(POSTPONED_BYTES);
+  bytes[0] = POSTPONED;
+  writeStamp(bytes, 1, newestStamp);
+  return bytes;
+}
+
+/** The stamp in an answer that postpones a request; undefined if it is another answer. */
+export function decodePostponed(answer: Uint8Array): number | undefined {
+  return answer[0] === POSTPONED && answer.length === POSTPONED_BYTES ? readStamp(answer, 1) : undefined;
+}

@@ -1,0 +1,133 @@
+/**
+ * How a replica serves reads and writes below quorum while it cannot change its keys without a majority.
+ *
+ * That happens in two cases: a journal of the key's slot is open, which only a majority can close, or the replica is
+ * recovering the slot from the others. A write below quorum must succeed all the same, so the replica *parks* it: it stores
+ * the write as a hint addressed to itself. Hinted handoff applies it later, like any write that was delayed on its way.
+ *
+ * ```
+ * write   the journal is closed in time, or there is none   the replica takes it as usual
+ *         else, or the slot is being recovered              it is parked, and acknowledged once the hint is durable
+ * read    a parked write is newer than the key              the answer is the parked write
+ *         the key is in an entry whose outcome is unknown   if one replica is enough: the key as it was before that entry
+ * ```
+ *
+ * Invariant: only requests marked `isEventual` see a parked write or cause one. The journal's writer and all quorums work
+ * on the keys alone, so their rules hold unchanged.
+ */
+
+import { copyOf } from '../../util/bytes.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { Timers } from '../../env/env.ts';
+import type { Answered, Owner } from '../owner/owner.ts';
+import type { BallotClock } from '../register/acceptor.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
+import type { AcceptRequest, OwnerRequest, ReadRequest } from '../register/owner-message.ts';
+import { tallyOf } from '../register/quorum.ts';
+import { compareVersions } from '../../keyspace/versions/version.ts';
+import type { Hints } from './hints.ts';
+import type { KeepHint } from '../coordinator/missed-writes.ts';
+
+/** How long a request waits for a journal while a majority seems reachable. Closing one takes about three round trips. */
+const JOURNAL_WAIT_MS = 100;
+
+const ACCEPTED = { kind: 'accepted' } as const;
+const REFUSED = { kind: 'unable', reason: 'refused' } as const;
+
+export interface ParkedWritesOptions {
+  readonly timers: Pick<Timers, 'after'>;
+  readonly view: Pick<ClusterView, 'self' | 'owners' | 'isHealthy'>;
+  readonly clock: BallotClock;
+  readonly owner: Owner;
+  readonly hints: Pick<Hints, 'looseVersion' | 'read'>;
+  readonly keepHint: KeepHint;
+}
+
+export class ParkedWrites {
+  private readonly options: ParkedWritesOptions;
+
+  constructor(options: ParkedWritesOptions) {
+    this.options = options;
+  }
+
+  /** Whether the request must go through `ask`. If not, the owner answers it like any other. */
+  concerns(request: OwnerRequest<Uint8Array>): boolean {
+    if (request.isEventual !== true) return false;
+    const { owner, hints, view } = this.options;
+    const slot = slotOfRow(request.row);
+    if (!owner.journals.isFree(slot) || !owner.owns(slot)) return true;
+    return request.kind === 'read' && hints.looseVersion(view.self, request.row) !== undefined;
+  }
+
+  /** Calls `answer` once. The request's bytes need to be valid only during the call. */
+  ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
+    if (request.kind === 'accept') this.write(request, epoch, answer);
+    else if (request.kind === 'read') this.read(request, epoch, answer);
+    else this.options.owner.ask(request, epoch, answer);
+  }
+
+  private write(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered): void {
+    const kept = { ...request, value: request.value === undefined ? undefined : copyOf(request.value) };
+    const park = (): void => this.park(kept, answer);
+    this.askBriefly(kept, epoch, park, (told) => {
+      if (told.kind === 'unable') park();
+      else answer(told);
+    });
+  }
+
+  private park({ row, ballot, value }: AcceptRequest<Uint8Array>, answer: Answered): void {
+    const { owner, view, clock, keepHint } = this.options;
+    const mayPark = owner.isThere(slotOfRow(row)) && clock.observe(ballot.stamp);
+    if (!mayPark || !keepHint(view.self, row, ballot, value, true)) {
+      answer(REFUSED);
+      return;
+    }
+    owner.whenAllDurable(() => answer(ACCEPTED));
+  }
+
+  private read(request: ReadRequest, epoch: number, answer: Answered): void {
+    const { owner } = this.options;
+    const found: Answered = (told) => this.showParked(request, told, answer);
+    if (request.isAlone !== true) owner.ask(request, epoch, found);
+    else this.askBriefly(request, epoch, () => owner.ask({ ...request, skipsPending: true }, epoch, found), found);
+  }
+
+  private showParked({ row }: ReadRequest, told: Parameters<Answered>[0], answer: Answered): void {
+    const { hints, owner, view } = this.options;
+    const parked = hints.looseVersion(view.self, row);
+    if (told.kind !== 'held' || parked === undefined || compareVersions(parked, told.version) <= 0) {
+      answer(told);
+      return;
+    }
+    hints.read(view.self, row, (hint) => {
+      if (hint === undefined || hint === 'refused') answer(told);
+      else owner.whenAllDurable(() => answer({ kind: 'held', version: hint.version, value: hint.state }));
+    });
+  }
+
+  /** Asks the owner, and calls either `answered`, or `instead` if the request waits too long for a journal. */
+  private askBriefly(request: OwnerRequest<Uint8Array>, epoch: number, instead: () => void, answered: Answered): void {
+    const { owner, timers } = this.options;
+    const slot = slotOfRow(request.row);
+    const asked = { isOver: false };
+    owner.ask(request, epoch, (told) => {
+      if (asked.isOver) return;
+      asked.isOver = true;
+      answered(told);
+    });
+    if (asked.isOver || owner.journals.isFree(slot)) return;
+    timers.after(this.seesMajority(slot) ? JOURNAL_WAIT_MS : 0, () => {
+      if (asked.isOver) return;
+      asked.isOver = true;
+      instead();
+    });
+  }
+
+  private seesMajority(slot: number): boolean {
+    const { view } = this.options;
+    const tally = tallyOf(view.owners(slot));
+    let healthy = 0;
+    for (const member of tally.members) if (view.isHealthy(member)) healthy |= tally.bitOf(member);
+    return tally.isQuorum(healthy);
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * The links (link.ts) of the last seconds, in memory: those of this node's proposals, and those that other nodes have sent
+ * along with theirs. Links are kept as they arrive and are decoded only for a query, which is rare.
+ *
+ * ```
+ * notice   links, to the end
+ * query    u32 ms to look back | u32 the asking member | u64 stamp after which links are wanted | u32 rows, each: u32 length, name
+ * answer   links, to the end, with the receipts of that member only
+ * ```
+ *
+ * A link is a fact about one proposal. Losing one can make an outcome unknown, but never wrong.
+ */
+
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { equalVersions } from '../../keyspace/versions/version.ts';
+import { type Link, readLink, writeLink } from './link.ts';
+
+const CHUNK_BYTES = 256 * 1024;
+
+/** The oldest links are dropped beyond either limit. */
+const MAX_BYTES = 24 * 1024 * 1024;
+const MAX_AGE_MS = 10_000;
+
+export interface LinkQuery {
+  readonly ageMs: number;
+  readonly origin: MemberId;
+  readonly since: number;
+  readonly rows: ReadonlySet<RowName>;
+}
+
+interface Chunk {
+  readonly bytes: Uint8Array;
+  end: number;
+  /** When links were last added. */
+  lastMs: number;
+}
+
+export class LinkLog {
+  private readonly chunks: Chunk[] = [];
+  private bytes = 0;
+
+  /** Copies encoded links. */
+  append(links: Uint8Array, nowMs: number): void {
+    let chunk = this.chunks.at(-1);
+    if (chunk === undefined || chunk.end + links.length > chunk.bytes.length)
+      chunk = this.addChunk(links.length, nowMs);
+    chunk.bytes.set(links, chunk.end);
+    chunk.end += links.length;
+    chunk.lastMs = nowMs;
+  }
+
+  private addChunk(needed: number, nowMs: number): Chunk {
+    const { chunks } = this;
+    const length = Math.max(needed, CHUNK_BYTES);
+    let spare: Uint8Array | undefined;
+    for (let oldest = chunks[0]; oldest !== undefined; oldest = chunks[0]) {
+      if (this.bytes + length <= MAX_BYTES && nowMs - oldest.lastMs <= MAX_AGE_MS) break;
+      chunks.shift();
+      this.bytes -= oldest.bytes.length;
+      if (oldest.bytes.length === length) spare = oldest.bytes;
+    }
+    const chunk = { bytes: spare ?? new Uint8Array(length), end: 0, lastMs: nowMs };
+    chunks.push(chunk);
+    this.bytes += length;
+    return chunk;
+  }
+
+  /** Returns the encoded answer. Throws `DamagedError`. */
+  answer({ ageMs, origin, since, rows }: LinkQuery, nowMs: number): Uint8Array {
+    const writer = new ByteWriter();
+    for (const { bytes, end, lastMs } of this.chunks) {
+      if (nowMs - lastMs > ageMs) continue;
+      for (const reader = new ByteReader(bytes, 0, end); reader.left > 0;) {
+        const link = readLink(reader);
+        if (!rows.has(link.row)) continue;
+        if (link.modified.stamp <= since && !equalVersions(link.modified, link.parent)) continue;
+        writeLink(writer, { ...link, receipts: link.receipts.filter((receipt) => receipt.origin === origin) });
+      }
+    }
+    return writer.finish();
+  }
+}
+
+export function writeQuery(writer: ByteWriter, { ageMs, origin, since, rows }: LinkQuery): ByteWriter {
+  writer.u32(Math.ceil(ageMs)).u32(origin).u64(since).u32(rows.size);
+  for (const row of rows) writer.name(row);
+  return writer;
+}
+
+/** Throws `DamagedError`. */
+export function readQuery(reader: ByteReader): LinkQuery {
+  const query = { ageMs: reader.u32(), origin: reader.u32(), since: reader.u64(), rows: new Set<RowName>() };
+  for (let left = reader.u32(); left > 0; left--) query.rows.add(reader.name());
+  reader.finish();
+  return query;
+}
+
+/** Throws `DamagedError`. */
+export function decodeLinks(bytes: Uint8Array): Link[] {
+  const links: Link[] = [];
+  for (const reader = new ByteReader(bytes); reader.left > 0;) links.push(readLink(reader));
+  return links;
+}

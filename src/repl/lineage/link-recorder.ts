@@ -1,0 +1,129 @@
+/**
+ * Records the links (link.ts) of this node's proposals, and sends them to the other replicas of their rows in the same frame
+ * as the ACCEPT. So a replica that has accepted a proposal can say what was in it after the proposer has died.
+ *
+ * It also keeps the two rules that the lineage depends on:
+ * - The modification version of a row only rises.
+ * - A proposal with a tracked request has a modification version above the request's id.
+ *
+ * Direct changes without a forwarded request have no link: they are the hot path.
+ */
+
+import { type Bytes, pooledCopy } from '../../util/bytes.ts';
+import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
+import { isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { Head } from '../../keyspace/rows/head.ts';
+import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { NO_RECEIPTS, type Receipt, writeLink } from './link.ts';
+import { LinkLog } from './link-log.ts';
+
+export interface RunReceipt extends Receipt {
+  /** The request publishes messages when its proposal is chosen. */
+  readonly publishes: boolean;
+}
+
+/** A task of a proposal. */
+export interface Receipted {
+  /** Returns the receipts of the forwarded requests in its last run. */
+  receipts?(): readonly RunReceipt[];
+  /** Returns the runs on other rows that its last run includes, as the entry of a journal does. */
+  includedRuns?(): readonly ProposedRun[];
+}
+
+/** A run of tasks whose result is proposed. */
+export interface ProposedRun {
+  readonly row: RowName;
+  /** The modification version that the tasks were given. */
+  readonly ballot: Version;
+  /** The modification version of the state that they ran on. */
+  readonly parent: Version;
+  readonly after: Uint8Array | undefined;
+  readonly tasks: readonly Receipted[];
+}
+
+export interface LinkRecorderDeps {
+  readonly view: Pick<ClusterView, 'owners' | 'self'>;
+  readonly hlc: Pick<Hlc, 'observe'>;
+  nowMs(): number;
+  /** Sends links to a member, unless it is of an earlier release. */
+  send(to: MemberId, links: Uint8Array): void;
+}
+
+export class LinkRecorder implements RowListener {
+  readonly isListening = true;
+  readonly log = new LinkLog();
+  private readonly deps: LinkRecorderDeps;
+  /** Links that are not sent yet, by the replicas of their rows. */
+  private readonly unsent = new Map<Owners, ByteWriter>();
+  private readonly spare: ByteWriter[] = [];
+  /** The highest id of a tracked request that has arrived. */
+  private newestRequest = 0;
+
+  constructor(deps: LinkRecorderDeps) {
+    this.deps = deps;
+  }
+
+  /** Notes a tracked request. Returns false if its id is too far ahead of this node's clock. */
+  admit(id: number): boolean {
+    if (!this.deps.hlc.observe(id)) return false;
+    if (id > this.newestRequest) this.newestRequest = id;
+    return true;
+  }
+
+  /** Whether a write on this state needs a newer modification version than its ballot. The next stamp is then high enough. */
+  needsNewStamp(row: RowName, ballot: Version, state: Uint8Array | undefined): boolean {
+    // A flush mark has to be its ballot, and is never forwarded.
+    if (isMarkRow(row)) return false;
+    const { stamp } = modifiedOf(state);
+    if (stamp < ballot.stamp) return ballot.stamp <= this.newestRequest;
+    this.deps.hlc.observe(stamp);
+    return true;
+  }
+
+  /** Repair brings a row without its next ballot. This node's later writes must still come after its last modification. */
+  wrote(_key: Bytes, _start: number, _end: number, _before: Head | undefined, after: Head): void {
+    if (after.modifiedStamp > after.stamp) this.deps.hlc.observe(after.modifiedStamp);
+  }
+
+  record({ row, ballot, parent, after, tasks }: ProposedRun): void {
+    const modified = modifiedOf(after);
+    const isModified = !equalVersions(modified, parent);
+    // A late hint brings the version of its own write, which several proposals may share.
+    if (isModified && !equalVersions(modified, ballot)) return;
+    let receipts: Receipt[] | undefined;
+    for (const task of tasks) {
+      if (task.includedRuns !== undefined) for (const run of task.includedRuns()) this.record(run);
+      const own = task.receipts?.();
+      if (own === undefined) continue;
+      for (const receipt of own) if (isModified || receipt.publishes) (receipts ??= []).push(receipt);
+    }
+    if (!isModified && receipts === undefined) return;
+    writeLink(this.writerFor(row), { row, modified, parent, receipts: receipts ?? NO_RECEIPTS });
+  }
+
+  private writerFor(row: RowName): ByteWriter {
+    const owners = this.deps.view.owners(slotOfRow(row));
+    let writer = this.unsent.get(owners);
+    if (writer === undefined) this.unsent.set(owners, (writer = this.spare.pop() ?? new ByteWriter()));
+    return writer;
+  }
+
+  /** To be called right before the bus writes its frames. */
+  flush(): void {
+    if (this.unsent.size === 0) return;
+    const { view, send, nowMs } = this.deps;
+    for (const [owners, writer] of this.unsent) {
+      const links = pooledCopy(writer.written());
+      this.spare.push(writer.clear());
+      this.log.append(links, nowMs());
+      for (const member of distinctOwners(owners)) if (member !== view.self) send(member, links);
+    }
+    this.unsent.clear();
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * The lineage of a row: each proposal that modifies the row is a *link* from its modification version to that of the state it
+ * was computed from. A link also has a *receipt* for each forwarded request in the proposal. Starting from a chosen state, the
+ * links lead through exactly the writes that took effect; a proposal that was never chosen is not reached.
+ *
+ * ```
+ * link      u32 length, name of the row | version: modified | version: parent | u32 receipts
+ * receipt   u32 the member that sent the request | u64 its id | u32 length, answer; empty: it was too long to keep
+ * ```
+ *
+ * Big-endian; a version is u64 stamp, u32 actor. A link whose two versions are equal has modified nothing. It exists only for
+ * requests that publish messages, which must not be run again either.
+ */
+
+import { EMPTY } from '../../util/bytes.ts';
+import type { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
+import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+
+/** The longest answer in a receipt. Every replica gets a copy of it. */
+export const MAX_RECEIPT_BYTES = 256 * 1024;
+
+/** Says that a proposal includes a forwarded request. */
+export interface Receipt {
+  readonly origin: MemberId;
+  readonly id: number;
+  /** The answer to the request if the proposal takes effect. */
+  readonly answer: Uint8Array;
+}
+
+export interface Link {
+  readonly row: RowName;
+  readonly modified: Version;
+  readonly parent: Version;
+  readonly receipts: readonly Receipt[];
+}
+
+export const NO_RECEIPTS: readonly Receipt[] = [];
+
+export function writeLink(writer: ByteWriter, { row, modified, parent, receipts }: Link): void {
+  putVersion(putVersion(writer.name(row), modified), parent).u32(receipts.length);
+  for (const { origin, id, answer } of receipts) {
+    writer.u32(origin).u64(id);
+    writer.block(answer.length > MAX_RECEIPT_BYTES ? EMPTY : answer);
+  }
+}
+
+/** The answers are views of the reader's bytes. Throws `DamagedError`. */
+export function readLink(reader: ByteReader): Link {
+  const row = reader.name();
+  const modified = takeVersion(reader);
+  const parent = takeVersion(reader);
+  const receipts: Receipt[] = [];
+  for (let left = reader.u32(); left > 0; left--) {
+    receipts.push({ origin: reader.u32(), id: reader.u64(), answer: reader.block() });
+  }
+  return { row, modified, parent, receipts };
+}
+
+/** The known links of one row. */
+export class Lineage {
+  private readonly links = new Map<string, Link>();
+  /** Receipts of proposals that modified nothing. */
+  readonly unmodifying: Receipt[] = [];
+
+  add(link: Link): void {
+    if (!equalVersions(link.modified, link.parent)) this.links.set(versionText(link.modified), link);
+    else for (const receipt of link.receipts) this.unmodifying.push(receipt);
+  }
+
+  /**
+   * Walks from the modification version of a chosen state back to the stamp `since`, and returns the first result of `match`.
+   * `none`: the walk is complete and nothing matched. `gap`: a link is missing.
+   */
+  find<T>(
+    newest: Version,
+    since: number,
+    match: (modified: Version, receipts: readonly Receipt[]) => T | undefined,
+  ): { readonly found: T } | 'none' | 'gap' {
+    for (let at = newest; at.stamp > since;) {
+      const link = this.links.get(versionText(at));
+      const found = match(at, link?.receipts ?? NO_RECEIPTS);
+      if (found !== undefined) return { found };
+      if (link === undefined || compareVersions(link.parent, at) >= 0) return 'gap';
+      at = link.parent;
+    }
+    return 'none';
+  }
+}

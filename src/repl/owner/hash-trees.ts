@@ -1,0 +1,289 @@
+/**
+ * Hash trees (Merkle trees) over the rows of this node's slots, so that two owners find what differs without listing everything.
+ *
+ * ```
+ * slot ─ digest of its leaves ─ 16 leaves of 64 bits, each the XOR of hash(name, version) over a sixteenth of the rows
+ * ```
+ *
+ * A row's leaf follows from its name. Since XOR is its own inverse, a write changes one leaf by the hashes of the row
+ * before and after, and nothing is read. Deleted rows count like others until they are gone (purge.ts); rows under a flush
+ * mark do not. The number of deleted rows is kept too, to know where there is something to purge.
+ *
+ * A slot's leaves are *known* from the moment they were built by a walk (tree-builder.ts) until its rows change in a way
+ * that is not told row by row: a flush mark, slots dropped.
+ *
+ * Kept over a clean stop: local rows "trees", one for each SLOTS_IN_CHUNK slots: `u64 stop | known, a bit for each slot |
+ * leaves, u32 each word | u32 deleted rows of each slot`, and the durable value "trees": `u64 stop`, empty while the node runs. Only if both name the same stop were all
+ * rows written before the trees. After any other end the trees are built anew.
+ *
+ * Invariant: the leaves of a known slot are those of its rows as the store has them.
+ */
+
+import type { Bytes } from '../../util/bytes.ts';
+import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
+import type { DurableValues } from '../../cluster/durable-values.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { Store } from '../../engine/store.ts';
+import { type Head, rowType } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { readNow } from '../../keyspace/rows/read-now.ts';
+import { localKey } from '../../keyspace/rows/row-key.ts';
+
+/** Leaves of a slot. */
+export const LEAVES = 16;
+
+const LEAF_SHIFT = 28;
+
+/** Numbers of 32 bits that a slot has. */
+export const SLOT_WORDS: number = 2 * LEAVES;
+
+const TREES = 'trees';
+const SLOTS_IN_CHUNK = 1_024;
+const KNOWN_BYTES = SLOTS_IN_CHUNK / 8;
+const DELETED_AT = 8 + KNOWN_BYTES + SLOTS_IN_CHUNK * SLOT_WORDS * 4;
+const CHUNK_BYTES = DELETED_AT + SLOTS_IN_CHUNK * 4;
+
+/** Changes of leaves that are made together: one by one each would wait for its memory, together they wait once. */
+const GATHERED = 128;
+
+const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
+
+/** The leaves of a number of rows, to which rows are added and from which they are taken in the same way. */
+export class RowHasher {
+  private readonly leaves: Uint32Array;
+  /** Changes that are not in the leaves yet: place, and what to XOR its two words with. */
+  private readonly changes = new Int32Array(3 * GATHERED);
+  private end = 0;
+
+  constructor(words: Uint32Array) {
+    this.leaves = words;
+  }
+
+  /** The leaves, with all changes. */
+  get words(): Uint32Array {
+    this.applyChanges();
+    return this.leaves;
+  }
+
+  private applyChanges(): void {
+    const { leaves, changes, end } = this;
+    for (let i = 0; i < end; i += 3) {
+      const at = changes[i] as number;
+      leaves[at] = (leaves[at] as number) ^ (changes[i + 1] as number);
+      leaves[at + 1] = (leaves[at + 1] as number) ^ (changes[i + 2] as number);
+    }
+    this.end = 0;
+  }
+
+  /** Index of the leaf of the row with this head key, within a slot. */
+  static leafOf(key: Bytes, start: number, end: number): number {
+    return nameHash(key, start, end) >>> LEAF_SHIFT;
+  }
+
+  /** Adds the row name[start, end) with this version to the slot whose words begin at `base`, or takes it away. */
+  toggle(key: Bytes, start: number, end: number, head: Head, base: number): void {
+    const name = nameHash(key, start, end);
+    const hash = firstWord(name, head);
+    this.noteChange(base + 2 * (name >>> LEAF_SHIFT), hash, secondWord(name, hash));
+  }
+
+  /** The row had the one version and now has the other. */
+  replace(key: Bytes, start: number, end: number, before: Head, after: Head, base: number): void {
+    const name = nameHash(key, start, end);
+    const was = firstWord(name, before);
+    const is = firstWord(name, after);
+    this.noteChange(base + 2 * (name >>> LEAF_SHIFT), was ^ is, secondWord(name, was) ^ secondWord(name, is));
+  }
+
+  private noteChange(at: number, first: number, second: number): void {
+    const { changes, end } = this;
+    changes[end] = at;
+    changes[end + 1] = first;
+    changes[end + 2] = second;
+    this.end = end + 3;
+    if (this.end === changes.length) this.applyChanges();
+  }
+}
+
+/** Of the hash of a row: Murmur3's mixing, with its name and the parts of its version as the blocks. */
+function firstWord(name: number, { stamp, actor }: Head): number {
+  let hash = Math.imul(name ^ stamp, 0xcc9e2d51);
+  hash = (hash << 15) | (hash >>> 17);
+  hash = Math.imul(hash ^ (stamp * 2 ** -32), 0x85ebca6b);
+  hash ^= hash >>> 13;
+  hash = Math.imul(hash ^ actor, 0xc2b2ae35);
+  return hash ^ (hash >>> 16);
+}
+
+function secondWord(name: number, first: number): number {
+  const hash = Math.imul(first ^ name, 0x1b873593);
+  return hash ^ (hash >>> 15);
+}
+
+function nameHash(key: Bytes, start: number, end: number): number {
+  let hash = 0x811c9dc5;
+  for (let i = start; i < end; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
+  hash ^= hash >>> 16;
+  hash = Math.imul(hash, 0x85ebca6b);
+  return hash ^ (hash >>> 13);
+}
+
+export class HashTrees implements RowListener {
+  isListening = false;
+  private readonly hasher = new RowHasher(new Uint32Array(SLOT_COUNT * SLOT_WORDS));
+  private readonly states = new Uint8Array(SLOT_COUNT);
+  private readonly deleted = new Int32Array(SLOT_COUNT);
+  private readonly state: Pick<KeyspaceState, 'isGone'>;
+  /** Slots written before what the last run left was loaded. */
+  private touched: Uint8Array | undefined = new Uint8Array(SLOT_COUNT);
+
+  constructor(state: Pick<KeyspaceState, 'isGone'>) {
+    this.state = state;
+  }
+
+  private get words(): Uint32Array {
+    return this.hasher.words;
+  }
+
+  wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
+    const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
+    if (this.states[slot] === slotState.UNKNOWN) {
+      if (this.touched !== undefined) this.touched[slot] = 1;
+      return;
+    }
+    const base = slot * SLOT_WORDS;
+    const wasDeleted = before?.type === rowType.DELETED && before.stamp !== 0;
+    if ((after.type === rowType.DELETED) !== wasDeleted) {
+      this.deleted[slot] = (this.deleted[slot] as number) + (wasDeleted ? -1 : 1);
+    }
+    if (before === undefined || before.stamp === 0 || (wasDeleted && this.state.isGone(slot, before))) {
+      this.hasher.toggle(key, start, end, after, base);
+    } else this.hasher.replace(key, start, end, before, after, base);
+  }
+
+  /** Deleted rows of the slot that are still stored. */
+  deletedIn(slot: number): number {
+    return this.isKnown(slot) ? Math.max(0, this.deleted[slot] as number) : 0;
+  }
+
+  /** Those of all slots. */
+  get deletedRows(): number {
+    let deleted = 0;
+    for (let slot = 0; slot < SLOT_COUNT; slot++) deleted += this.deletedIn(slot);
+    return deleted;
+  }
+
+  /** So many deleted rows of the slot were removed. */
+  removed(slot: number, count: number): void {
+    this.deleted[slot] = (this.deleted[slot] as number) - count;
+  }
+
+  /** Rows of the slot have changed without being told. */
+  upset(slot: number): void {
+    this.states[slot] = slotState.UNKNOWN;
+    if (this.touched !== undefined) this.touched[slot] = 1;
+  }
+
+  /** Starts or stops following the rows of this node. */
+  follow(follows: boolean): void {
+    if (follows === this.isListening) return;
+    this.isListening = follows;
+    this.states.fill(slotState.UNKNOWN);
+  }
+
+  isKnown(slot: number): boolean {
+    return this.states[slot] === slotState.KNOWN;
+  }
+
+  /** Begins a slot anew: from now on what is written counts. Then `built` with the rows as they are in this turn. */
+  begin(slot: number): void {
+    this.states[slot] = slotState.BUILDING;
+    this.words.fill(0, slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
+    this.deleted[slot] = 0;
+  }
+
+  /** Adds the rows that were there at `begin`, and the number of deleted ones. False: they have been upset since. */
+  built(slot: number, found: Uint32Array, deleted: number): boolean {
+    if (this.states[slot] !== slotState.BUILDING) return false;
+    this.deleted[slot] = (this.deleted[slot] as number) + deleted;
+    const base = slot * SLOT_WORDS;
+    for (let i = 0; i < SLOT_WORDS; i++) this.words[base + i] = (this.words[base + i] as number) ^ (found[i] as number);
+    this.states[slot] = slotState.KNOWN;
+    return true;
+  }
+
+  /** A copy of the slot's leaves, two words each. */
+  leaves(slot: number): Uint32Array {
+    return this.words.slice(slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
+  }
+
+  /** Puts the digest of the slot's leaves into target[at, at + 2). */
+  digest(slot: number, target: Uint32Array, at: number): void {
+    const { words } = this;
+    let one = 0;
+    let other = 0;
+    const end = (slot + 1) * SLOT_WORDS;
+    for (let i = slot * SLOT_WORDS; i < end; i += 2) {
+      one = Math.imul(one ^ (words[i] as number), 0x01000193);
+      other = Math.imul(other ^ (words[i + 1] as number), 0x01000193);
+    }
+    target[at] = one;
+    target[at + 1] = other;
+  }
+
+  // --- over a stop -------------------------------------------------------------------------------------------------
+
+  /** Loads what a clean stop has left, and makes durable that it holds no longer. */
+  async load(store: Store, values: DurableValues): Promise<void> {
+    const value = values.getValue(TREES);
+    const touched = this.touched as Uint8Array;
+    if (value?.length === 8) {
+      await values.setValue(TREES, new Uint8Array(0));
+      const stop = readU64(value, 0);
+      for (let from = 0; from < SLOT_COUNT; from += SLOTS_IN_CHUNK) {
+        const chunk = await readNow(store, chunkKey(from));
+        if (chunk?.length === CHUNK_BYTES && readU64(chunk, 0) === stop) this.take(from, chunk, touched);
+      }
+    }
+    this.touched = undefined;
+  }
+
+  private take(from: number, chunk: Uint8Array, touched: Uint8Array): void {
+    for (let i = 0; i < SLOTS_IN_CHUNK; i++) {
+      const isKnown = ((chunk[8 + (i >>> 3)] as number) & (1 << (i & 7))) !== 0;
+      if (!isKnown || touched[from + i] === 1 || !this.isListening) continue;
+      const base = (from + i) * SLOT_WORDS;
+      const at = 8 + KNOWN_BYTES + i * SLOT_WORDS * 4;
+      for (let word = 0; word < SLOT_WORDS; word++) this.words[base + word] = readU32(chunk, at + 4 * word);
+      this.deleted[from + i] = readU32(chunk, DELETED_AT + 4 * i);
+      this.states[from + i] = slotState.KNOWN;
+    }
+  }
+
+  /** To be called when no row is written any more. `stop`: a number that was never used before. */
+  async save(store: Store, values: DurableValues, stop: number): Promise<void> {
+    if (!this.isListening || this.touched !== undefined) return;
+    const batch = store.newBatch();
+    for (let from = 0; from < SLOT_COUNT; from += SLOTS_IN_CHUNK) {
+      const chunk = new Uint8Array(CHUNK_BYTES);
+      writeU64(chunk, 0, stop);
+      for (let i = 0; i < SLOTS_IN_CHUNK; i++) {
+        if (!this.isKnown(from + i)) continue;
+        chunk[8 + (i >>> 3)] = (chunk[8 + (i >>> 3)] as number) | (1 << (i & 7));
+        const base = (from + i) * SLOT_WORDS;
+        const at = 8 + KNOWN_BYTES + i * SLOT_WORDS * 4;
+        for (let word = 0; word < SLOT_WORDS; word++) writeU32(chunk, at + 4 * word, this.words[base + word] as number);
+        writeU32(chunk, DELETED_AT + 4 * i, this.deletedIn(from + i));
+      }
+      batch.put(chunkKey(from), chunk);
+    }
+    store.write(batch);
+    const value = new Uint8Array(8);
+    writeU64(value, 0, stop);
+    await values.setValue(TREES, value);
+  }
+}
+
+function chunkKey(from: number): Uint8Array {
+  return localKey(`trees${String(from).padStart(5, '0')}`);
+}

@@ -1,0 +1,82 @@
+/**
+ * The MOVE message of a slot move (moves/slot-move.ts), and how a replica answers it.
+ *
+ * ```
+ * MOVE request  u8 1 fence | slots                           answer  u8 1 | u64 stamp, u32 actor: highest promise
+ *               u8 2 raise | u64 stamp, u32 actor | slots            u8 1
+ *               either                                               u8 0: not yet
+ * ```
+ * `slots` as in slot-list.ts; the epoch is that of the message. Anything else is a `DamagedError`.
+ */
+
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import {
+  readVersion,
+  type Version,
+  VERSION_BYTES,
+  writeVersion,
+  ZERO_VERSION,
+} from '../../keyspace/versions/version.ts';
+import { readSlots, type SlotRange, writeSlots } from './slot-list.ts';
+
+const FENCE = 1;
+const RAISE = 2;
+export const YES = 1;
+const NOT_YET = Uint8Array.of(0);
+
+export type MoveQuestion =
+  | { readonly kind: 'fence'; readonly slots: readonly SlotRange[] }
+  | { readonly kind: 'raise'; readonly slots: readonly SlotRange[]; readonly version: Version };
+
+export function encodeMoveRequest(request: MoveQuestion): Uint8Array {
+  const writer = new ByteWriter();
+  if (request.kind === 'fence') writer.u8(FENCE);
+  else {
+    const version = new Uint8Array(VERSION_BYTES);
+    writeVersion(version, 0, request.version);
+    writer.u8(RAISE).raw(version);
+  }
+  writeSlots(writer, request.slots);
+  return writer.finish();
+}
+
+/** Throws `DamagedError`. */
+export function decodeMoveRequest(payload: Uint8Array): MoveQuestion {
+  const reader = new ByteReader(payload);
+  const kind = reader.u8();
+  if (kind !== FENCE && kind !== RAISE) throw new DamagedError('a move’s request of no known kind');
+  const version = kind === RAISE ? readVersion(reader.raw(VERSION_BYTES), 0) : ZERO_VERSION;
+  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
+  const slots = readSlots(reader);
+  reader.finish();
+  return kind === FENCE ? { kind: 'fence', slots } : { kind: 'raise', slots, version };
+}
+
+/** What MOVE needs of an owner. */
+export interface MoveOwner {
+  /** The slots that it votes on: of the others it may have forgotten something. */
+  readonly recall: { votes(slot: number): boolean };
+  readonly journals: { endWide(): boolean };
+  /** The highest promise for any row of these slots. */
+  highestPromise(slots: readonly SlotRange[]): Version;
+  /** Promises at least this version for every row of these slots. False: it cannot yet. */
+  raisePromises(slots: readonly SlotRange[], version: Version): boolean;
+}
+
+/** Answers MOVE. `epochInForce`: of the document that this node serves with. Throws `DamagedError`, `EngineError`. */
+export function answerMove(payload: Uint8Array, epoch: number, epochInForce: number, owner: MoveOwner): Uint8Array {
+  const request = decodeMoveRequest(payload);
+  if (epochInForce < epoch) return NOT_YET;
+  if (request.kind === 'raise') {
+    return owner.raisePromises(request.slots, request.version) ? Uint8Array.of(YES) : NOT_YET;
+  }
+  // Its list might lack rows that were chosen with its vote.
+  for (const { from, end } of request.slots) {
+    for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
+  }
+  if (!owner.journals.endWide()) return NOT_YET;
+  const answer = new Uint8Array(1 + VERSION_BYTES);
+  answer[0] = YES;
+  writeVersion(answer, 1, owner.highestPromise(request.slots));
+  return answer;
+}

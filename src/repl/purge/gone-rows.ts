@@ -1,0 +1,239 @@
+/**
+ * Removes what is left of rows that are gone (purge.ts): their heads, one by one, or a whole run of slots that hold
+ * nothing else with one range delete, so that compaction can drop tables unread.
+ *
+ * Invariant: only heads that are gone in the turn of the deletion are removed. A range is deleted only if nothing was
+ * written in its slots since they were read.
+ */
+
+import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import { Found, lookup, type Store } from '../../engine/store.ts';
+import { monotonicMs, sleep, type Env } from '../../env/env.ts';
+import { visitRows } from '../owner/slot-walk.ts';
+import type { SlotRange } from '../owner/slot-list.ts';
+import { Head, readHead } from '../../keyspace/rows/head.ts';
+import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { databaseStart } from '../../keyspace/rows/row-key.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { readLock, type RowLock } from '../../keyspace/state/row-lock.ts';
+import type { HashTrees } from '../owner/hash-trees.ts';
+
+/** Heads read before they are removed. */
+const BATCH_ROWS = 1_024;
+
+/** So many gone rows in neighbouring slots that hold nothing else are removed together. */
+const MIN_EMPTIED_ROWS = 64;
+
+/** Slots emptied by one range delete at most: rows written meanwhile spoil a long run. */
+const MAX_RUN_SLOTS = 1_024;
+
+/** Pauses are so many times as long as the work. */
+const REST_FACTOR = 3;
+const WORK_MS = 5;
+
+const RETRY_MS = 1_000;
+
+export interface GoneRowsOptions {
+  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly store: Store;
+  readonly state: KeyspaceState;
+  readonly trees: HashTrees;
+  /** Elements may be written in the slot that no head names yet. */
+  isFilling(slot: number): boolean;
+  /** A transaction has left its lock on a deleted row, which nobody may ever touch again. */
+  endLock(row: RowName, lock: RowLock): void;
+  /** Has what was removed reach a table, so that compaction learns of it. */
+  flush(): Promise<void>;
+}
+
+interface Run {
+  readonly from: number;
+  end: number;
+  readonly rows: number[];
+}
+
+export class GoneRows implements RowListener {
+  isListening = false;
+  private readonly options: GoneRowsOptions;
+  private readonly waits = new Uint8Array(SLOT_COUNT);
+  private readonly written = new Uint8Array(SLOT_COUNT);
+  private isRunning = false;
+  private isClosed = false;
+  private beganMs = 0;
+  /** Since the start. */
+  removedRows = 0;
+
+  constructor(options: GoneRowsOptions) {
+    this.options = options;
+    options.state.listen(this);
+  }
+
+  wrote(key: Uint8Array, start: number): void {
+    this.written[((key[start] as number) << 8) | (key[start + 1] as number)] = 1;
+  }
+
+  upset(slot: number): void {
+    this.written[slot] = 1;
+  }
+
+  /** All owners have these slots' floors. */
+  add(slots: readonly SlotRange[]): void {
+    for (const { from, end } of slots) this.waits.fill(1, from, end);
+    if (!this.isRunning && !this.isClosed) void this.run();
+  }
+
+  close(): void {
+    this.isClosed = true;
+  }
+
+  private async run(): Promise<void> {
+    const { env } = this.options;
+    this.isRunning = true;
+    this.isListening = true;
+    this.beganMs = monotonicMs(env.clock);
+    const before = this.removedRows;
+    while (!this.isClosed && this.waits.includes(1)) {
+      try {
+        await this.pass();
+      } catch (error) {
+        if (!(error instanceof EngineError)) throw error;
+        await sleep(env.timers, RETRY_MS);
+      }
+    }
+    this.isListening = false;
+    this.isRunning = false;
+    if (this.removedRows > before && !this.isClosed) await this.flush();
+  }
+
+  /** Nobody may write anything for a long time. If it fails, later writes will do. */
+  private async flush(): Promise<void> {
+    try {
+      await this.options.flush();
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+    }
+  }
+
+  private async pass(): Promise<void> {
+    let run: Run | undefined;
+    for (let slot = this.waits.indexOf(1); slot >= 0 && !this.isClosed; slot = this.waits.indexOf(1, slot + 1)) {
+      this.written[slot] = 0;
+      const rows = await this.rowsToEmpty(slot);
+      if (run !== undefined && (rows === undefined || run.end !== slot || slot - run.from >= MAX_RUN_SLOTS)) {
+        await this.end(run);
+        run = undefined;
+      }
+      if (rows === undefined) await this.removeOneByOne(slot);
+      else if (run === undefined) run = { from: slot, end: slot + 1, rows: [rows] };
+      else {
+        run.end++;
+        run.rows.push(rows);
+      }
+      await this.rest();
+    }
+    if (run !== undefined && !this.isClosed) await this.end(run);
+  }
+
+  /** The number of gone rows; undefined: there is something else. */
+  private async rowsToEmpty(slot: number): Promise<number | undefined> {
+    const { store, state, isFilling } = this.options;
+    let gone = 0;
+    let hasOther = isFilling(slot);
+    if (hasOther) return undefined;
+    await visitRows({ store, state, timers: this.options.env.timers }, slot, (_key, head) => {
+      if (state.isGone(slot, head)) gone++;
+      else hasOther = true;
+      return !hasOther;
+    });
+    return hasOther ? undefined : gone;
+  }
+
+  private async end(run: Run): Promise<void> {
+    if (run.rows.reduce((sum, rows) => sum + rows, 0) >= MIN_EMPTIED_ROWS) this.empty(run);
+    else for (let slot = run.from; slot < run.end; slot++) await this.removeOneByOne(slot);
+  }
+
+  /** One range delete; what was written to meanwhile is left to the next pass. */
+  private empty(run: Run): void {
+    const { store, trees, isFilling } = this.options;
+    let from = run.from;
+    const batch = store.newBatch();
+    const emptied: number[] = [];
+    for (let slot = run.from; slot <= run.end; slot++) {
+      const isSpoilt = slot === run.end || this.written[slot] === 1 || isFilling(slot);
+      if (!isSpoilt) continue;
+      const counts = run.rows.slice(from - run.from, slot - run.from);
+      if (counts.some((count) => count > 0)) batch.deleteRange(databaseStart(from, 0), databaseStart(slot, 0));
+      for (let each = from; each < slot; each++) emptied.push(each);
+      from = slot + 1;
+    }
+    if (batch.count > 0) store.write(batch, true);
+    for (const slot of emptied) {
+      const rows = run.rows[slot - run.from] as number;
+      trees.removed(slot, rows);
+      this.removedRows += rows;
+      this.waits[slot] = 0;
+    }
+  }
+
+  private async removeOneByOne(slot: number): Promise<void> {
+    const { store, state, env, trees, endLock } = this.options;
+    const world = { store, state, timers: env.timers };
+    let after: string | undefined;
+    do {
+      const names: Uint8Array[] = [];
+      await visitRows(
+        world,
+        slot,
+        (key, head) => {
+          if (state.isGone(slot, head)) names.push(copyOf(key));
+          else if (state.isLeftLocked(slot, head)) endLock(latin1(key), readLock(head.lock as Bytes, 0));
+          return names.length < BATCH_ROWS;
+        },
+        after,
+      );
+      after = names.length < BATCH_ROWS ? undefined : Buffer.from(names.at(-1) as Uint8Array).toString('latin1');
+      for (let at = 0; at < names.length && !this.isClosed;) at = await this.remove(slot, names, at, trees);
+      await this.rest();
+    } while (after !== undefined && !this.isClosed);
+    this.waits[slot] = 0;
+  }
+
+  /** Removes those of names[from, …) that are gone in this turn; returns where it has to go on. */
+  private async remove(slot: number, names: readonly Uint8Array[], from: number, trees: HashTrees): Promise<number> {
+    const { store, state } = this.options;
+    const batch = store.newBatch();
+    const found = new Found();
+    const head = new Head();
+    let missed: Uint8Array | undefined;
+    let at = from;
+    for (; at < names.length; at++) {
+      const name = names[at] as Uint8Array;
+      const outcome = store.get(name, name.length, found);
+      if (outcome === lookup.MISS) {
+        missed = name;
+        break;
+      }
+      if (outcome === lookup.ABSENT) continue;
+      readHead(head, found.bytes, found.start, found.end);
+      if (state.isGone(slot, head)) batch.delete(name);
+    }
+    if (batch.count > 0) {
+      store.write(batch, true);
+      trees.removed(slot, batch.count);
+      this.removedRows += batch.count;
+    }
+    if (missed !== undefined) await store.fetch(missed);
+    return at;
+  }
+
+  private async rest(): Promise<void> {
+    const { env, store } = this.options;
+    const workedMs = monotonicMs(env.clock) - this.beganMs;
+    if (workedMs < WORK_MS && store.writeDelayMs === 0) return;
+    await sleep(env.timers, Math.max(1, REST_FACTOR * workedMs, store.writeDelayMs));
+    this.beganMs = monotonicMs(env.clock);
+  }
+}

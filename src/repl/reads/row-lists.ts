@@ -1,0 +1,415 @@
+/**
+ * Rows of the whole cluster: what the owners of slots list and count, merged.
+ *
+ * ```
+ * list    a quorum of the owners of each slot lists its rows, deleted ones too; the highest version of a row counts;
+ *         the result ends where the first list ends whose owner has more rows; a row that only some list may be
+ *         under a flush mark that the others have, which is then read
+ * count   a quorum of the owners of each slot counts its live rows; where the counts or the digests differ, their lists of
+ *         the slot decide if those are short, and otherwise the highest number
+ * ```
+ *
+ * Owners also name their locked rows (owner/client-lists.ts). If one of these transactions is over, its locks are ended, which
+ * writes what it has committed, and the owners are asked once more.
+ *
+ * Every row that was committed at a quorum before the call, and still exists, is listed. There is no single
+ * snapshot: each slot and owner is read at its own moment, as SCAN and DBSIZE do not promise more.
+ *
+ * Invariants: one call asks each member at most once per round; rounds, rows and slots of a call are bounded.
+ */
+
+import { busMethod } from '../../cluster/bus-method.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { sleep, type Timers } from '../../env/env.ts';
+import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { markRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { tallyOf } from '../register/quorum.ts';
+import {
+  decodeCounts,
+  decodeList,
+  encodeCountRequest,
+  encodeListRequest,
+  type ListedRow,
+  MAX_LISTED,
+  type RowList,
+  slotRanges,
+  type SlotRange,
+} from '../owner/slot-list.ts';
+import { type ClientList, decodeClientList, encodeClientListRequest } from '../owner/client-lists.ts';
+import { marksOf } from '../owner/flush-core.ts';
+import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
+import { compareVersions, versionText } from '../../keyspace/versions/version.ts';
+import type { Locks } from '../../keyspace/rows/locked-rows.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import type { Resolution } from '../transactions/row-locking.ts';
+import type { Coordinator } from '../coordinator/coordinator.ts';
+import type { ReadOutcome } from '../coordinator/row-tasks.ts';
+
+/**
+ * Rounds of questions before the call fails. Members that do not answer are replaced, or asked again if there are no
+ * others: while slots move, an owner may not know the epoch of the request yet.
+ */
+const MAX_ROUNDS = 8;
+
+/** Wait before the second round; it doubles. */
+const RETRY_MS = 20;
+
+/** How long one member may take: it may have to read from disk. */
+const ROUND_TIMEOUT_MS = 5_000;
+
+/** Lists that a count may take. They have deleted rows too, so few live rows may need several. */
+const MAX_COUNTED_PAGES = 8;
+
+/** Locks that are ended at a time. */
+const LOCKS_AT_ONCE = 256;
+
+const NO_LOCKS: Locks = new Map();
+
+/** What one member has answered for some slots. */
+interface SlotsAnswer extends ClientList {
+  readonly ranges: readonly SlotRange[];
+}
+
+/** What the owners have counted. */
+interface ToldCounts {
+  readonly highest: Uint32Array;
+  /** Slots whose counts differ. */
+  readonly disputed: readonly number[];
+  /** These slots, and those that have equal counts but different rows. */
+  readonly differing: readonly number[];
+}
+
+type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array };
+
+/** What lists need to include committed transactions. */
+export interface ListedLocks {
+  /** Whether the member knows the method CLIENT_LIST. */
+  tellsLocks(member: MemberId): Promise<boolean>;
+  /** Ends the lock, unless its transaction is still undecided. */
+  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
+}
+
+export interface AskRequest {
+  readonly method: number;
+  readonly payload: Uint8Array;
+  readonly epoch: number;
+  readonly timeoutMs: number;
+}
+
+/** Asks a member, which may be this node; `answered` is called once, with nothing if there was no answer. */
+export type AskMember = (
+  to: MemberId,
+  request: AskRequest,
+  answered: (payload: Uint8Array | undefined) => void,
+) => void;
+
+export interface ListOptions {
+  /** Slots [from, end). */
+  readonly slots: SlotRange;
+  /** Physical. */
+  readonly database: number;
+  readonly limit: number;
+  readonly after: RowName | undefined;
+}
+
+export interface MergedRows {
+  /** In the order of their names, without deleted ones. */
+  readonly rows: readonly ListedRow[];
+  /** Where the next call goes on; undefined: there are no more rows. */
+  readonly after: RowName | undefined;
+}
+
+export class RowLists {
+  private readonly view: ClusterView;
+  private readonly ask: AskMember;
+  private readonly coordinator: Pick<Coordinator, 'read' | 'nowMs'>;
+  private readonly timers: Pick<Timers, 'after'>;
+  /** Set by the layer that runs transactions. */
+  locks: ListedLocks | undefined = undefined;
+
+  constructor(options: {
+    view: ClusterView;
+    ask: AskMember;
+    coordinator: RowLists['coordinator'];
+    timers: Pick<Timers, 'after'>;
+  }) {
+    this.view = options.view;
+    this.timers = options.timers;
+    this.ask = options.ask;
+    this.coordinator = options.coordinator;
+  }
+
+  /** undefined: a quorum of some slot did not answer. */
+  list({ slots, ...options }: ListOptions): Promise<MergedRows | undefined> {
+    return this.listOf(slotsIn(slots), options);
+  }
+
+  private async listOf(
+    wanted: readonly number[],
+    options: Omit<ListOptions, 'slots'>,
+  ): Promise<MergedRows | undefined> {
+    const lists = await this.ofQuorums(wanted, (slots) => {
+      const { database, limit, after } = options;
+      return { method: busMethod.LIST, payload: encodeListRequest({ slots, database, deleted: true, limit, after }) };
+    });
+    if (lists === undefined) return undefined;
+    const { rows, after } = mergeLists(lists.map(({ payload }) => decodeList(payload)));
+    const asked = new Uint8Array(SLOT_COUNT);
+    for (const { from, end } of lists.flatMap(({ ranges }) => ranges)) {
+      for (let slot = from; slot < end; slot++) asked[slot] = (asked[slot] as number) + 1;
+    }
+    const bySlot = new Map<number, MergedRow[]>();
+    for (const each of rows) {
+      const slot = slotOfRow(each.row.name);
+      if (bySlot.get(slot)?.push(each) === undefined) bySlot.set(slot, [each]);
+    }
+    const kept = await Promise.all(
+      [...bySlot].map(([slot, ofSlot]) => this.unflushed(slot, options.database, ofSlot, asked[slot] as number)),
+    );
+    return kept.includes(undefined) ? undefined : { rows: kept.flat() as ListedRow[], after };
+  }
+
+  /** The rows of a slot that are under no flush mark; undefined: that is not known. `asked`: so many owners have listed it. */
+  private async unflushed(
+    slot: number,
+    database: number,
+    merged: readonly MergedRow[],
+    asked: number,
+  ): Promise<readonly ListedRow[] | undefined> {
+    const rows = merged.map(({ row }) => row);
+    if (merged.every(({ lists }) => lists === asked)) return rows;
+    const { coordinator } = this;
+    const read = await new Promise<ReadOutcome>((resolve) =>
+      coordinator.read(markRowOf(slot), 'whole', coordinator.nowMs() + ROUND_TIMEOUT_MS, resolve),
+    );
+    if (read.kind !== 'done') return undefined;
+    const marks = marksOf(read.state).filter((each) => each.database === database || each.database === EVERY_DATABASE);
+    return rows.filter(({ version }) => marks.every(({ mark }) => compareVersions(version, mark) > 0));
+  }
+
+  /** Number of live rows of each slot in [from, end). undefined: a quorum of some slot did not answer. */
+  async counts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
+    const told = await this.toldCounts(slots, database);
+    if (told === undefined) return undefined;
+    const { highest: counts } = told;
+    const isShort = (some: readonly number[]): boolean =>
+      some.reduce((sum, slot) => sum + (counts[slot - slots.from] as number), 0) <= MAX_LISTED;
+    const disputed = [told.differing, told.disputed].find(isShort);
+    if (disputed === undefined || disputed.length === 0) return counts;
+    // Mostly an owner has not heard yet of a deletion that is acknowledged.
+    const exact = counts.slice();
+    for (const slot of disputed) exact[slot - slots.from] = 0;
+    let after: RowName | undefined;
+    for (let page = 0; page < MAX_COUNTED_PAGES; page++) {
+      const listed = await this.listOf(disputed, { database, limit: MAX_LISTED, after });
+      if (listed === undefined) break;
+      for (const { name } of listed.rows) {
+        const at = slotOfRow(name) - slots.from;
+        exact[at] = (exact[at] as number) + 1;
+      }
+      ({ after } = listed);
+      if (after === undefined) return exact;
+    }
+    return counts;
+  }
+
+  /**
+   * As `counts`, but the highest number that an owner tells: it is not 0 where a row is acknowledged, even if one owner has a deletion of it
+   * that will never be chosen.
+   */
+  async highestCounts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
+    return (await this.toldCounts(slots, database))?.highest;
+  }
+
+  private async toldCounts(slots: SlotRange, database: number): Promise<ToldCounts | undefined> {
+    const wanted = slotsIn(slots);
+    const answers = await this.ofQuorums(wanted, (ranges) => ({
+      method: busMethod.COUNT,
+      payload: encodeCountRequest({ slots: ranges, database, bySlot: true }),
+    }));
+    if (answers === undefined) return undefined;
+    const highest = new Uint32Array(slots.end - slots.from);
+    const lowest = new Float64Array(highest.length).fill(Number.POSITIVE_INFINITY);
+    const firstDigests = new Uint32Array(highest.length);
+    const differs = new Uint8Array(highest.length);
+    for (const { ranges, payload, digests } of answers) {
+      const counts = decodeCounts(payload, true);
+      let at = 0;
+      for (const { from, end } of ranges) {
+        for (let slot = from; slot < end; slot++) {
+          const digest = digests[at] ?? 0;
+          const count = counts[at++] ?? 0;
+          const i = slot - slots.from;
+          if (firstDigests[i] === 0) firstDigests[i] = digest;
+          else if (digest !== 0 && digest !== firstDigests[i] && count > 0) differs[i] = 1;
+          highest[i] = Math.max(highest[i] as number, count);
+          lowest[i] = Math.min(lowest[i] as number, count);
+        }
+      }
+    }
+    const disputed = wanted.filter((_, i) => lowest[i] !== highest[i]);
+    return { highest, disputed, differing: wanted.filter((_, i) => lowest[i] !== highest[i] || differs[i] === 1) };
+  }
+
+  /** The answers of a quorum for each slot, which include every transaction that was committed before the call. */
+  private async ofQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
+    const answers = await this.askQuorums(slots, requestOf);
+    if (answers === undefined) return undefined;
+    const resolution = await this.endLocks(answers);
+    if (resolution === 'failed') return undefined;
+    // Locks in the second answers belong to transactions that were undecided when the call began.
+    return resolution === 'standing' ? answers : await this.askQuorums(slots, requestOf);
+  }
+
+  /** `gone`: at least one lock was ended. `standing`: all their transactions are undecided. */
+  private async endLocks(answers: readonly SlotsAnswer[]): Promise<Resolution> {
+    const byTransaction = new Map<string, Map<RowName, RowLock>>();
+    for (const { locks } of answers) {
+      for (const [row, lock] of locks) {
+        const id = versionText(lock.id);
+        byTransaction.set(id, (byTransaction.get(id) ?? new Map<RowName, RowLock>()).set(row, lock));
+      }
+    }
+    return combined(await Promise.all([...byTransaction.values()].map((locks) => this.endLocksOfOne([...locks]))));
+  }
+
+  /** The first lock shows whether the transaction is decided. */
+  private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
+    let resolution: Resolution = 'gone';
+    for (let at = 0, count = 1; at < locks.length && resolution === 'gone'; at += count, count = LOCKS_AT_ONCE) {
+      const deadlineMs = this.coordinator.nowMs() + ROUND_TIMEOUT_MS;
+      const ending = locks.slice(at, at + count).map(([row, lock]) => this.resolve(row, lock, deadlineMs));
+      resolution = combined(await Promise.all(ending));
+    }
+    return resolution;
+  }
+
+  /** Ending a lock may be repeated, and fails for a moment when a node dies. */
+  private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+    for (;;) {
+      const resolution = (await this.locks?.resolveLock(row, lock, deadlineMs)) ?? 'standing';
+      if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
+      await this.rest(RETRY_MS);
+    }
+  }
+
+  /** Asks a quorum of the owners of each slot; members that do not answer are replaced if possible. */
+  private async askQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
+    const failed = new Set<MemberId>();
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      if (round > 0) await this.rest(RETRY_MS * 2 ** (round - 1));
+      let byMember = this.quorums(slots, failed);
+      if (byMember === undefined) {
+        failed.clear();
+        byMember = this.quorums(slots, failed) as Map<MemberId, number[]>;
+      }
+      const epoch = this.view.topology?.epoch ?? 0;
+      const answers = await Promise.all(
+        [...byMember].map(async ([member, of]) => {
+          const ranges = slotRanges(of);
+          const request = { ...requestOf(ranges), epoch, timeoutMs: ROUND_TIMEOUT_MS };
+          const answer = await this.askWithLocks(member, request);
+          if (answer === undefined) failed.add(member);
+          return answer && { ...answer, ranges };
+        }),
+      );
+      const given = answers.filter((answer) => answer !== undefined);
+      if (given.length === answers.length) return given;
+    }
+    return undefined;
+  }
+
+  private rest(ms: number): Promise<void> {
+    return sleep(this.timers, ms);
+  }
+
+  private async askWithLocks(to: MemberId, request: AskRequest): Promise<ClientList | undefined> {
+    if ((await this.locks?.tellsLocks(to)) !== true) {
+      const payload = await this.askOne(to, request);
+      return payload && { payload, locks: NO_LOCKS, digests: [] };
+    }
+    const payload = encodeClientListRequest(request.method, request.payload);
+    const answer = await this.askOne(to, { ...request, method: busMethod.CLIENT_LIST, payload });
+    return answer && decodeClientList(answer);
+  }
+
+  private askOne(to: MemberId, request: AskRequest): Promise<Uint8Array | undefined> {
+    // The answer is valid only during the call.
+    return new Promise((resolve) => this.ask(to, request, (payload) => resolve(payload && Uint8Array.from(payload))));
+  }
+
+  /** The slots to ask each member for; undefined: too few members are left for one of the slots. */
+  private quorums(slots: readonly number[], failed: ReadonlySet<MemberId>): Map<MemberId, number[]> | undefined {
+    const chosen = new Map<Owners, readonly MemberId[] | undefined>();
+    const byMember = new Map<MemberId, number[]>();
+    for (const slot of slots) {
+      const owners = this.view.owners(slot);
+      if (!chosen.has(owners)) chosen.set(owners, this.quorumOf(owners, failed));
+      const members = chosen.get(owners);
+      if (members === undefined) return undefined;
+      for (const member of members) {
+        const of = byMember.get(member);
+        if (of === undefined) byMember.set(member, [slot]);
+        else of.push(slot);
+      }
+    }
+    return byMember;
+  }
+
+  private quorumOf(owners: Owners, failed: ReadonlySet<MemberId>): readonly MemberId[] | undefined {
+    const tally = tallyOf(owners);
+    const cost = (id: MemberId): number => (id === this.view.self ? -1 : Number(!this.view.isHealthy(id)));
+    const ranked = distinctOwners(owners)
+      .filter((id) => !failed.has(id))
+      .sort((a, b) => cost(a) - cost(b));
+    let mask = 0;
+    for (const [i, id] of ranked.entries()) {
+      mask |= tally.bitOf(id);
+      if (tally.isQuorum(mask)) return ranked.slice(0, i + 1);
+    }
+    return undefined;
+  }
+}
+
+function combined(resolutions: readonly Resolution[]): Resolution {
+  if (resolutions.includes('failed')) return 'failed';
+  return resolutions.includes('gone') ? 'gone' : 'standing';
+}
+
+function slotsIn({ from, end }: SlotRange): number[] {
+  const slots: number[] = [];
+  for (let slot = from; slot < end; slot++) slots.push(slot);
+  return slots;
+}
+
+/** The highest version of a row, and in how many lists it is in any version. */
+interface MergedRow {
+  row: ListedRow;
+  lists: number;
+}
+
+/** The live rows in the order of their names, as far as every list reaches. */
+function mergeLists(lists: readonly RowList[]): { readonly rows: MergedRow[]; readonly after: RowName | undefined } {
+  let frontier: RowName | undefined;
+  for (const { rows, complete } of lists) {
+    const last = rows.at(-1)?.name;
+    if (!complete && last !== undefined && (frontier === undefined || last < frontier)) frontier = last;
+  }
+  const best = new Map<RowName, MergedRow>();
+  for (const { rows } of lists) {
+    for (const row of rows) {
+      if (frontier !== undefined && row.name > frontier) break;
+      const known = best.get(row.name);
+      if (known === undefined) best.set(row.name, { row, lists: 1 });
+      else {
+        known.lists++;
+        if (compareVersions(row.version, known.row.version) > 0) known.row = row;
+      }
+    }
+  }
+  const rows = [...best.values()].filter(({ row }) => row.type !== 0);
+  rows.sort((a, b) => (a.row.name < b.row.name ? -1 : 1));
+  return { rows, after: frontier };
+}

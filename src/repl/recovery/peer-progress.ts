@@ -1,0 +1,127 @@
+/**
+ * The newest report of each other member on how far it has written (write-progress.ts).
+ *
+ * Reports are stored in the local rows `progress:<name of the member>`, as they arrived. They go into the same group of the log
+ * as rows that are written in that tick, which costs next to nothing. Without such rows they are written at most every
+ * `PAUSE_MS`, since that may cost an fsync.
+ */
+
+import { copyOf, EMPTY } from '../../util/bytes.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import type { Batch, Store } from '../../engine/store.ts';
+import type { Timer, Timers } from '../../env/env.ts';
+import { readNow } from '../../keyspace/rows/read-now.ts';
+import { localKey } from '../../keyspace/rows/row-key.ts';
+
+const PAUSE_MS = 10;
+
+interface Peer {
+  readonly key: Uint8Array;
+  /** Empty: there is none. */
+  report: Uint8Array;
+  isStored: boolean;
+  /** `running`: it came by the present connection. `ended`: and the member's process then closed that connection. */
+  state: 'running' | 'ended' | 'unknown';
+}
+
+export interface PeerProgressOptions {
+  readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
+  readonly store: Store;
+  /** Writes records that belong to no row. Throws `EngineError`. */
+  write(batch: Batch): void;
+}
+
+export class PeerProgress {
+  private readonly options: PeerProgressOptions;
+  private readonly peers = new Map<NodeName, Peer>();
+  private readonly batch: Batch;
+  private pause: Timer | undefined = undefined;
+  /** The store's write count when the first report of this tick arrived; undefined: none has. */
+  private writesBefore: number | undefined = undefined;
+  private isClosed = false;
+  private readonly endTick = (): void => {
+    const hasWritten = this.writesBefore !== this.options.store.writeCount;
+    this.writesBefore = undefined;
+    if (hasWritten) this.store();
+    else if (this.pause === undefined) this.storeAndPause();
+  };
+
+  constructor(options: PeerProgressOptions) {
+    this.options = options;
+    this.batch = options.store.newBatch();
+  }
+
+  /** Reads what earlier runs were told by these members. Rejects with an `EngineError`. */
+  async load(names: readonly NodeName[]): Promise<void> {
+    for (const name of names) {
+      const peer = this.peerOf(name);
+      peer.report = (await readNow(this.options.store, peer.key)) ?? peer.report;
+    }
+  }
+
+  close(): void {
+    this.store();
+    this.isClosed = true;
+    this.pause?.cancel();
+  }
+
+  /** `hasEnded`: this node saw the member's process end after that report. */
+  of(name: NodeName): { readonly report: Uint8Array; readonly hasEnded: boolean } {
+    const { report, state } = this.peerOf(name);
+    return { report, hasEnded: state === 'ended' };
+  }
+
+  /** Replaces the member's report. The bytes need to be valid only during the call. */
+  take(name: NodeName, report: Uint8Array): void {
+    const peer = this.peerOf(name);
+    peer.state = 'running';
+    // Members repeat their reports, in case this node has restarted.
+    if (Buffer.compare(report, peer.report) === 0) return;
+    peer.report = copyOf(report);
+    peer.isStored = false;
+    if (this.writesBefore !== undefined) return;
+    this.writesBefore = this.options.store.writeCount;
+    this.options.timers.atTurnEnd(this.endTick);
+  }
+
+  /** The member is no longer healthy. `hasClosed`: it has just closed its connection, and did not fall silent. */
+  lost(name: NodeName, hasClosed: boolean): void {
+    const peer = this.peers.get(name);
+    if (peer?.state === 'running') peer.state = hasClosed ? 'ended' : 'unknown';
+  }
+
+  private peerOf(name: NodeName): Peer {
+    let peer = this.peers.get(name);
+    if (peer === undefined) {
+      peer = { key: localKey(`progress:${name}`), report: EMPTY, isStored: true, state: 'unknown' };
+      this.peers.set(name, peer);
+    }
+    return peer;
+  }
+
+  private storeAndPause(): void {
+    if (!this.store()) return;
+    this.pause = this.options.timers.after(PAUSE_MS, () => {
+      this.pause = undefined;
+      this.storeAndPause();
+    });
+  }
+
+  /** Returns false if there was nothing to store. */
+  private store(): boolean {
+    const { batch, peers } = this;
+    if (this.isClosed) return false;
+    batch.clear();
+    for (const { key, report, isStored } of peers.values()) if (!isStored) batch.put(key, report);
+    if (batch.count === 0) return false;
+    try {
+      this.options.write(batch);
+      for (const peer of peers.values()) peer.isStored = true;
+    } catch (error) {
+      // The disk is full. The reports stay in memory, and are stored later.
+      if (!(error instanceof EngineError)) throw error;
+    }
+    return true;
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * A node tells the other members how far it has written, so that they can recognise a copy of its data directory that lacks
+ * any of these writes (roll-call.ts). They keep the newest report (peer-progress.ts).
+ *
+ * ```
+ * a row is written ─▶ it is as durable as appendfsync asks ─▶ report to its proposer, in the frame of the answer
+ *                                                          └▶ report to all members, unless they have just had one
+ * ```
+ *
+ * A proposer logs its own vote after its request has left, so its report needs a frame of its own. While all members are
+ * healthy these reports are limited to about a thousand a second, since all owners get the write anyway. Otherwise the
+ * other owners of the row are told at once.
+ *
+ * ```
+ * PROGRESS notice   u64 run | u64 sequence of the engine
+ *                   | for each member that is not healthy: u32 member | u64 sequence of the last write that it had a part in
+ * ```
+ *
+ * Invariant: a sequence is reported only once a restart of the process would find it.
+ */
+
+import type { Bytes } from '../../util/bytes.ts';
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { distinctOwners } from '../../cluster/owners.ts';
+import type { Store } from '../../engine/store.ts';
+import type { Timer, Timers } from '../../env/env.ts';
+import { memberWithActor } from '../../keyspace/versions/version.ts';
+import type { Head } from '../../keyspace/rows/head.ts';
+import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
+
+/** The pause between two reports to all members is this, times their number. */
+const PAUSE_MS_PER_MEMBER = 1;
+
+export interface Progress {
+  readonly run: number;
+  readonly sequence: number;
+  /** For each member that was not healthy: the sequence after which no write was proposed by it or sent to it. */
+  readonly absent: ReadonlyMap<MemberId, number>;
+}
+
+export function encodeProgress({ run, sequence, absent }: Progress): Uint8Array {
+  const writer = new ByteWriter().u64(run).u64(sequence);
+  for (const [member, last] of absent) writer.u32(member).u64(last);
+  return writer.finish();
+}
+
+/** Throws `DamagedError`. */
+export function decodeProgress(bytes: Uint8Array): Progress {
+  const reader = new ByteReader(bytes);
+  const progress = { run: reader.u64(), sequence: reader.u64(), absent: new Map<MemberId, number>() };
+  while (reader.left > 0) progress.absent.set(reader.u32(), reader.u64());
+  return progress;
+}
+
+export interface WriteProgressOptions {
+  readonly timers: Pick<Timers, 'after'>;
+  readonly store: Pick<Store, 'lastSequence' | 'durableSequence' | 'onDurable'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'isHealthy' | 'owners'>;
+  readonly run: number;
+  readonly actor: number;
+  tell(member: MemberId, report: Uint8Array): void;
+}
+
+export class WriteProgress implements RowListener {
+  private readonly options: WriteProgressOptions;
+  /** Members that take reports. */
+  private readonly listeners = new Set<MemberId>();
+  /** By member: the sequence of the last write that it had a part in. */
+  private readonly shared = new Map<MemberId, number>();
+  /** By member: the sequence that it is told of as soon as that is durable. */
+  private readonly owed = new Map<MemberId, number>();
+  /** By member: the sequence that it was told last. */
+  private readonly told = new Map<MemberId, number>();
+  /** Proposers of the rows that were written since the store was last durable, and the slots of this node's own proposals. */
+  private actors: number[] = [];
+  private slots: number[] = [];
+  /** The sequence of the last row that was written. */
+  private written = 0;
+  private absent: readonly MemberId[] = [];
+  private pause: Timer | undefined = undefined;
+  private readonly stop: () => void;
+
+  constructor(options: WriteProgressOptions) {
+    this.options = options;
+    this.stop = options.store.onDurable(() => this.report());
+  }
+
+  get isListening(): boolean {
+    return this.options.view.isShared;
+  }
+
+  /** Whether this run has written a row as a member of a cluster. */
+  get hasWritten(): boolean {
+    return this.written > 0;
+  }
+
+  close(): void {
+    this.stop();
+    this.pause?.cancel();
+  }
+
+  wrote(key: Bytes, start: number, _end: number, _before: Head | undefined, { actor }: Head): void {
+    this.written = this.options.store.lastSequence;
+    if (!this.actors.includes(actor)) this.actors.push(actor);
+    if (this.absent.length > 0 && actor === this.options.actor) {
+      this.slots.push(((key[start] as number) << 8) | (key[start + 1] as number));
+    }
+  }
+
+  /** Says whether the member takes reports. It may have missed some, and gets one now. */
+  setListening(member: MemberId, isListening: boolean): void {
+    if (isListening) this.listeners.add(member);
+    else this.listeners.delete(member);
+    this.told.delete(member);
+    this.membersChanged();
+  }
+
+  /** To be called when the members change, or the health of one. */
+  membersChanged(): void {
+    const { view } = this.options;
+    // Rows that were written until now were sent to the members that were healthy until now.
+    this.noteProposers();
+    this.absent = this.others().filter((member) => !view.isHealthy(member));
+    this.report();
+  }
+
+  private others(): MemberId[] {
+    const { topology, self } = this.options.view;
+    return (topology?.members ?? []).map(({ id }) => id).filter((id) => id !== self);
+  }
+
+  private noteProposers(): void {
+    const { view, actor: own } = this.options;
+    const { written, actors, slots } = this;
+    if (actors.length === 0) return;
+    this.actors = [];
+    this.slots = [];
+    for (const actor of actors) {
+      if (actor === own) {
+        for (const member of this.others()) if (!this.absent.includes(member)) this.shared.set(member, written);
+        continue;
+      }
+      const proposer = memberWithActor(view.topology, actor);
+      if (proposer === undefined) continue;
+      this.shared.set(proposer, written);
+      this.owed.set(proposer, written);
+    }
+    for (const owners of new Set(slots.map((slot) => view.owners(slot)))) {
+      for (const member of distinctOwners(owners)) this.owed.set(member, written);
+    }
+  }
+
+  private report(): void {
+    const { store, timers } = this.options;
+    this.noteProposers();
+    const sequence = Math.min(this.written, store.durableSequence);
+    for (const [member, owed] of this.owed) {
+      this.tell(member, sequence);
+      if (owed <= sequence) this.owed.delete(member);
+    }
+    if (this.pause !== undefined) return;
+    let isAnyTold = false;
+    for (const member of this.listeners) isAnyTold = this.tell(member, sequence) || isAnyTold;
+    if (!isAnyTold) return;
+    this.pause = timers.after(PAUSE_MS_PER_MEMBER * (this.listeners.size + 1), () => {
+      this.pause = undefined;
+      this.report();
+    });
+  }
+
+  /** Returns false if the member knows this already, or cannot be told. */
+  private tell(member: MemberId, sequence: number): boolean {
+    const { run, view } = this.options;
+    if (sequence <= (this.told.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
+      return false;
+    this.told.set(member, sequence);
+    const absent = new Map(this.absent.map((each) => [each, this.shared.get(each) ?? 0]));
+    this.options.tell(member, encodeProgress({ run, sequence, absent }));
+    return true;
+  }
+}

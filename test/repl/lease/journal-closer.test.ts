@@ -1,0 +1,41 @@
+/** A node closes a journal whose register it finds open, though the other owners refuse what it proposes. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { JournalCloser } from '../../../src/repl/lease/journal-closer.ts';
+import { encodeEntry, encodeJournal } from '../../../src/repl/owner/journal-state.ts';
+import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+
+const ID = { stamp: 5, actor: 1 };
+const JOURNAL = { isWide: true, id: ID, chosen: ZERO_VERSION, discarded: [], past: [] };
+
+/** For each step whether it went without this node's promise. Its own state is open, and refused; that of the others is closed. */
+async function steps(healthy: readonly number[]): Promise<boolean[]> {
+  const abstaining = new Set<number>();
+  const made: boolean[] = [];
+  const last = encodeEntry({ version: ID, was: [], writes: new Map() });
+  new JournalCloser({
+    view: { self: 1, owners: () => ({ current: [1, 2, 3], incoming: [] }), isHealthy: (id) => healthy.includes(id) },
+    abstaining,
+    nowMs: () => 0,
+    isOwn: () => false,
+    change: (home, change) => {
+      const isOpen = !abstaining.has(home);
+      const version = { stamp: 10 + made.push(!isOpen), actor: 1 };
+      change(encodeJournal({ ...JOURNAL, isOpen, last: isOpen ? last : undefined }, ID), version);
+      return Promise.resolve(isOpen ? { kind: 'uncertain' } : { kind: 'done', reply: undefined, version });
+    },
+  }).close(0);
+  await turn();
+  assert.equal(abstaining.size, 0);
+  return made;
+}
+
+void test('after some steps in vain it asks a majority without itself', async () => {
+  assert.deepEqual(await steps([2, 3]), [false, false, false, true]);
+});
+
+void test('not while that is out of reach', async () => {
+  assert.deepEqual(new Set(await steps([2])), new Set([false]));
+});

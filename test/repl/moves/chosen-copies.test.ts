@@ -1,0 +1,49 @@
+/** Copies of chosen versions, for owners that lack them. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ChosenCopies } from '../../../src/repl/moves/chosen-copies.ts';
+import { markRowOf, type RowName } from '../../../src/keyspace/rows/row-name.ts';
+import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
+import type { Held } from '../../../src/repl/register/register-world.ts';
+import { ballot, rowOf, stringState } from '../owner-bench.ts';
+
+const ROW = rowOf('key');
+const HELD: Held<Uint8Array> = { version: ballot(5), value: stringState('value', ballot(5)) };
+
+/** Sends the version 5 of the row to two owners, which answer so; tells whether they have it, and how often they were asked. */
+async function send(
+  answers: readonly OwnerAnswer<Uint8Array>[],
+  { row = ROW, held = HELD }: { row?: RowName; held?: Held<Uint8Array> | 'none' } = {},
+): Promise<{ isThere: boolean; asked: number }> {
+  let asked = 0;
+  const copies = new ChosenCopies({
+    owner: { held: () => (held === 'none' ? undefined : held), load: () => Promise.resolve() },
+    coordinator: {
+      deliver: (_to, request, _priority, answered) => {
+        assert.deepEqual(request, { kind: 'accept', row, ballot: ballot(5), next: ballot(5), value: HELD.value });
+        answered(answers[asked++] as OwnerAnswer<Uint8Array>);
+      },
+    },
+  });
+  const isThere = await new Promise<boolean>((done) => copies.send(row, { version: ballot(5), to: [2, 3] }, done));
+  return { isThere, asked };
+}
+
+void test('a copy is there once all who lacked it have it, or something newer', async () => {
+  const newer = { kind: 'conflict', max: ballot(9), held: ballot(7) } as const;
+  assert.deepEqual(await send([{ kind: 'accepted' }, newer]), { isThere: true, asked: 2 });
+  const promised = { kind: 'conflict', max: ballot(9), held: ballot(1) } as const;
+  assert.deepEqual(await send([{ kind: 'accepted' }, promised]), { isThere: false, asked: 2 });
+  assert.deepEqual(await send([{ kind: 'accepted' }, { kind: 'unable', reason: 'refused' }]), {
+    isThere: false,
+    asked: 2,
+  });
+});
+
+void test("nothing is sent of a row that this node has in another version, or not at all, or that is the system's", async () => {
+  const none = { isThere: false, asked: 0 };
+  assert.deepEqual(await send([], { held: { version: ballot(6), value: HELD.value } }), none);
+  assert.deepEqual(await send([], { held: 'none' }), none);
+  assert.deepEqual(await send([], { row: markRowOf(7) }), none);
+});
