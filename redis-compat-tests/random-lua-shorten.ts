@@ -1,7 +1,7 @@
 /** Shortens a Lua program that shows something, for as long as it does. */
 
 /** Most programs that are tried for one that is shortened. */
-const MOST_TRIES = 3000;
+const MAX_TRIES = 3000;
 
 /** Words; a line of a loop counts as one, so that the loop still ends. */
 const TOKEN =
@@ -26,7 +26,7 @@ async function without(
 /** Leaves out lines, then words. */
 export async function shortened(program: string, shows: (program: string) => Promise<boolean>): Promise<string> {
   let tries = 0;
-  const holds = async (shorter: string): Promise<boolean> => ++tries < MOST_TRIES && (await shows(shorter));
+  const holds = async (shorter: string): Promise<boolean> => ++tries < MAX_TRIES && (await shows(shorter));
   let last = program;
   for (;;) {
     const lines = (await without(last.split('\n'), '\n', holds)).join('\n');

@@ -50,7 +50,7 @@ export const busMethod = {
   TREE: 35,
   /** Owners agree that deleted rows may be removed: repl/purge/purge.ts */
   PURGE: 36,
-  /** Rows of a slot that change together: repl/lease/journals.ts */
+  /** Rows of a slot that change together: repl/lease/leases.ts */
   JOURNAL: 37,
   /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
   TAKES_DIRECT: 38,

@@ -3,7 +3,7 @@
 import { exponentText, formatG, halfToEven, special, unsigned64 } from './number-text.ts';
 
 /** Most decimals that JavaScript can write. */
-const MOST_DIGITS = 100;
+const MAX_DIGITS = 100;
 
 /** Flags, width, precision, and whatever follows. */
 const FLAG = /^%([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?([^]?)/;
@@ -26,7 +26,7 @@ function formatE(value: number, digits: number): string {
 /** `%.{digits}f`, also beyond the range of toFixed. */
 function formatF(value: number, digits: number): string {
   if (!Number.isFinite(value)) return special(value);
-  if (Math.abs(value) < 1e21) return halfToEven(value, (n) => value.toFixed(n), Math.min(digits, MOST_DIGITS));
+  if (Math.abs(value) < 1e21) return halfToEven(value, (n) => value.toFixed(n), Math.min(digits, MAX_DIGITS));
   return digits === 0 ? BigInt(value).toString() : `${BigInt(value)}.${'0'.repeat(digits)}`;
 }
 

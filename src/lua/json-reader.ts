@@ -39,9 +39,9 @@ const MINUS = 0x2d;
 const POINT = 0x2e;
 
 /** Up to this many digits make an exact whole number. */
-const MOST_EXACT = 15;
+const MAX_EXACT = 15;
 
-const POWERS: readonly number[] = Array.from({ length: MOST_EXACT }, (_, i) => 10 ** i);
+const POWERS: readonly number[] = Array.from({ length: MAX_EXACT }, (_, i) => 10 ** i);
 
 export class JsonReader {
   private readonly text: string;
@@ -145,7 +145,7 @@ export class JsonReader {
     // Most numbers are short. Both parts of the division are exact, so its result is the nearest number.
     const isNegative = text.charCodeAt(at) === MINUS;
     const start = isNegative ? at + 1 : at;
-    const most = Math.min(start + MOST_EXACT, text.length);
+    const most = Math.min(start + MAX_EXACT, text.length);
     let i = start;
     let value = 0;
     let point = 0;
@@ -157,7 +157,7 @@ export class JsonReader {
     }
     const after = i < text.length ? text.charCodeAt(i) | 0x20 : 0;
     // Not cut off, and without an exponent or hexadecimal digits.
-    if (i > start && i < start + MOST_EXACT && after !== 0x65 && after !== 0x78) {
+    if (i > start && i < start + MAX_EXACT && after !== 0x65 && after !== 0x78) {
       this.at = i;
       if (point > 0) value /= POWERS[i - point] as number;
       return isNegative ? -value : value;

@@ -1,7 +1,7 @@
 /** Numbers as text and back, as Lua 5.1 does it with C's `%.14g` and `strtod`. */
 
 /** Most decimals that JavaScript can write. */
-const MOST_DIGITS = 100;
+const MAX_DIGITS = 100;
 
 /** Digits that `tostring` shows. */
 const LUA_DIGITS = 14;
@@ -25,10 +25,10 @@ export function numberText(value: number): string {
 export function halfToEven(value: number, write: (digits: number) => string, digits: number): string {
   const up = write(digits);
   // Beyond 15 digits several texts are the same number.
-  if (digits >= MOST_DIGITS || (up.length <= 16 && Number(up) === value)) return up;
+  if (digits >= MAX_DIGITS || (up.length <= 16 && Number(up) === value)) return up;
   const [longer, exponent] = write(digits + 1).split('e') as [string, string?];
   if (!longer.endsWith('5')) return up;
-  const [exact] = write(MOST_DIGITS).split('e') as [string];
+  const [exact] = write(MAX_DIGITS).split('e') as [string];
   const down = longer.slice(0, -1).replace(/\.$/, '');
   if (/[1-9]/.test(exact.slice(longer.length)) || Number(down.at(-1)) % 2 !== 0) return up;
   return exponent === undefined ? down : `${down}e${exponent}`;

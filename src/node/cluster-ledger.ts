@@ -12,7 +12,7 @@ import { LostWrites } from '../repl/eventual/lost-writes.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 
-interface LostWritesParts {
+interface LostWritesDeps {
   readonly env: Env;
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
@@ -23,7 +23,7 @@ interface LostWritesParts {
   readonly able: AbleMembers;
 }
 
-export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger, able }: LostWritesParts): LostWrites {
+export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger, able }: LostWritesDeps): LostWrites {
   const method = busMethod.LOST_WRITE;
   const lost = new LostWrites({
     view: keeper,

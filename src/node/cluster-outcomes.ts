@@ -10,7 +10,7 @@ import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Identity } from './identity.ts';
 
-interface OutcomesParts {
+interface OutcomesDeps {
   readonly env: Env;
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
@@ -19,7 +19,7 @@ interface OutcomesParts {
   readonly state: KeyspaceState;
 }
 
-export function newOutcomes({ env, bus, keeper, calls, identity, state }: OutcomesParts): Outcomes {
+export function newOutcomes({ env, bus, keeper, calls, identity, state }: OutcomesDeps): Outcomes {
   const method = busMethod.OUTCOME;
   const outcomes = new Outcomes({
     env,

@@ -221,7 +221,7 @@ export class ClusterRows {
       store: engine,
       state,
       view: keeper,
-      writerOf: (slot) => this.forwarder.journals?.writerOf(slot),
+      leaseholderOf: (slot) => this.forwarder.leases?.leaseholderOf(slot),
       change: (row, change, timeoutMs, done) => coordinator.change(row, change, inMs(timeoutMs), done),
       changeHead: (row, change, timeoutMs, done) => coordinator.changeHead(row, change, inMs(timeoutMs), done),
       nowMs: () => env.clock.wallMs(),

@@ -20,7 +20,7 @@ import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../repl/topology/topology-register.ts';
 import { TopologyVoter } from '../repl/topology/topology-voter.ts';
 import type { ClusterRows, NodeStorage } from './cluster-rows.ts';
-import { moveWorld } from './move-world.ts';
+import { moveWorld } from './move-deps.ts';
 import { OwnRows } from './own-rows.ts';
 
 export interface ClusterTopologyOptions extends NodeStorage {
@@ -57,7 +57,7 @@ export class ClusterTopology {
     this.voter = voter;
     const register = new TopologyRegister({ env, keeper, voter, bus, hlc, actor: () => actor });
     this.register = register;
-    const world = moveWorld({
+    const deps = moveWorld({
       env,
       keeper,
       coordinator: rows.coordinator,
@@ -65,7 +65,7 @@ export class ClusterTopology {
       repair: rows.repair,
       ask: (to, request, answered) => rows.ask(to, request, answered),
     });
-    this.moves = new SlotMoves({ env, view: keeper, world });
+    this.moves = new SlotMoves({ env, view: keeper, deps });
     this.rebalancer = new Rebalancer({ env, keeper, register, runMove: (slot) => this.moves.run(slot) });
     const ownRows = new OwnRows(options);
     this.joining = new TopologyJoin({

@@ -11,7 +11,7 @@ import type { MemberPorts } from '../cluster/member-ports.ts';
 import { aboutOf, Membership } from '../cluster/membership.ts';
 import { ClusterWaits, LEASE_MS } from '../run/blocking/cluster-waits.ts';
 import type { ExpectedRows } from '../keyspace/rows/expected-rows.ts';
-import type { ClusterHost } from '../run/cluster/cluster-host.ts';
+import type { ClusterDeps } from '../run/cluster/cluster-deps.ts';
 import { ClusterFacade } from '../run/cluster/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
 import { SharedFollowing } from '../run/cluster/shared-following.ts';
@@ -37,7 +37,7 @@ import { callFormer, formerAddress, duplicateText } from './duplicate-node.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
 import type { Owner } from '../repl/owner/owner.ts';
-import { Journals } from '../repl/lease/journals.ts';
+import { Leases } from '../repl/lease/leases.ts';
 import { RowLists } from '../repl/reads/row-lists.ts';
 import type { Entry } from '../repl/topology/topology-join.ts';
 import { busAddress, TopologyKeeper } from '../repl/topology/topology-keeper.ts';
@@ -75,7 +75,7 @@ export class NodeCluster {
   readonly reach: ShardReach;
   readonly transactions: ClusterRun['transactions'];
   private readonly topology: ClusterTopology;
-  private journals: Journals | undefined = undefined;
+  private leases: Leases | undefined = undefined;
   private readonly options: NodeClusterOptions;
   private readonly calls: MemberCalls;
   private readonly news: ChangeNews;
@@ -325,7 +325,7 @@ export class NodeCluster {
     this.topology.stopMoves();
     if (this.isShared && !atOnce) await this.handOver();
     else this.membership.leave();
-    this.journals?.close();
+    this.leases?.close();
     await turnEnd(env.timers);
     this.rows.recovery.close();
     this.rows.runs.close();
@@ -353,7 +353,7 @@ export class NodeCluster {
   private async handOver(): Promise<void> {
     this.forwardServer.finish();
     await this.finished();
-    await this.journals?.finish();
+    await this.leases?.finish();
     this.forwardServer.retire();
     this.membership.leave();
     await this.calls.askAll(busMethod.PING, EMPTY);
@@ -381,7 +381,7 @@ export class NodeCluster {
       want: (rows) => news.interest.want(rows, LEASE_MS),
     });
     coordinator.watched = news.interest.watched;
-    this.journals = this.newJournals();
+    this.leases = this.newLeases();
     server.pubsub.tellOthers = (payload) => calls.tellAll(busMethod.PUBLISH, payload);
     server.pubsub.askOthers = (payload) => calls.askAll(busMethod.SURVEY, payload);
     server.scripts.exchange.askOthers = (payload) => calls.askAll(busMethod.SCRIPTS, payload);
@@ -428,10 +428,10 @@ export class NodeCluster {
   // --- parts -------------------------------------------------------------------------------------------------------
 
   /** Transactions on rows of one slot. */
-  private newJournals(): Journals {
+  private newLeases(): Leases {
     const { calls, coordinator, keeper, news, owner, rows } = this;
     const { config, env } = this.options;
-    const journals = new Journals({
+    const journals = new Leases({
       env,
       isAllowed: ({ isWide }) =>
         config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
@@ -448,7 +448,7 @@ export class NodeCluster {
       watched: news.interest.watched,
       changed: (row, state) => news.interest.noteChange(row, state),
     });
-    rows.forwarder.journals = journals;
+    rows.forwarder.leases = journals;
     this.bus.onHealth((name, isHealthy) => journals.met(name, isHealthy));
     calls.serve(busMethod.JOURNAL, ({ message }, answer) => journals.answer(message.payload, answer));
     calls.hear(busMethod.JOURNAL, (payload) => journals.hear(payload));
@@ -456,7 +456,7 @@ export class NodeCluster {
   }
 
   /** What runs commands on shared rows. */
-  private newRun(host: ClusterHost): ClusterRun {
+  private newRun(host: ClusterDeps): ClusterRun {
     const { keeper } = this;
     const { register } = this.topology;
     const { coordinator, forwarder, levelRun } = this.rows;

@@ -14,7 +14,7 @@ import { importIntoFolder } from './redis-import.ts';
 const PROGRESS_MS = 5_000;
 
 /** Keys that were not taken over are logged one by one, up to so many. */
-const MOST_LINES = 1000;
+const MAX_LINES = 1000;
 
 /** Rejects with an error for the operator: then the node must not start, since it would be without the data. */
 export async function importAtStart(parts: FolderParts, config: Config): Promise<void> {
@@ -50,7 +50,7 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
     filter: EVERYTHING,
     replaces: true,
     tell(what) {
-      if (++told <= MOST_LINES) log.warn(what);
+      if (++told <= MAX_LINES) log.warn(what);
     },
     say: (line) => log.info(`taking over ${chosen}: ${line}`),
     everyMs: PROGRESS_MS,

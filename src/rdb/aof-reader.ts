@@ -69,8 +69,8 @@ const LF = 0x0a;
 const ZERO = 0x30;
 
 /** No command of Redis has more words, and no word more bytes. */
-const MOST_WORDS = 2 ** 20 * 1024;
-const MOST_WORD_BYTES = 2 ** 29;
+const MAX_WORDS = 2 ** 20 * 1024;
+const MAX_WORD_BYTES = 2 ** 29;
 
 /** Its words begin here and end there; −1: the window ends before. */
 const CUT = -1;
@@ -101,12 +101,12 @@ export class AofReader {
 
   private read(): Uint8Array[] | undefined {
     const { from } = this.window;
-    const count = this.header(ARRAY, MOST_WORDS);
+    const count = this.header(ARRAY, MAX_WORDS);
     if (count === CUT) return undefined;
     if (count === 0) throw this.damage();
     const words: Uint8Array[] = [];
     for (let left = count; left > 0; left--) {
-      const length = this.header(BULK, MOST_WORD_BYTES);
+      const length = this.header(BULK, MAX_WORD_BYTES);
       if (length === CUT || length + 2 > from.end - from.at) return undefined;
       const word = from.raw(length);
       if (from.bytes[from.at] !== CR || from.bytes[from.at + 1] !== LF) throw this.damage();

@@ -14,7 +14,7 @@ import { RdbReader } from './reader.ts';
 const FIRST_BYTES = 4 * 2 ** 20;
 
 /** No value needs more at once: the longest string of Redis, and what belongs to it. */
-const MOST_BYTES = 2 ** 29 + 2 ** 21;
+const MAX_BYTES = 2 ** 29 + 2 ** 21;
 
 export class FileWindow {
   readonly from: RdbReader;
@@ -47,8 +47,8 @@ export class FileWindow {
     let { bytes } = from;
     this.sum();
     if (held === bytes.length) {
-      if (bytes.length >= MOST_BYTES) throw new Error('a value is longer than any of Redis: the file is damaged');
-      bytes = new Uint8Array(Math.min(2 * bytes.length, MOST_BYTES));
+      if (bytes.length >= MAX_BYTES) throw new Error('a value is longer than any of Redis: the file is damaged');
+      bytes = new Uint8Array(Math.min(2 * bytes.length, MAX_BYTES));
       bytes.set(from.bytes);
     } else if (from.at > 0) bytes.copyWithin(0, from.at, from.end);
     this.start += from.at;

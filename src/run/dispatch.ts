@@ -23,7 +23,7 @@ import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import type { Args } from '../commands/args.ts';
 import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
-import type { ClusterHost } from './cluster/cluster-host.ts';
+import type { ClusterDeps } from './cluster/cluster-deps.ts';
 import type { ClusterRun } from './cluster/cluster-run.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
@@ -103,7 +103,7 @@ export class Dispatcher {
   }
 
   /** Makes commands on rows go through the result of `make` while rows are shared with other nodes. */
-  share(make: (host: ClusterHost) => ClusterRun): ClusterRun {
+  share(make: (host: ClusterDeps) => ClusterRun): ClusterRun {
     const { server, table } = this;
     const cluster = make({
       server,

@@ -59,7 +59,7 @@ function sync(_view: View, _args: Args, { client, server }: ServerContext): Repl
 
 const CHUNK_BYTES = 256 * 1024;
 /** What a client has not read yet, at most. */
-const MOST_UNREAD_BYTES = 4 * 2 ** 20;
+const MAX_UNREAD_BYTES = 4 * 2 ** 20;
 const PAUSE_MS = 5;
 const SAVE_PAUSE_MS = 100;
 
@@ -77,7 +77,7 @@ async function sendFile(server: Server, client: Client, what: 'everything' | 'fu
       const length = await file.read(chunk, at);
       connection.push(new RawReply(chunk.subarray(0, length)));
       at += length;
-      while (connection.isOpen && unread(client) > MOST_UNREAD_BYTES) await sleep(timers, PAUSE_MS);
+      while (connection.isOpen && unread(client) > MAX_UNREAD_BYTES) await sleep(timers, PAUSE_MS);
     }
     connection.closeAfterReply();
   } finally {

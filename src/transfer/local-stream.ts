@@ -15,7 +15,7 @@ import type { Server } from '../run/server-state.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
 
 /** Commands under way at most; beyond it whoever sends must wait. */
-const MOST_UNDER_WAY = 1000;
+const MAX_UNDER_WAY = 1000;
 
 /** Others get a turn after this time; the clock is read after so many commands. */
 const SLICE_US = 5_000;
@@ -96,7 +96,7 @@ export class LocalStream implements CommandStream {
           this.underWay--;
           for (const tell of this.waiting.splice(0)) tell();
         };
-        if (this.underWay >= MOST_UNDER_WAY) return this.fewer();
+        if (this.underWay >= MAX_UNDER_WAY) return this.fewer();
       }
     } else if (reply instanceof Promise) return reply.then((settled) => done(outcomeOfReply(settled)));
     else done(outcomeOfReply(reply));

@@ -17,7 +17,7 @@ import { LocalStream } from './local-stream.ts';
 import { RemoteError, RemoteServer } from './remote-server.ts';
 
 /** A key that is written all the time is sent so often. */
-const MOST_TRIES = 20;
+const MAX_TRIES = 20;
 
 export async function migrateKeys(
   server: Server,
@@ -83,7 +83,7 @@ class Migration {
 
   private async move(key: Uint8Array, format: Format | undefined): Promise<boolean> {
     const { copies, replaces } = this.request;
-    for (let attempt = 0; attempt < MOST_TRIES; attempt++) {
+    for (let attempt = 0; attempt < MAX_TRIES; attempt++) {
       if (!copies) await this.ask('WATCH', key);
       const payload = await this.ask('DUMP', key);
       if (!(payload instanceof Uint8Array)) return false;

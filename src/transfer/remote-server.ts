@@ -38,8 +38,8 @@ export interface ServerAddress {
 }
 
 /** Replies that are awaited, and bytes that are not sent, at most: beyond it whoever sends must wait. */
-const MOST_UNDER_WAY = 10_000;
-const MOST_UNSENT_BYTES = 8 * 2 ** 20;
+const MAX_UNDER_WAY = 10_000;
+const MAX_UNSENT_BYTES = 8 * 2 ** 20;
 
 /** Commands are collected up to this length. */
 const CHUNK_BYTES = 64 * 1024;
@@ -138,8 +138,8 @@ export class RemoteServer implements CommandStream {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     this.write(words, done);
     const unsent = this.connection?.unsentBytes ?? 0;
-    if (this.underWay < MOST_UNDER_WAY && unsent < MOST_UNSENT_BYTES) return undefined;
-    return this.until(MOST_UNDER_WAY / 2);
+    if (this.underWay < MAX_UNDER_WAY && unsent < MAX_UNSENT_BYTES) return undefined;
+    return this.until(MAX_UNDER_WAY / 2);
   }
 
   send(
@@ -215,7 +215,7 @@ export class RemoteServer implements CommandStream {
     if (done === undefined) return;
     this.answered++;
     // Taking each off the front would move all others.
-    if (this.answered === this.queue.length || this.answered >= MOST_UNDER_WAY) {
+    if (this.answered === this.queue.length || this.answered >= MAX_UNDER_WAY) {
       this.queue = this.queue.slice(this.answered);
       this.answered = 0;
     }

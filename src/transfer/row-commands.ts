@@ -14,16 +14,16 @@ import { type CommandStream, type Outcome, outcomeOf, wordsOf, type Word } from 
 import { isTaken, RowCounts, rowName, type RowOptions, type RowSink } from './row-sink.ts';
 
 /** Elements in one command. */
-const MOST_ELEMENTS = 500;
+const MAX_ELEMENTS = 500;
 
 const BUSY_KEY = 'BUSYKEY';
 
 /** A cluster under load, or one that has just lost a node, says this: the row is sent again. */
 const PASSING = /^(?:UNCERTAIN|NOQUORUM|CLUSTERDOWN|TRYAGAIN|LOADING|BUSY |MISCONF|ERR too many requests)/;
-const MOST_TRIES = 60;
+const MAX_TRIES = 60;
 const PAUSE_MS = 500;
 /** With more of them nothing new is sent. */
-const MOST_UNSURE = 500;
+const MAX_UNSURE = 500;
 
 interface Unsure {
   readonly row: Pick<RdbRow, 'key' | 'database'>;
@@ -67,7 +67,7 @@ export class RowCommands implements RowSink {
     if (!row.isLast) return this.part(row);
     const { value, database } = row;
     const words = wordsOf(value.kind === 'string' ? this.setWords(row, value.value) : this.restoreWords(row));
-    if (this.unsure.length > MOST_UNSURE) return this.drain().then(() => this.row(row));
+    if (this.unsure.length > MAX_UNSURE) return this.drain().then(() => this.row(row));
     // It may be needed again when the file's bytes are gone.
     const kept = words.map((word) => copyOf(word));
     const name = { key: kept[1] as Uint8Array, database };
@@ -101,7 +101,7 @@ export class RowCommands implements RowSink {
       for (const { row, words } of this.unsure.splice(0)) {
         const busy = this.stream.send(row.database, words, (outcome) => {
           const { error = '' } = outcome;
-          if (PASSING.test(error) && attempt < MOST_TRIES) this.unsure.push({ row, words: retryOf(words, error) });
+          if (PASSING.test(error) && attempt < MAX_TRIES) this.unsure.push({ row, words: retryOf(words, error) });
           else this.note(row, outcome);
         });
         if (busy !== undefined) await busy;
@@ -189,18 +189,18 @@ function firstEntries(stream: StreamImage): StreamImage {
 function* additions(key: Uint8Array, value: RdbValue, isLast: boolean): Generator<Word[]> {
   switch (value.kind) {
     case 'list':
-      for (const values of sliced(value.values, MOST_ELEMENTS)) yield ['RPUSH', key, ...values];
+      for (const values of sliced(value.values, MAX_ELEMENTS)) yield ['RPUSH', key, ...values];
       return;
     case 'set':
-      for (const members of sliced(value.members, MOST_ELEMENTS)) yield ['SADD', key, ...members];
+      for (const members of sliced(value.members, MAX_ELEMENTS)) yield ['SADD', key, ...members];
       return;
     case 'sorted-set':
-      for (const members of sliced(value.members, MOST_ELEMENTS)) {
+      for (const members of sliced(value.members, MAX_ELEMENTS)) {
         yield ['ZADD', key, ...members.flatMap(({ member, score }) => [scoreText(score), member])];
       }
       return;
     case 'hash':
-      for (const words of sliced(value.words, 2 * MOST_ELEMENTS)) yield ['HSET', key, ...words];
+      for (const words of sliced(value.words, 2 * MAX_ELEMENTS)) yield ['HSET', key, ...words];
       for (const [i, deadline] of value.deadlines.entries()) {
         if (deadline > 0) yield ['HPEXPIREAT', key, deadline, 'FIELDS', 1, value.words[2 * i] as Uint8Array];
       }
@@ -227,16 +227,16 @@ function* stateInParts({ lastId, maxDeletedId, added, groups, idempotency }: Str
     const bare = { ...group, consumers: [], nacked: [] };
     yield { ...empty, groups: [bare] };
     for (const consumer of group.consumers) {
-      for (const pending of consumer.pending.length === 0 ? [[]] : sliced(consumer.pending, MOST_ELEMENTS)) {
+      for (const pending of consumer.pending.length === 0 ? [[]] : sliced(consumer.pending, MAX_ELEMENTS)) {
         yield { ...empty, groups: [{ ...bare, consumers: [{ ...consumer, pending }] }] };
       }
     }
-    for (const nacked of sliced(group.nacked, MOST_ELEMENTS)) yield { ...empty, groups: [{ ...bare, nacked }] };
+    for (const nacked of sliced(group.nacked, MAX_ELEMENTS)) yield { ...empty, groups: [{ ...bare, nacked }] };
   }
   if (idempotency === undefined) return;
   yield { ...empty, idempotency: { ...idempotency, producers: [] } };
   for (const producer of idempotency.producers) {
-    for (const messages of sliced(producer.messages, MOST_ELEMENTS)) {
+    for (const messages of sliced(producer.messages, MAX_ELEMENTS)) {
       yield { ...empty, idempotency: { ...idempotency, producers: [{ ...producer, messages }] } };
     }
   }

@@ -5,8 +5,8 @@ import type { RdbValue } from '../rdb/value.ts';
 import type { LocalRow } from './local-rows.ts';
 
 /** Elements of a part, and their bytes, about. */
-const MOST_ELEMENTS = 20_000;
-const MOST_BYTES = 2 ** 20;
+const MAX_ELEMENTS = 20_000;
+const MAX_BYTES = 2 ** 20;
 
 const NONE = new Uint8Array(0);
 
@@ -78,7 +78,7 @@ function* ranges<T>(
   let from = 0;
   let bytes = 0;
   for (const [i, item] of items.entries()) {
-    const isFull = bytes >= MOST_BYTES || i - from >= MOST_ELEMENTS * step;
+    const isFull = bytes >= MAX_BYTES || i - from >= MAX_ELEMENTS * step;
     if (isFull && i % step === 0) {
       yield [from, i];
       from = i;

@@ -6,7 +6,7 @@
 import { HashTrees } from '../../src/repl/owner/hash-trees.ts';
 
 /** What takes longer was interrupted by another process. */
-const LONGEST_MS = 0.1;
+const MAX_MS = 0.1;
 
 const { prototype } = HashTrees;
 const keep = Object.getOwnPropertyDescriptor(prototype, 'wrote')?.value as HashTrees['wrote'];
@@ -19,7 +19,7 @@ prototype.wrote = function (key, start, end, before, after): void {
   const startMs = performance.now();
   keep.call(this, key, start, end, before, after);
   const endMs = performance.now();
-  if (endMs - emptyMs > LONGEST_MS) return;
+  if (endMs - emptyMs > MAX_MS) return;
   sum.writes++;
   sum.ms += endMs - startMs - (startMs - emptyMs);
 };

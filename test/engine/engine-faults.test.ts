@@ -17,7 +17,7 @@ import { silent } from '../support/silent-log.ts';
 
 const ROUNDS = 12;
 /** More operations than the script below ever needs. */
-const MOST_OPERATIONS = 1_500;
+const MAX_OPERATIONS = 1_500;
 
 interface Machine {
   readonly loop: EventLoop;
@@ -126,7 +126,7 @@ for (const [ending, end] of [
   void test(`${ending} at every single operation: what was acknowledged is there, in whole batches`, async () => {
     let operation = 0;
     for (let crashed = true; crashed; operation++) {
-      assert.ok(operation < MOST_OPERATIONS, 'the script ends');
+      assert.ok(operation < MAX_OPERATIONS, 'the script ends');
       const on = machine(operation);
       const progress = { acknowledged: 0 };
       on.sim.crashAtOperation = operation;
@@ -160,7 +160,7 @@ for (const [ending, end] of [
 void test('every single operation fails once: a named error or none, then nothing acknowledged is missing', async () => {
   let operation = 0;
   for (let failed = true; failed; operation++) {
-    assert.ok(operation < MOST_OPERATIONS, 'the script ends');
+    assert.ok(operation < MAX_OPERATIONS, 'the script ends');
     const on = machine(10_000 + operation);
     const progress = { acknowledged: 0 };
     on.sim.failAtOperation = operation;

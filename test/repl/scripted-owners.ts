@@ -12,7 +12,7 @@ import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-me
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
 import type { Owners } from '../../src/cluster/owners.ts';
 import { RegisterCore } from '../../src/repl/register/register-core.ts';
-import type { ChangeOutcome, Held, RegisterEffect } from '../../src/repl/register/register-world.ts';
+import type { ChangeOutcome, Held, RegisterEffect } from '../../src/repl/register/register-deps.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 
 export const ROW: RowName = '\0\x01row';
@@ -85,7 +85,7 @@ export class ScriptedCoordinator {
   constructor(actor: number, owners: Owners, own?: ScriptedOwner) {
     this.owners = owners;
     this.core = new RegisterCore({
-      world: {
+      deps: {
         actor,
         clock: this.clock,
         random: () => 0.5,

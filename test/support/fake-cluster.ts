@@ -38,7 +38,7 @@ import { decodeRequest, encodeAnswer } from '../../src/repl/register/owner-codec
 import { isMarkRow, type RowName, slotOfRow } from '../../src/keyspace/rows/row-name.ts';
 import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-message.ts';
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
-import type { Held } from '../../src/repl/register/register-world.ts';
+import type { Held } from '../../src/repl/register/register-deps.ts';
 import { decodeRowState } from '../../src/keyspace/state/row-state.ts';
 import { type AskRequest, RowLists } from '../../src/repl/reads/row-lists.ts';
 import {

@@ -12,7 +12,7 @@ import { DIRECTORY } from '../sim/engine-open.ts';
 import { fill, KEYS, key, machine, openAt, type Machine } from './tool-fixture.ts';
 
 const TARGET = '/restored';
-const MOST_OPERATIONS = 3_000;
+const MAX_OPERATIONS = 3_000;
 
 function contents(on: Machine, directory: string): Map<string, string> {
   const paths = on.sim.paths.filter((path) => path.startsWith(`${directory}/`));
@@ -66,7 +66,7 @@ void test('a copy that the power cuts short is no store, not even an empty one; 
   let refused = 0;
   let whole = 0;
   for (let operation = 0, done = false; !done; operation += 9) {
-    assert.ok(operation < MOST_OPERATIONS, 'the copy ends');
+    assert.ok(operation < MAX_OPERATIONS, 'the copy ends');
     const on = machine(900);
     const expected = await fill(on);
     // What the engine has removed comes back unless the directory is synced.

@@ -20,7 +20,7 @@ import {
   type Machine,
 } from './tool-fixture.ts';
 
-const MOST_OPERATIONS = 2_000;
+const MAX_OPERATIONS = 2_000;
 
 /** The disk while no process runs. */
 function mounted(on: Machine): Disk {
@@ -162,7 +162,7 @@ for (const [what, damage] of Object.entries(damages)) {
     let wrong = -1;
     // The first run is not cut short: it says what repair should come to.
     for (let cut = true; cut; operation += 11) {
-      assert.ok(operation < MOST_OPERATIONS, 'repair ends');
+      assert.ok(operation < MAX_OPERATIONS, 'repair ends');
       const on = machine(700);
       const expected = await fillWithLeftovers(on);
       await damage(on);

@@ -26,7 +26,7 @@ import { numberedKeys } from '../numkeys.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { type Reply, SetReply } from '../reply.ts';
 import { membersAt, setCommand, setDoc } from './set-row.ts';
-import { LookedUp, MembershipSteps, MOST_PASSED, SideBySide, UnionSteps } from './set-steps.ts';
+import { LookedUp, MembershipSteps, MAX_PASSED, SideBySide, UnionSteps } from './set-steps.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
 import { stores } from '../events.ts';
 
@@ -236,7 +236,7 @@ function withMembership(
   { wanted, mayLookUp }: { wanted: boolean; mayLookUp: boolean },
 ): ElementSteps {
   const steps = set.walk(ELEMENT);
-  const mostPassed = mayLookUp ? Infinity : MOST_PASSED;
+  const mostPassed = mayLookUp ? Infinity : MAX_PASSED;
   const memberships = others.map((other) =>
     mayLookUp && other.count >= LOOKED_INTO * set.count ? new LookedUp(other) : new SideBySide(other, mostPassed),
   );

@@ -9,7 +9,7 @@ import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
 import { Rest } from './collection-steps.ts';
 
 /** Elements skipped in one step of a sliced walk before it asks for a rest: less than a millisecond. */
-export const MOST_PASSED = 500;
+export const MAX_PASSED = 500;
 
 /** Tests whether elements are in a set. They must be asked for in ascending order. */
 interface Membership {

@@ -26,7 +26,7 @@ import { numberedKeys } from '../numkeys.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { sortSliced } from '../keys/sort-sliced.ts';
 import { DoubleReply, PairsReply, type Reply } from '../reply.ts';
-import { MembershipSteps, MOST_PASSED, SideBySide } from '../collections/set-steps.ts';
+import { MembershipSteps, MAX_PASSED, SideBySide } from '../collections/set-steps.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
 import {
   compareScored,
@@ -405,8 +405,8 @@ function* eachInAllSliced(
   const [smallest, ...others] = sources;
   if (smallest?.elements === undefined || others.some(({ elements }) => elements === undefined)) return;
   const all = smallest.elements.walk(ELEMENT);
-  const walks = others.map(({ elements }) => new SideBySide(elements as Elements, MOST_PASSED));
-  const steps = new MembershipSteps(all, walks, true, MOST_PASSED);
+  const walks = others.map(({ elements }) => new SideBySide(elements as Elements, MAX_PASSED));
+  const steps = new MembershipSteps(all, walks, true, MAX_PASSED);
   yield* eachStepSliced(steps, (key, value) => {
     const scores = [scoreIn(smallest, value)];
     for (const [i, walk] of walks.entries()) scores.push(scoreIn(others[i] as Source, walk.value));
@@ -417,8 +417,8 @@ function* eachInAllSliced(
 function* differenceSliced([first, ...others]: readonly Source[], members: Scored[]): Sliced<void> {
   if (first?.elements === undefined) return;
   const all = first.elements.walk(ELEMENT);
-  const walks = others.flatMap(({ elements }) => (elements === undefined ? [] : new SideBySide(elements, MOST_PASSED)));
-  const steps = new MembershipSteps(all, walks, false, MOST_PASSED);
+  const walks = others.flatMap(({ elements }) => (elements === undefined ? [] : new SideBySide(elements, MAX_PASSED)));
+  const steps = new MembershipSteps(all, walks, false, MAX_PASSED);
   yield* eachStepSliced(steps, (key, value) => {
     members.push({ member: memberCopy(key), score: scoreIn(first, value) });
   });

@@ -4,12 +4,12 @@ import { copyOf } from '../../util/bytes.ts';
 import { type CursorOptions, lookup, type Store } from '../../engine/store.ts';
 
 /** Tombstones skipped in one turn: about a millisecond. */
-const MOST_PASSED = 10_000;
+const MAX_PASSED = 10_000;
 
 /** Up to `most` keys in order, copied; waits for blocks that are not in memory. Throws `EngineError`. */
 export async function firstKeys(store: Store, range: CursorOptions, most: number): Promise<Uint8Array[]> {
   const keys: Uint8Array[] = [];
-  const cursor = store.cursor({ mostPassed: MOST_PASSED, ...range });
+  const cursor = store.cursor({ mostPassed: MAX_PASSED, ...range });
   try {
     while (keys.length < most) {
       const step = cursor.next();

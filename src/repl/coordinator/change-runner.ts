@@ -14,7 +14,7 @@ import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import type { CoordinatorOptions, CoordinatorOwner } from './coordinator-world.ts';
+import type { CoordinatorOptions, CoordinatorOwner } from './coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type OwnerAsks, UNSENT } from './owner-asks.ts';

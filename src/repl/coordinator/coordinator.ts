@@ -17,7 +17,7 @@
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
-import type { CoordinatorOptions, CoordinatorOwner, CoordinatorView, RowJournals } from './coordinator-world.ts';
+import type { CoordinatorOptions, CoordinatorOwner, CoordinatorView, RowLeases } from './coordinator-deps.ts';
 import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
 import { type AskedChange, OwnerAsks, REFUSED, UNSENT } from './owner-asks.ts';
 import { isJournalRow, isSystemRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -29,7 +29,7 @@ import { type LookElsewhere, RowReads } from './row-reads.ts';
 import { RegisterCore } from '../register/register-core.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
 import { ChangeRunner } from './change-runner.ts';
-import type { ChangeOutcome, Held, RegisterEffect } from '../register/register-world.ts';
+import type { ChangeOutcome, Held, RegisterEffect } from '../register/register-deps.ts';
 import { RowCatchUp } from './row-catch-up.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import {
@@ -97,7 +97,7 @@ export class Coordinator {
   /** Whether another owner would coordinate the slot's rows while this node lacks elements of one. */
   hasStandIn: (slot: number) => boolean = () => false;
   /** Set by the node. */
-  journals: RowJournals | undefined = undefined;
+  leases: RowLeases | undefined = undefined;
   /** Ends a transaction's lock on a row, if the transaction is over or its node has gone. Set by who runs transactions. */
   endLock: ((row: RowName, lock: RowLock) => void) | undefined = undefined;
   private readonly missed: MissedWrites;
@@ -168,7 +168,7 @@ export class Coordinator {
       deliver: (to, request, answered) => this.deliver(to, request, priority.REPAIR, answered),
     });
     this.register = new RegisterCore<Uint8Array, RowTask, undefined>({
-      world: {
+      deps: {
         actor: options.actor,
         clock: hlc,
         random: () => env.random.next(),
@@ -244,11 +244,7 @@ export class Coordinator {
   /** Changes and reads that are not answered yet. */
   get pending(): number {
     return (
-      this.register.pending +
-      this.reads.pending +
-      this.missed.pending +
-      this.early.length +
-      (this.journals?.pending ?? 0)
+      this.register.pending + this.reads.pending + this.missed.pending + this.early.length + (this.leases?.pending ?? 0)
     );
   }
 
@@ -318,7 +314,7 @@ export class Coordinator {
    * that happen to meet at a row take turns, once: by way of the coordinator the second change would cost as much as ten.
    */
   changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
-    if (this.isClosed || !this.mayBegin(nowMs) || this.journals?.keeps(slotOfRow(row)) === true) return false;
+    if (this.isClosed || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
     if (!this.turns.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) {
       return mayWait && this.changeNext(row, task, deadlineMs);
     }
@@ -370,7 +366,7 @@ export class Coordinator {
   }
 
   private coordinate(row: RowName, task: RowTask, deadlineMs: number): void {
-    if (this.journals?.take(row, task, deadlineMs) === true) return;
+    if (this.leases?.take(row, task, deadlineMs) === true) return;
     const nowMs = this.nowMs();
     if (this.isClosed || !this.mayBegin(nowMs)) {
       this.whenReady(
@@ -485,7 +481,7 @@ export class Coordinator {
     const isJournal = isJournalRow(row);
     for (const to of owners) {
       // To a node of an earlier release the journal of a slot would be a row like any other.
-      const isForeign = isJournal && this.journals?.knows(to) !== true;
+      const isForeign = isJournal && this.leases?.knows(to) !== true;
       if (isForeign || this.asks.isLeftOut(to, row)) this.answeredChange(to, asked, UNSENT);
       else this.asks.askForChange(to, asked);
     }

@@ -21,7 +21,7 @@ import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import { monotonicMs, type Env } from '../../env/env.ts';
-import type { CoordinatorBus, CoordinatorOwner } from './coordinator-world.ts';
+import type { CoordinatorBus, CoordinatorOwner } from './coordinator-deps.ts';
 import { decodeAnswer, encodeRequest, isAccepted } from '../register/owner-codec.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';

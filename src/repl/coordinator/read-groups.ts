@@ -34,9 +34,9 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { MAX_READS } from '../register/read-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
-import type { Held } from '../register/register-world.ts';
+import type { Held } from '../register/register-deps.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
-import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
+import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
 import type { OwnerPace } from './owner-pace.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type SeriesRead } from './row-tasks.ts';
 

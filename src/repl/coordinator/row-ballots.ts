@@ -3,7 +3,7 @@
 import type { Owners } from '../../cluster/owners.ts';
 import { BallotCache, type CachedBallot } from '../register/ballot-cache.ts';
 import { isInSystem, isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { CoordinatorOwner } from './coordinator-world.ts';
+import type { CoordinatorOwner } from './coordinator-deps.ts';
 
 /** The ballot of a system's row is used for so long. */
 const SYSTEM_BALLOT_MS = 60_000;

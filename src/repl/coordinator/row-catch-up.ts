@@ -4,7 +4,7 @@
  * (row-copies.ts). Changes of the row wait meanwhile: otherwise each would find the owner one version behind again
  * (row-delta.ts).
  *
- * Invariants: a row's changes wait for one delivery at a time, and for `LONGEST_WAIT_MS` at most; then they go on in
+ * Invariants: a row's changes wait for one delivery at a time, and for `MAX_WAIT_MS` at most; then they go on in
  * their order. The read that begins a delivery, and the change that settles it, do not wait.
  */
 
@@ -18,12 +18,12 @@ import { type Answered, REFUSED } from './owner-asks.ts';
 import type { ElementsSent, ReadDone, ReadOutcome, RowTask } from './row-tasks.ts';
 
 /** For changes under way, one read and the delivery. */
-const LONGEST_WAIT_MS = 3 * PHASE_TIMEOUT_MS + 500;
+const MAX_WAIT_MS = 3 * PHASE_TIMEOUT_MS + 500;
 
 /** How often to check whether the changes under way are done. */
 const IDLE_POLL_MS = 2;
 
-export interface CatchUpWorld {
+export interface CatchUpDeps {
   readonly timers: Pick<Env['timers'], 'after'>;
   nowMs(): number;
   /** Whether changes of the row are under way. */
@@ -35,11 +35,11 @@ export interface CatchUpWorld {
 }
 
 export class RowCatchUp {
-  private readonly world: CatchUpWorld;
+  private readonly deps: CatchUpDeps;
   private readonly waiting = new Map<RowName, (() => void)[]>();
 
-  constructor(world: CatchUpWorld) {
-    this.world = world;
+  constructor(deps: CatchUpDeps) {
+    this.deps = deps;
   }
 
   /** Whether changes of some row wait. */
@@ -61,23 +61,23 @@ export class RowCatchUp {
 
   /** `answered` is called once. */
   deliver(to: MemberId, { row, value }: AcceptRequest<Uint8Array>, answered: Answered): void {
-    if (this.world.isCopied(value)) this.deliverName(to, row, answered);
+    if (this.deps.isCopied(value)) this.deliverName(to, row, answered);
     else this.deliverWhole(to, row, answered);
   }
 
   /** Has the owner copy a large collection; it takes the version once it has the elements. */
   private deliverName(to: MemberId, row: RowName, answered: Answered): void {
-    const { world } = this;
+    const { deps } = this;
     const found = (outcome: ReadOutcome): void => {
       if (outcome.kind !== 'done') answered(REFUSED);
-      else if (world.isCopied(outcome.state)) world.deliver(to, acceptOf(row, outcome), answered);
+      else if (deps.isCopied(outcome.state)) deps.deliver(to, acceptOf(row, outcome), answered);
       else this.deliverWhole(to, row, answered);
     };
-    world.read(row, 'none', found);
+    deps.read(row, 'none', found);
   }
 
   private deliverWhole(to: MemberId, row: RowName, answered: Answered): void {
-    const { world } = this;
+    const { deps } = this;
     if (this.waiting.has(row)) {
       answered(REFUSED);
       return;
@@ -93,15 +93,15 @@ export class RowCatchUp {
       for (const run of waiting) run();
       answered(answer);
     };
-    const longest = world.timers.after(LONGEST_WAIT_MS, () => over(REFUSED));
-    const untilMs = world.nowMs() + PHASE_TIMEOUT_MS;
+    const longest = deps.timers.after(MAX_WAIT_MS, () => over(REFUSED));
+    const untilMs = deps.nowMs() + PHASE_TIMEOUT_MS;
     const found = (outcome: ReadOutcome): void => {
       if (outcome.kind !== 'done' || !isSendable(outcome.state)) over(REFUSED);
-      else world.deliver(to, acceptOf(row, outcome), over);
+      else deps.deliver(to, acceptOf(row, outcome), over);
     };
     const whenIdle = (): void => {
-      if (world.isAtWork(row) && world.nowMs() < untilMs) world.timers.after(IDLE_POLL_MS, whenIdle);
-      else world.read(row, 'whole', found);
+      if (deps.isAtWork(row) && deps.nowMs() < untilMs) deps.timers.after(IDLE_POLL_MS, whenIdle);
+      else deps.read(row, 'whole', found);
     };
     whenIdle();
   }

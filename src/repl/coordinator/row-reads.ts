@@ -62,7 +62,7 @@ export class RowReads {
       left: (read, asked) => this.startInCore(read, asked),
     });
     this.core = new ReadCore<Uint8Array>({
-      world: {
+      deps: {
         owners: (slot) => view.owners(slot),
         rank: (members) => this.pace.rank(members),
         hedgeAfterMs: (members) => this.pace.hedgeAfterMs(members),

@@ -2,7 +2,7 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Receipted } from '../lineage/link-recorder.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 

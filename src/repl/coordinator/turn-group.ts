@@ -15,7 +15,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest } from '../register/owner-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import type { Begun } from '../register/register-attempt.ts';
-import type { Result } from '../register/register-world.ts';
+import type { Result } from '../register/register-deps.ts';
 import type { Chained } from '../register/row-table.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { AskedChange } from './owner-asks.ts';

@@ -44,7 +44,7 @@ import { tallyOf } from '../register/quorum.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
-import type { CoordinatorBus, CoordinatorOptions, CoordinatorOwner, CoordinatorView } from './coordinator-world.ts';
+import type { CoordinatorBus, CoordinatorOptions, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';

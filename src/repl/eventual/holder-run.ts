@@ -6,7 +6,7 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
-import type { CoordinatorView } from '../coordinator/coordinator-world.ts';
+import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 

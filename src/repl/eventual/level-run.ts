@@ -22,7 +22,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { Coordinator, ReadFailure } from '../coordinator/coordinator.ts';
-import type { CoordinatorView } from '../coordinator/coordinator-world.ts';
+import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { HolderRun } from './holder-run.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import type { Ledger } from './ledger.ts';

@@ -26,7 +26,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 /** Size limit of a notice. If a turn writes more, followers are told that any row may have changed. */
 const MAX_NOTICE_BYTES = 256 * 1024;
 
-export interface ChangeFeedWorld {
+export interface ChangeFeedDeps {
   readonly timers: Pick<Timers, 'atTurnEnd'>;
   /** Of the monotonic clock. */
   nowMs(): number;
@@ -46,15 +46,15 @@ interface Follower {
 export class ChangeFeed implements RowListener {
   /** Whether anybody follows. */
   isListening = false;
-  private readonly world: ChangeFeedWorld;
+  private readonly deps: ChangeFeedDeps;
   private readonly followers = new Map<string, Follower>();
   private followsSelf = false;
   private readonly rows = new ByteWriter();
   private isIncomplete = false;
   private isPlanned = false;
 
-  constructor(world: ChangeFeedWorld) {
-    this.world = world;
+  constructor(deps: ChangeFeedDeps) {
+    this.deps = deps;
   }
 
   /** Starts or stops reporting to this node itself. */
@@ -66,11 +66,11 @@ export class ChangeFeed implements RowListener {
   /** Handles the request FOLLOW and returns the answer. Throws `DamagedError`. */
   onFollow(from: string, request: Uint8Array): Uint8Array {
     const reader = new ByteReader(request);
-    const untilMs = this.world.nowMs() + reader.u32();
+    const untilMs = this.deps.nowMs() + reader.u32();
     reader.finish();
     let follower = this.followers.get(from);
     if (follower === undefined) {
-      follower = { feed: this.world.newFeed(), sent: 0, untilMs };
+      follower = { feed: this.deps.newFeed(), sent: 0, untilMs };
       this.followers.set(from, follower);
       this.isListening = true;
     }
@@ -83,7 +83,7 @@ export class ChangeFeed implements RowListener {
     const isFlush = bytes[start + 2] === SYSTEM_DATABASE;
     if (isFlush ? !isMarkRow(latin1(bytes, start, end)) : looksAsBefore(before, after)) return;
     const { stamp, actor } = after;
-    if (this.followsSelf) this.world.tellSelf(isFlush ? undefined : latin1(bytes, start, end), { stamp, actor });
+    if (this.followsSelf) this.deps.tellSelf(isFlush ? undefined : latin1(bytes, start, end), { stamp, actor });
     if (this.followers.size === 0) return;
     if (isFlush) this.isIncomplete = true;
     else if (!this.isIncomplete) {
@@ -92,17 +92,17 @@ export class ChangeFeed implements RowListener {
     }
     if (this.isPlanned) return;
     this.isPlanned = true;
-    this.world.timers.atTurnEnd(() => this.tell());
+    this.deps.timers.atTurnEnd(() => this.tell());
   }
 
   private tell(): void {
-    const { world, followers, rows } = this;
+    const { deps, followers, rows } = this;
     this.isPlanned = false;
     const written = new ByteWriter().u8(this.isIncomplete ? 1 : 0);
     if (!this.isIncomplete) written.raw(rows.written());
     rows.clear();
     this.isIncomplete = false;
-    const nowMs = world.nowMs();
+    const nowMs = deps.nowMs();
     for (const [name, follower] of followers) {
       if (follower.untilMs < nowMs) followers.delete(name);
       else {
@@ -110,7 +110,7 @@ export class ChangeFeed implements RowListener {
           .u64(follower.feed)
           .u64(follower.sent++)
           .raw(written.written());
-        world.tell(name, busMethod.ROWS_WRITTEN, notice.finish());
+        deps.tell(name, busMethod.ROWS_WRITTEN, notice.finish());
       }
     }
     this.isListening = this.followsSelf || followers.size > 0;

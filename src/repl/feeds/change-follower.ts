@@ -45,7 +45,7 @@ const ANSWER_BYTES = 16;
 /** Limit of remembered versions of this node's own copies; they are kept for a second or two. */
 const MAX_OWN = 100_000;
 
-export interface ChangeFollowerWorld {
+export interface ChangeFollowerDeps {
   readonly timers: Pick<Timers, 'after' | 'every'>;
   /** Of the monotonic clock. */
   nowMs(): number;
@@ -71,7 +71,7 @@ interface Source {
 }
 
 export class ChangeFollower {
-  private readonly world: ChangeFollowerWorld;
+  private readonly deps: ChangeFollowerDeps;
   private readonly sources = new Map<string, Source>();
   /** Versions written to this node's own copies, since the last renewal and between the two before. */
   private own = new Map<RowName, Version>();
@@ -81,8 +81,8 @@ export class ChangeFollower {
   private isDoubtful = false;
   private doubtedAtMs = 0;
 
-  constructor(world: ChangeFollowerWorld) {
-    this.world = world;
+  constructor(deps: ChangeFollowerDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -95,10 +95,10 @@ export class ChangeFollower {
   }
 
   private async begin(): Promise<void> {
-    this.timer = this.world.timers.every(ASK_MS, () => void this.askAll());
-    this.world.followSelf(true);
+    this.timer = this.deps.timers.every(ASK_MS, () => void this.askAll());
+    this.deps.followSelf(true);
     await this.askAll();
-    if (this.isDoubtful) await sleep(this.world.timers, GATHER_MS);
+    if (this.isDoubtful) await sleep(this.deps.timers, GATHER_MS);
   }
 
   stop(): void {
@@ -109,7 +109,7 @@ export class ChangeFollower {
     this.sources.clear();
     this.own.clear();
     this.ownBefore.clear();
-    this.world.followSelf(false);
+    this.deps.followSelf(false);
   }
 
   /** Handles the notice ROWS_WRITTEN. Throws `DamagedError`. */
@@ -120,13 +120,13 @@ export class ChangeFollower {
     const number = reader.u64();
     const source = this.sources.get(from);
     if (source === undefined || source.feed !== feed || source.next !== number) {
-      const trustedUntilMs = source?.trustedUntilMs ?? this.world.nowMs() + TRUST_MS;
+      const trustedUntilMs = source?.trustedUntilMs ?? this.deps.nowMs() + TRUST_MS;
       this.sources.set(from, { feed, next: number + 1, sent: 0, trustedUntilMs });
       this.doubt();
     } else source.next = number + 1;
     this.read(reader, (row, version) => {
       const known = this.own.get(row) ?? this.ownBefore.get(row);
-      if (known === undefined || compareVersions(known, version) < 0) this.world.changed(row);
+      if (known === undefined || compareVersions(known, version) < 0) this.deps.changed(row);
     });
   }
 
@@ -136,7 +136,7 @@ export class ChangeFollower {
     else {
       if (this.own.size >= MAX_OWN) this.turnOwn();
       this.own.set(row, version);
-      this.world.changed(row);
+      this.deps.changed(row);
     }
   }
 
@@ -155,10 +155,10 @@ export class ChangeFollower {
 
   /** Renews all leases, and drops members that have not answered for too long. */
   private async askAll(): Promise<void> {
-    const { world, sources } = this;
+    const { deps, sources } = this;
     this.turnOwn();
-    const nowMs = world.nowMs();
-    const members = new Set(world.members());
+    const nowMs = deps.nowMs();
+    const members = new Set(deps.members());
     for (const [name, { trustedUntilMs }] of sources) {
       if (trustedUntilMs >= nowMs && members.has(name)) continue;
       sources.delete(name);
@@ -170,7 +170,7 @@ export class ChangeFollower {
       [...members].map(
         (name) =>
           new Promise<void>((resolve) => {
-            world.ask(name, busMethod.FOLLOW, request, (answer) => {
+            deps.ask(name, busMethod.FOLLOW, request, (answer) => {
               if (answer?.length === ANSWER_BYTES && this.timer !== undefined) this.answered(name, answer, nowMs);
               resolve();
             });
@@ -202,10 +202,10 @@ export class ChangeFollower {
   private doubt(): void {
     if (this.isDoubtful) return;
     this.isDoubtful = true;
-    this.world.timers.after(GATHER_MS, () => {
+    this.deps.timers.after(GATHER_MS, () => {
       this.isDoubtful = false;
-      this.doubtedAtMs = this.world.nowMs();
-      if (this.timer !== undefined) this.world.anyChanged();
+      this.doubtedAtMs = this.deps.nowMs();
+      if (this.timer !== undefined) this.deps.anyChanged();
     });
   }
 }

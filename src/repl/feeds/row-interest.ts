@@ -22,7 +22,7 @@ import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { rowType, type RowType } from '../../keyspace/rows/head.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { RunReceipt } from '../lineage/link-recorder.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
@@ -38,7 +38,7 @@ const NOTICE_BYTES = 256 * 1024;
 /** A node as the bus names it; `undefined`: this one. */
 type Listener = string | undefined;
 
-export interface RowInterestWorld {
+export interface RowInterestDeps {
   readonly self: MemberId;
   owners(slot: number): Owners;
   nameOf(id: MemberId): string;
@@ -50,24 +50,24 @@ export interface RowInterestWorld {
 }
 
 export class RowInterest {
-  private readonly world: RowInterestWorld;
+  private readonly deps: RowInterestDeps;
   /** By row and listener: until when it wants to hear of the row. */
   private readonly wanted = new Map<RowName, Map<Listener, number>>();
   private sweepAtMs = 0;
 
-  constructor(world: RowInterestWorld) {
-    this.world = world;
+  constructor(deps: RowInterestDeps) {
+    this.deps = deps;
   }
 
   /** Asks the owners of the rows, which may include this node. */
   want(rows: readonly RowName[], leaseMs: number): void {
-    const { world } = this;
+    const { deps } = this;
     const byOwner = new Map<MemberId, ByteWriter>();
     const send = (owner: MemberId, notice: ByteWriter): void =>
-      world.tell(world.nameOf(owner), busMethod.WANT_ROWS, notice.finish());
+      deps.tell(deps.nameOf(owner), busMethod.WANT_ROWS, notice.finish());
     for (const row of rows) {
-      for (const owner of world.owners(slotOfRow(row)).current) {
-        if (owner === world.self) {
+      for (const owner of deps.owners(slotOfRow(row)).current) {
+        if (owner === deps.self) {
           this.note(undefined, row, leaseMs);
           continue;
         }
@@ -98,7 +98,7 @@ export class RowInterest {
     const reader = new ByteReader(payload);
     const type = reader.u8();
     if (!isRowType(type)) throw new DamagedError('a type of rows');
-    this.world.heard(latin1(reader.raw(reader.left)), type);
+    this.deps.heard(latin1(reader.raw(reader.left)), type);
   }
 
   /** The task; wrapped if somebody wants to hear of its row. */
@@ -115,7 +115,7 @@ export class RowInterest {
 
   private note(listener: Listener, row: RowName, leaseMs: number): void {
     const { wanted } = this;
-    const nowMs = this.world.nowMs();
+    const nowMs = this.deps.nowMs();
     if (nowMs >= this.sweepAtMs) this.sweep(nowMs);
     let listeners = wanted.get(row);
     if (listeners === undefined) {
@@ -126,12 +126,12 @@ export class RowInterest {
   }
 
   private changed(row: RowName, type: RowType): void {
-    const { world } = this;
-    const nowMs = world.nowMs();
+    const { deps } = this;
+    const nowMs = deps.nowMs();
     for (const [listener, untilMs] of this.wanted.get(row) ?? []) {
       if (untilMs <= nowMs) continue;
-      if (listener === undefined) world.heard(row, type);
-      else world.tell(listener, busMethod.ROW_CHANGED, encodeChange(row, type));
+      if (listener === undefined) deps.heard(row, type);
+      else deps.tell(listener, busMethod.ROW_CHANGED, encodeChange(row, type));
     }
   }
 

@@ -30,7 +30,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from '../../cluster/bus-metho
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { CoordinatorBus, CoordinatorView, RowJournals } from '../coordinator/coordinator-world.ts';
+import type { CoordinatorBus, CoordinatorView, RowLeases } from '../coordinator/coordinator-deps.ts';
 import {
   decodeLearnerReply,
   encodeQuestion,
@@ -150,7 +150,7 @@ export class Forwarder implements Asker<Underway> {
   private readonly owner: ForwarderOwner;
   private readonly mayCoordinate: (slot: number) => boolean;
   /** Set by the node. */
-  journals: (Pick<RowJournals, 'writerOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
+  leases: (Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
   /** No learner reply is wanted before this time. */
   private doubtsUntilMs = 0;
   private readonly underway: Underway[] = [];
@@ -189,7 +189,7 @@ export class Forwarder implements Asker<Underway> {
    */
   coordinatorOf(slot: number, declined?: readonly MemberId[]): MemberId {
     const { view } = this;
-    const writer = this.journals?.writerOf(slot);
+    const writer = this.leases?.leaseholderOf(slot);
     if (writer !== undefined && declined?.includes(writer) !== true) return writer;
     const { current } = view.owners(slot);
     for (let i = 0; i < current.length; i++) {
@@ -351,7 +351,7 @@ export class Forwarder implements Asker<Underway> {
   private declined(change: Underway): void {
     (change.declined ??= []).push(change.target);
     const slot = slotOfRow(change.row);
-    this.journals?.declined(slot, change.target);
+    this.leases?.declined(slot, change.target);
     const next = this.coordinatorOf(slot, change.declined);
     if (next === this.view.self) {
       change.isOver = true;

@@ -14,9 +14,9 @@ const AWAITED_MS = 1_000;
 export const AWAITED_AGAIN_MS = 250;
 
 /** Larger entries are better written to the rows while nobody waits for the next one. */
-const MOST_ROWS = 8;
+const MAX_ROWS = 8;
 
-export interface NoticeWorld {
+export interface NoticeDeps {
   /** Tells the other owners that the entry is chosen. */
   tell(version: Version): void;
   nowMs(): number;
@@ -24,21 +24,21 @@ export interface NoticeWorld {
 }
 
 export class ChosenNotices {
-  private readonly world: NoticeWorld;
+  private readonly deps: NoticeDeps;
   private chosenMs = Number.NEGATIVE_INFINITY;
   private awaitedMs = Number.NEGATIVE_INFINITY;
   private untold: Version | undefined = undefined;
   private isWaiting = false;
 
-  constructor(world: NoticeWorld) {
-    this.world = world;
+  constructor(deps: NoticeDeps) {
+    this.deps = deps;
   }
 
   /** An entry of so many rows is chosen, and no other one follows yet. */
   chosen(version: Version, rows: number): void {
-    this.chosenMs = this.world.nowMs();
+    this.chosenMs = this.deps.nowMs();
     this.untold = version;
-    if (rows > MOST_ROWS || this.chosenMs - this.awaitedMs < AWAITED_MS) this.tell();
+    if (rows > MAX_ROWS || this.chosenMs - this.awaitedMs < AWAITED_MS) this.tell();
     else this.wait();
   }
 
@@ -49,22 +49,22 @@ export class ChosenNotices {
 
   /** A read waits at another owner. */
   awaited(): void {
-    this.awaitedMs = this.world.nowMs();
+    this.awaitedMs = this.deps.nowMs();
     this.tell();
   }
 
   private tell(): void {
     const { untold } = this;
     this.untold = undefined;
-    if (untold !== undefined) this.world.tell(untold);
+    if (untold !== undefined) this.deps.tell(untold);
   }
 
   private wait(): void {
     if (this.isWaiting) return;
     this.isWaiting = true;
-    this.world.after(WAIT_MS, () => {
+    this.deps.after(WAIT_MS, () => {
       this.isWaiting = false;
-      if (this.world.nowMs() - this.chosenMs >= WAIT_MS) this.tell();
+      if (this.deps.nowMs() - this.chosenMs >= WAIT_MS) this.tell();
       else if (this.untold !== undefined) this.wait();
     });
   }

@@ -11,11 +11,11 @@ import type { Owner } from '../owner/owner.ts';
 import { tallyOf } from '../register/quorum.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
-import { type JournalMessage, kind } from './journal-message.ts';
+import { type LeaseMessage, kind } from './lease-message.ts';
 import { type Span, spanOfSlot, type WideSpans } from '../owner/span.ts';
 
 /** Slots whose hashes are found out for a wide journal; with more unknown ones it has to wait. */
-const MOST_UNKNOWN = 256;
+const MAX_UNKNOWN = 256;
 
 /** How long the owners' rows may differ. */
 const SAME_MS = 50;
@@ -29,7 +29,7 @@ export interface SameRowsOptions {
   know(slot: number): Promise<void>;
   /** The member may lack rows of the slots. */
   suspect(member: MemberId, slots: readonly number[]): void;
-  ask(to: MemberId, message: JournalMessage): Promise<Uint8Array | undefined>;
+  ask(to: MemberId, message: LeaseMessage): Promise<Uint8Array | undefined>;
   /** Asks again and again; false: it is not so after this time. */
   until(ms: number, isSo: () => Promise<boolean>): Promise<boolean>;
 }
@@ -45,7 +45,7 @@ export class SameRows {
   async know({ slots }: Span): Promise<boolean> {
     const { trees, know } = this.options;
     const unknown = slots.filter((slot) => !trees.isKnown(slot));
-    if (unknown.length > MOST_UNKNOWN) return false;
+    if (unknown.length > MAX_UNKNOWN) return false;
     for (const slot of unknown) await know(slot);
     return unknown.every((slot) => trees.isKnown(slot));
   }
@@ -100,7 +100,7 @@ export class SameRows {
   }
 
   /** Answers `same`. */
-  answer({ slot, version }: JournalMessage, answer: (bytes: Uint8Array) => void): void {
+  answer({ slot, version }: LeaseMessage, answer: (bytes: Uint8Array) => void): void {
     const { owner, know, spans } = this.options;
     const span = owner.journals.isWide(slot) ? spans.at(slot) : spanOfSlot(slot);
     if (span !== undefined && !this.isKnown(span) && !span.isWide) void know(slot);

@@ -64,7 +64,7 @@ export interface SlotBatch {
   readonly epoch: number;
 }
 
-export interface SlotMoveWorld {
+export interface SlotMoveDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly pace: Pick<MovePace, 'add'>;
   /**
@@ -86,7 +86,7 @@ export interface SlotMoveWorld {
 }
 
 export class SlotMove {
-  private readonly world: SlotMoveWorld;
+  private readonly deps: SlotMoveDeps;
   private readonly batch: SlotBatch;
   private readonly ranges: readonly SlotRange[];
   /** The slots whose rows have to be listed. */
@@ -104,14 +104,14 @@ export class SlotMove {
   private raiseTimer: Timer | undefined = undefined;
 
   /** `done`: the document may give the slots to the incoming owners. Not called after `cancel`. */
-  constructor(world: SlotMoveWorld, batch: SlotBatch, done: () => void) {
-    this.world = world;
+  constructor(deps: SlotMoveDeps, batch: SlotBatch, done: () => void) {
+    this.deps = deps;
     this.batch = batch;
     this.done = done;
-    this.timer = new WakeTimer(world.env, () => this.step({ kind: 'wake' }));
+    this.timer = new WakeTimer(deps.env, () => this.step({ kind: 'wake' }));
     this.ranges = slotRanges(batch.slots);
     this.listed = this.ranges;
-    const limits = { listLimit: LIST_ROWS, settleWindow: BATCH_SETTLE_WINDOW, ...world.limits };
+    const limits = { listLimit: LIST_ROWS, settleWindow: BATCH_SETTLE_WINDOW, ...deps.limits };
     this.core = new MoveCore({ slot: batch.slots[0] ?? 0, owners: batch.owners, limits });
   }
 
@@ -157,18 +157,18 @@ export class SlotMove {
   }
 
   private settle({ row, copy }: Extract<MoveEffect, { kind: 'settle' }>): void {
-    const { world, batch } = this;
+    const { deps, batch } = this;
     const end = (done: boolean): void => this.step({ kind: 'settled', row, done });
-    const change = (): void => world.settle(row, batch.epoch, end);
+    const change = (): void => deps.settle(row, batch.epoch, end);
     if (copy === undefined) change();
     else
       this.inPace(stepCost.COPY, () =>
-        world.copy(row, copy, batch.epoch, (isThere) => (isThere ? end(true) : change())),
+        deps.copy(row, copy, batch.epoch, (isThere) => (isThere ? end(true) : change())),
       );
   }
 
   private inPace(cost: number, begin: () => void): void {
-    this.world.pace.add(cost, () => {
+    this.deps.pace.add(cost, () => {
       if (!this.over) begin();
     });
   }
@@ -185,8 +185,8 @@ export class SlotMove {
           after: request.after,
         });
     const method = isFence ? busMethod.MOVE : busMethod.LIST;
-    const timeoutMs = this.world.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
-    this.world.ask(to, { method, payload, epoch: this.batch.epoch, timeoutMs }, (answered) =>
+    const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
+    this.deps.ask(to, { method, payload, epoch: this.batch.epoch, timeoutMs }, (answered) =>
       this.step({ kind: 'answer', id, answer: this.answerOf(to, isFence, answered) }),
     );
   }
@@ -202,7 +202,7 @@ export class SlotMove {
   private async leaveOutEqual(): Promise<void> {
     const { slots, owners } = this.batch;
     const request = { kind: 'digests', slots: this.ranges } as const;
-    const digests = await Promise.all(owners.incoming.map((owner) => this.world.askTrees(owner, request)));
+    const digests = await Promise.all(owners.incoming.map((owner) => this.deps.askTrees(owner, request)));
     const unequal = new Set(digests.flatMap((each) => unequalSlots(slots, digests[0], each) ?? slots));
     // With the first and the last one, the row at which a list goes on stays within its slots.
     this.listed = slotRanges(slots.filter((slot, i) => unequal.has(slot) || i === 0 || i === slots.length - 1));
@@ -215,7 +215,7 @@ export class SlotMove {
       this.highest = maxVersion(this.highest, readVersion(payload, 1));
       return { kind: 'fenced' };
     }
-    const list = listOf(payload, from, this.world.env.log);
+    const list = listOf(payload, from, this.deps.env.log);
     return list === undefined ? FAILED : { kind: 'rows', ...list };
   }
 
@@ -223,12 +223,12 @@ export class SlotMove {
   private raise(): void {
     const { epoch, owners } = this.batch;
     const payload = encodeMoveRequest({ kind: 'raise', version: this.highest, slots: this.ranges });
-    const timeoutMs = this.world.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
+    const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
     const asked = owners.incoming.filter((to) => !this.raised.has(to));
     // Counted first: whoever is out of reach answers at once.
     let open = asked.length;
     for (const to of asked) {
-      this.world.ask(to, { method: busMethod.MOVE, payload, epoch, timeoutMs }, (answered) => {
+      this.deps.ask(to, { method: busMethod.MOVE, payload, epoch, timeoutMs }, (answered) => {
         if (this.over) return;
         open--;
         if (answered?.[0] === YES) this.raised.add(to);
@@ -236,7 +236,7 @@ export class SlotMove {
           this.cancel();
           this.done();
         } else if (open === 0) {
-          this.raiseTimer = this.world.env.timers.after(RAISE_RETRY_MS, () => this.raise());
+          this.raiseTimer = this.deps.env.timers.after(RAISE_RETRY_MS, () => this.raise());
         }
       });
       if (this.over) return;
@@ -244,7 +244,7 @@ export class SlotMove {
   }
 
   private nowMs(): number {
-    return monotonicMs(this.world.env.clock);
+    return monotonicMs(this.deps.env.clock);
   }
 }
 

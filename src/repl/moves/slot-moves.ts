@@ -9,7 +9,7 @@ import type { Owners } from '../../cluster/owners.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import type { Env } from '../../env/env.ts';
-import { batchesOf, type SlotBatch, SlotMove, type SlotMoveWorld } from './slot-move.ts';
+import { batchesOf, type SlotBatch, SlotMove, type SlotMoveDeps } from './slot-move.ts';
 
 interface Asked {
   readonly resolve: () => void;
@@ -24,7 +24,7 @@ interface Running {
 export interface SlotMovesOptions {
   readonly env: Pick<Env, 'timers'>;
   readonly view: Pick<ClusterView, 'topology' | 'onTopology'>;
-  readonly world: SlotMoveWorld;
+  readonly deps: SlotMoveDeps;
 }
 
 export class SlotMoves {
@@ -74,7 +74,7 @@ export class SlotMoves {
     const entries = wanted.map((slot): [number, SlotEntry] => [slot, topology.slots[slot] as SlotEntry]);
     for (const [slot, { owners }] of entries) if (owners.incoming.length === 0) this.reject(slot);
     for (const batch of batchesOf(entries, topology.epoch)) {
-      const move = new SlotMove(this.options.world, batch, () => this.end(running));
+      const move = new SlotMove(this.options.deps, batch, () => this.end(running));
       const running: Running = { batch, move };
       this.running.add(running);
       move.start();

@@ -15,7 +15,7 @@ import type { Store } from '../../engine/store.ts';
 import { packCollection, PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { Elements } from '../../keyspace/cells/elements.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { DueWalk, type Ended, fieldDeadlines, rowDeadlines } from '../../keyspace/rows/deadline-index.ts';
 import { earliestDeadline, removeDueFields, tidyDeadlines } from '../../keyspace/rows/field-deadlines.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
@@ -51,7 +51,7 @@ export interface ClusterExpiryOptions {
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'isHealthy'>;
   /** The node that writes the journal which covers the slot: a change by any other would have it closed. */
-  writerOf?(slot: number): MemberId | undefined;
+  leaseholderOf?(slot: number): MemberId | undefined;
   readonly change: Change;
   /** As `change`, without the elements of large collections. */
   readonly changeHead: Change;
@@ -116,7 +116,7 @@ export class ClusterExpiry {
 function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
   const { view } = options;
   if (view.topology === undefined) return false;
-  const writer = options.writerOf?.(slot);
+  const writer = options.leaseholderOf?.(slot);
   if (writer !== undefined) return writer === view.self;
   for (const owner of view.owners(slot).current) {
     if (owner === view.self) return true;

@@ -37,7 +37,7 @@ import {
   writeVersion,
 } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import { type DeltaLog, type KeptDelta, MOST_CHANGES } from './delta-log.ts';
+import { type DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
@@ -152,7 +152,7 @@ function versionBytes(version: Version): Uint8Array {
 }
 
 /** What it needs of its owner. */
-export interface SourceParts {
+export interface SourceDeps {
   readonly timers: Env['timers'];
   readonly store: Store;
   readonly rows: OwnerRows;
@@ -178,11 +178,11 @@ function bytesOf(changes: readonly KeptDelta[]): number {
 }
 
 export class CopySource {
-  private readonly parts: SourceParts;
+  private readonly parts: SourceDeps;
   private readonly shown = new Map<number, Shown>();
   private last: number;
 
-  constructor(parts: SourceParts) {
+  constructor(parts: SourceDeps) {
     this.parts = parts;
     this.last = parts.firstNumber >>> 0;
   }
@@ -209,7 +209,7 @@ export class CopySource {
     const generation = isDelta(state) ? decodeRowState(state).cells?.generation : undefined;
     if (state === undefined || generation === undefined) return { failed: 'the row is no large collection' };
     if (compareVersions(version, wanted) < 0) return { failed: 'the row has an older version here' };
-    const changes = have.stamp === 0 ? undefined : deltas?.path(row, have, version, MOST_CHANGES);
+    const changes = have.stamp === 0 ? undefined : deltas?.path(row, have, version, MAX_CHANGES);
     // A small collection is quicker to copy than many changes.
     if (changes !== undefined && bytesOf(changes) <= Math.min(MAX_CHANGES_BYTES, wholeLength(state) / 2)) {
       await new Promise<void>((resolve) => this.parts.whenDurable(sequence, resolve));

@@ -40,7 +40,7 @@ const MAX_ROW_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 64 * 1024 * 1024;
 
 /** So many changes are applied in one turn, at most: some twenty milliseconds. After more, elements are copied. */
-export const MOST_CHANGES = 5_000;
+export const MAX_CHANGES = 5_000;
 
 /** What a kept delta takes besides its bytes. */
 const DELTA_OVERHEAD = 200;

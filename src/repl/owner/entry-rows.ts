@@ -11,7 +11,7 @@ import type { Entry } from './journal-state.ts';
 /** Why an entry cannot be written to the rows now; a promise: it may be tried again once that is fulfilled. */
 export type Hindrance = 'lacking' | Promise<void>;
 
-export interface EntryRowsParts {
+export interface EntryRowsDeps {
   readonly rows: OwnerRows;
   readonly copies: RowCopies | undefined;
   /** As `Owner.isThere`. */
@@ -20,9 +20,9 @@ export interface EntryRowsParts {
 
 /** All methods throw `EngineError`, `DamagedError`. */
 export class EntryRows {
-  private readonly parts: EntryRowsParts;
+  private readonly parts: EntryRowsDeps;
 
-  constructor(parts: EntryRowsParts) {
+  constructor(parts: EntryRowsDeps) {
     this.parts = parts;
   }
 

@@ -8,7 +8,7 @@
  * the newest state                                      is stored, so that its entry is pending here too
  * ```
  *
- * Once a majority votes again, the journal is closed in the usual way (journal-closer.ts).
+ * Once a majority votes again, the journal is closed in the usual way (lease-revoker.ts).
  *
  * Why no chosen entry is lost: an owner that is asked has accepted it. If that owner has it in its rows, the rows are listed
  * afterwards. Otherwise it is pending there, and either it is the entry of the newest state, or a newer state says that it
@@ -24,7 +24,7 @@ import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Acceptor } from '../register/acceptor.ts';
 import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { EntryRows, type EntryRowsParts, type Hindrance } from './entry-rows.ts';
+import { EntryRows, type EntryRowsDeps, type Hindrance } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal } from './journal-state.ts';
 
 /** A state of a journal's register, as one owner holds it. */
@@ -52,7 +52,7 @@ export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName
   return rows;
 }
 
-export interface JournalRecallParts extends EntryRowsParts {
+export interface JournalRecallDeps extends EntryRowsDeps {
   readonly acceptor: Acceptor;
   /** Whether the owner writes nothing: the engine refuses, or it is closed. */
   isStopped(): boolean;
@@ -60,10 +60,10 @@ export interface JournalRecallParts extends EntryRowsParts {
 
 /** All methods reject with an `EngineError` or a `DamagedError`. */
 export class JournalRecall {
-  private readonly parts: JournalRecallParts;
+  private readonly parts: JournalRecallDeps;
   private readonly entries: EntryRows;
 
-  constructor(parts: JournalRecallParts) {
+  constructor(parts: JournalRecallDeps) {
     this.parts = parts;
     this.entries = new EntryRows(parts);
   }

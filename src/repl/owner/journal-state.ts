@@ -30,7 +30,7 @@ const OPEN = 1;
 const OPEN_WIDE = 2;
 
 /** What is remembered of the past, at most: with more the slot gets no journal until all owners have followed. */
-export const MOST_PAST = 100;
+export const MAX_PAST = 100;
 
 const NO_VERSIONS: readonly Version[] = [];
 
@@ -151,7 +151,7 @@ export function nearerToClosed(journal: Journal, known: Version | undefined, bal
     return { ...journal, isOpen: false, chosen: version, last: undefined };
   }
   // The first versions are the likeliest to stand in rows.
-  const kept = was.length < MOST_PAST ? was : was.toSpliced(MOST_PAST / 2, 1);
+  const kept = was.length < MAX_PAST ? was : was.toSpliced(MAX_PAST / 2, 1);
   const again = encodeEntry({ version: ballot, was: [...kept, version], writes });
   return { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past: pastWith(journal), last: again };
 }

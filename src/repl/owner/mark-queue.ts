@@ -6,7 +6,7 @@
 import type { Timer, Timers } from '../../env/env.ts';
 
 /** How long they wait at most: a few round trips. */
-const LONGEST_WAIT_MS = 25;
+const MAX_WAIT_MS = 25;
 
 interface Queue {
   readonly timer: Timer;
@@ -29,7 +29,7 @@ export class MarkQueues {
 
   begin(slot: number): void {
     if (this.slots.has(slot)) return;
-    const timer = this.timers.after(LONGEST_WAIT_MS, () => this.end(slot));
+    const timer = this.timers.after(MAX_WAIT_MS, () => this.end(slot));
     this.slots.set(slot, { timer, waiting: [] });
   }
 

@@ -12,7 +12,7 @@ import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { type RowName, slotOfRow, speaksForSlot } from '../../keyspace/rows/row-name.ts';
 import { isDirect, type OwnerRequest } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
-import type { Held } from '../register/register-world.ts';
+import type { Held } from '../register/register-deps.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';

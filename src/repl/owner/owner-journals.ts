@@ -36,7 +36,7 @@ import type { PromiseTable } from '../register/promise-table.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import { EntryRows, type EntryRowsParts, type Hindrance } from './entry-rows.ts';
+import { EntryRows, type EntryRowsDeps, type Hindrance } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
 import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
@@ -60,7 +60,7 @@ interface Open {
 
 const NO_SLOTS: readonly number[] = [];
 
-export interface OwnerJournalsParts extends EntryRowsParts {
+export interface OwnerJournalsDeps extends EntryRowsDeps {
   readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
   readonly promises: PromiseTable;
   readonly view: Pick<ClusterView, 'topology'>;
@@ -68,7 +68,7 @@ export interface OwnerJournalsParts extends EntryRowsParts {
 
 export class OwnerJournals implements RowListener {
   readonly isListening = true;
-  private readonly parts: OwnerJournalsParts;
+  private readonly parts: OwnerJournalsDeps;
   private readonly entries: EntryRows;
   readonly spans: WideSpans;
   private readonly states = new Uint8Array(SLOT_COUNT);
@@ -79,7 +79,7 @@ export class OwnerJournals implements RowListener {
   /** Slots below this one are known not to be the home of another wide journal. */
   private homesKnown = 0;
   private isWriting = false;
-  /** Homes of journals for which this owner promises nothing at the moment, as if it were away (journal-closer.ts). */
+  /** Homes of journals for which this owner promises nothing at the moment, as if it were away (lease-revoker.ts). */
   readonly abstaining = new Set<number>();
   /** Somebody waits for rows of the slot, whose journal was opened by this change. Set by who can have it closed. */
   wanted: (slot: number, id: Version) => void = () => undefined;
@@ -88,7 +88,7 @@ export class OwnerJournals implements RowListener {
   /** A wide journal of these slots is over. Set by the same. */
   ended: (home: number, slots: readonly number[]) => void = () => undefined;
 
-  constructor(parts: OwnerJournalsParts) {
+  constructor(parts: OwnerJournalsDeps) {
     this.parts = parts;
     this.entries = new EntryRows(parts);
     this.spans = new WideSpans(parts.view);
@@ -169,7 +169,7 @@ export class OwnerJournals implements RowListener {
   }
 
   /** The actor of the node that writes the journal which covers the slot; undefined: none does. */
-  writerOf(slot: number): number | undefined {
+  leaseholderOf(slot: number): number | undefined {
     return this.isFree(slot) ? undefined : this.openFor(slot)?.id.actor;
   }
 

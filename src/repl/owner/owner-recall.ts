@@ -22,7 +22,7 @@ import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /** What it needs of its owner. */
-export interface RecallParts {
+export interface RecallDeps {
   readonly rows: OwnerRows;
   readonly marks: MarkApply;
   readonly acceptor: Acceptor;
@@ -39,14 +39,14 @@ export interface RecallParts {
 }
 
 export class OwnerRecall {
-  private readonly parts: RecallParts;
+  private readonly parts: RecallDeps;
   private readonly journals: JournalRecall;
   private readonly suspect = new Uint8Array(SLOT_COUNT);
   private count = 0;
   private readonly unheard = new Uint8Array(SLOT_COUNT);
   private unheardCount = 0;
 
-  constructor(parts: RecallParts) {
+  constructor(parts: RecallDeps) {
     this.parts = parts;
     this.journals = new JournalRecall(parts);
   }

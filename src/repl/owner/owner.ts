@@ -51,7 +51,7 @@ import { OwnerRows } from './owner-rows.ts';
 import { OwnerSlots } from './owner-slots.ts';
 import { PlainRequests } from './plain-requests.ts';
 import { PromiseTable } from '../register/promise-table.ts';
-import type { Held } from '../register/register-world.ts';
+import type { Held } from '../register/register-deps.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';

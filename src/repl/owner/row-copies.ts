@@ -38,7 +38,7 @@ import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type CopyPart, decodeOpened, decodePart, encodeCopyRequest, type OpenedCopy } from './copy-source.ts';
-import { DeltaLog, type KeptDelta, MOST_CHANGES } from './delta-log.ts';
+import { DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { BaseSource } from './owner-rows.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
@@ -71,7 +71,7 @@ export interface CopiesOptions {
   limit(): number;
   /** The other owners of a row, in the order in which to ask them. */
   sources(row: RowName): readonly MemberId[];
-  /** As `SlotMoveWorld.ask`. */
+  /** As `SlotMoveDeps.ask`. */
   ask(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
@@ -170,7 +170,7 @@ export class RowCopies {
     const copy = this.copies.get(row);
     // Looking for them again with each ACCEPT would take too long.
     if (copy !== undefined && (!copy.isFilled || copy.copied !== undefined)) return undefined;
-    return this.deltas.path(row, held, version, MOST_CHANGES);
+    return this.deltas.path(row, held, version, MAX_CHANGES);
   }
 
   /**
@@ -181,7 +181,7 @@ export class RowCopies {
     const copy = this.copies.get(row);
     if (copy?.copied === undefined) return undefined;
     copy.isUsed = true;
-    const path = this.deltas.path(row, copy.copied.version, version, MOST_CHANGES);
+    const path = this.deltas.path(row, copy.copied.version, version, MAX_CHANGES);
     if (path === undefined) return undefined;
     for (const delta of path) this.apply(copy, copy.copied, delta);
     return copy.copied;
@@ -262,7 +262,7 @@ export class RowCopies {
   /** Whether the copy can be brought to this version, or has a newer one, on which the next changes are built. */
   private leadsTo({ row, copied, have }: RowCopy, version: Version): boolean {
     if (copied !== undefined && compareVersions(copied.version, version) > 0) return true;
-    return this.deltas.path(row, copied?.version ?? have, version, MOST_CHANGES) !== undefined;
+    return this.deltas.path(row, copied?.version ?? have, version, MAX_CHANGES) !== undefined;
   }
 
   /** Brings a copy nearly up to date: many changes may have been made meanwhile. */

@@ -27,15 +27,15 @@ const WALK_TURN_CELLS = 1_000;
 /** Cells of one row that are stepped over before the walk seeks past the row. */
 const CELLS_STEPPED = 2;
 
-export interface WalkWorld {
+export interface WalkDeps {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly timers: Pick<Timers, 'atTurnEnd'>;
 }
 
 /** The rows that the request asks for. Rejects with an `EngineError`. */
-export async function listRows(world: WalkWorld, request: ListRequest): Promise<RowList> {
-  const walk = new Walk(world, request);
+export async function listRows(deps: WalkDeps, request: ListRequest): Promise<RowList> {
+  const walk = new Walk(deps, request);
   try {
     return await walk.run();
   } finally {
@@ -47,10 +47,10 @@ export async function listRows(world: WalkWorld, request: ListRequest): Promise<
  * Shows the heads of all rows of a slot, deleted and gone ones too, as they are in this turn, from the one behind `after` on, until
  * `visit` returns false. Rejects with an `EngineError`.
  */
-export async function visitRows(world: WalkWorld, slot: number, visit: RowVisitor, after?: RowName): Promise<void> {
+export async function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor, after?: RowName): Promise<void> {
   const slots = [{ from: slot, end: slot + 1 }];
   const request = { slots, database: ANY_DATABASE, deleted: true, limit: Infinity, after };
-  const walk = new Walk(world, request, visit);
+  const walk = new Walk(deps, request, visit);
   try {
     await walk.run();
   } finally {
@@ -62,7 +62,7 @@ export async function visitRows(world: WalkWorld, slot: number, visit: RowVisito
 export type RowVisitor = (key: Uint8Array, head: Head) => boolean;
 
 class Walk {
-  private readonly world: WalkWorld;
+  private readonly deps: WalkDeps;
   private readonly request: ListRequest;
   /** Without one rows are listed. */
   private readonly visit: RowVisitor | undefined;
@@ -75,8 +75,8 @@ class Walk {
   private stepped = 0;
   private isStopped = false;
 
-  constructor(world: WalkWorld, request: ListRequest, visit?: RowVisitor) {
-    this.world = world;
+  constructor(deps: WalkDeps, request: ListRequest, visit?: RowVisitor) {
+    this.deps = deps;
     this.request = request;
     this.visit = visit;
     const { slots, after } = request;
@@ -84,7 +84,7 @@ class Walk {
     const last = slots.at(-1);
     const begin = first === undefined ? databaseStart(0, 0) : this.startOf(first.from);
     this.target = after === undefined ? begin : rowEnd(Buffer.from(after, 'latin1'));
-    this.cursor = world.store.cursor({
+    this.cursor = deps.store.cursor({
       lower: begin,
       upper: last === undefined ? begin : databaseStart(last.end, 0),
     });
@@ -108,7 +108,7 @@ class Walk {
       }
       if (cells % WALK_TURN_CELLS === 0) {
         // The position is kept by name: the cursor's slices are valid for this turn only.
-        await turnEnd(this.world.timers);
+        await turnEnd(this.deps.timers);
       }
     }
     return { rows: this.rows, complete: false };
@@ -145,17 +145,17 @@ class Walk {
   /** Whether nothing in the slot can be wanted: everything there is deleted, or under a flush mark. */
   private isEmpty(slot: number): boolean {
     const { database, deleted } = this.request;
-    return !deleted && database !== ANY_DATABASE && this.world.state.counts.inSlot(database, slot) === 0;
+    return !deleted && database !== ANY_DATABASE && this.deps.state.counts.inSlot(database, slot) === 0;
   }
 
   private take(key: Uint8Array, slot: number): void {
     const { head } = this;
-    const { flushMarks, slotMarks } = this.world.state;
+    const { flushMarks, slotMarks } = this.deps.state;
     const value = this.cursor.value;
     this.stepped = 0;
     readHead(head, value, 0, value.length);
     if (head.type === rowType.DELETED && !this.request.deleted) return;
-    if (this.visit === undefined && this.world.state.isGone(slot, head)) return;
+    if (this.visit === undefined && this.deps.state.isGone(slot, head)) return;
     const database = databaseOfHead(key);
     const isFlushed =
       head.stamp <= (flushMarks[database] as number) || slotMarks.covers(slot, database, head.stamp, head.actor);

@@ -9,7 +9,7 @@ import type { Timer, Timers } from '../../env/env.ts';
 const PATIENCE_MS = 150;
 
 /** How long, in ms, they wait at most: their coordinators have given up by then. */
-const MOST_MS = 1_000;
+const MAX_MS = 1_000;
 
 /** One of the two is called, once. */
 export interface Waiter {
@@ -39,7 +39,7 @@ export class WaitingLine {
   private lookAfter(waitedMs: number): void {
     this.timer = undefined;
     if (this.waiting.length === 0) return;
-    if (waitedMs >= MOST_MS) {
+    if (waitedMs >= MAX_MS) {
       for (const waiter of this.take()) waiter.giveUp();
       return;
     }

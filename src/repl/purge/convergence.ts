@@ -27,7 +27,7 @@ const LOOKS = 5;
 const LOOK_AGAIN_MS = 100;
 
 /** Slots that are listed for one owner: where more differ, it is behind rather than busy. */
-const MOST_LISTED = 64;
+const MAX_LISTED = 64;
 
 const ALL_LEAVES = 2 ** LEAVES - 1;
 const LIST_ROWS = 256;
@@ -37,7 +37,7 @@ const ASKED_AT_A_TIME = 64;
 const ARRIVED_MS = 20;
 
 /** With more such rows in a slot the owner is behind. */
-const MOST_ASKED = 100_000;
+const MAX_ASKED = 100_000;
 
 export interface ConvergenceOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
@@ -63,7 +63,7 @@ export class Convergence {
       if (owner === this.options.self) continue;
       const { unequal, busy } = await this.byDigests(owner, [...converged]);
       for (const slot of unequal) converged.delete(slot);
-      if (busy.length > MOST_LISTED) continue;
+      if (busy.length > MAX_LISTED) continue;
       for (const slot of busy) if (await this.byRows(owner, slot)) converged.add(slot);
     }
     return slots.filter((slot) => converged.has(slot));
@@ -97,7 +97,7 @@ export class Convergence {
     const isListed = await compareLists({
       clock: env.clock,
       page: async (side, after) => {
-        if (old.length > MOST_ASKED) return undefined;
+        if (old.length > MAX_ASKED) return undefined;
         const request = { kind: 'rows', slot, leaves: ALL_LEAVES, limit: LIST_ROWS, after } as const;
         return listOf(await askTrees(owners[side], request), owners[side], env.log);
       },

@@ -180,12 +180,12 @@ export class GoneRows implements RowListener {
 
   private async removeOneByOne(slot: number): Promise<void> {
     const { store, state, env, trees, endLock } = this.options;
-    const world = { store, state, timers: env.timers };
+    const deps = { store, state, timers: env.timers };
     let after: string | undefined;
     do {
       const names: Uint8Array[] = [];
       await visitRows(
-        world,
+        deps,
         slot,
         (key, head) => {
           if (state.isGone(slot, head)) names.push(copyOf(key));

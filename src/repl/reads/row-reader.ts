@@ -17,7 +17,7 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { Transactions } from '../transactions/transaction.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
-import type { CoordinatorView } from '../coordinator/coordinator-world.ts';
+import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Level, levelOfCounts, QUORUM } from '../coordinator/level.ts';
 import type { LevelRun } from '../eventual/level-run.ts';

@@ -100,7 +100,7 @@ export interface RecoveryOptions {
    * them. Rejects with an `EngineError`.
    */
   complete?(slots: readonly number[]): Promise<void>;
-  /** As `SlotMoveWorld.ask`, for members other than this node. */
+  /** As `SlotMoveDeps.ask`, for members other than this node. */
   ask(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },

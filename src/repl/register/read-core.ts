@@ -22,7 +22,7 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, OwnerAnswer, ReadRequest } from './owner-message.ts';
 import { bitCount, tallyOf, type Tally } from './quorum.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import type { Held } from './register-world.ts';
+import type { Held } from './register-deps.ts';
 import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 /** Reads under way at this coordinator; more fail before anything is sent. */
@@ -37,7 +37,7 @@ const READ_PHASE_TIMEOUT_MS = 1_000;
 /** How often timeouts are checked while reads are under way; see `REGISTER_TICK_MS`. */
 const READ_TICK_MS = 2;
 
-export interface ReadWorld {
+export interface ReadDeps {
   owners(slot: number): Owners;
   /** The owners of a slot in the order in which to ask them: this node, then the healthy and quick ones. */
   rank(members: readonly MemberId[]): readonly MemberId[];
@@ -113,7 +113,7 @@ export class ReadWork<V> {
 }
 
 export class ReadCore<V> {
-  private readonly world: ReadWorld;
+  private readonly deps: ReadDeps;
   private readonly maxReads: number;
   /** Every read under way, by the number of its present round. */
   private readonly attempts = new InFlight<number, ReadWork<V>>();
@@ -125,8 +125,8 @@ export class ReadCore<V> {
   /** By order of owners, as `rank` returned it; an order is kept for a while. */
   private readonly firstRounds = new WeakMap<readonly MemberId[], FirstRound>();
 
-  constructor(options: { world: ReadWorld; maxReads?: number; tickMs?: number }) {
-    this.world = options.world;
+  constructor(options: { deps: ReadDeps; maxReads?: number; tickMs?: number }) {
+    this.deps = options.deps;
     this.maxReads = options.maxReads ?? MAX_READS;
     this.tickMs = options.tickMs ?? READ_TICK_MS;
   }
@@ -196,7 +196,7 @@ export class ReadCore<V> {
       return;
     }
     if (this.nextTickMs === Number.POSITIVE_INFINITY) this.nextTickMs = nowMs + this.tickMs;
-    const tally = tallyOf(this.world.owners(slotOfRow(row)));
+    const tally = tallyOf(this.deps.owners(slotOfRow(row)));
     this.begin(new ReadWork({ id, row, deadlineMs, byReference, tally }), nowMs);
   }
 
@@ -236,9 +236,9 @@ export class ReadCore<V> {
     work.phase = 'quorum';
     work.attempt = ++this.lastId;
     this.attempts.set(work.attempt, work);
-    const tally = tallyOf(this.world.owners(slotOfRow(work.row)));
+    const tally = tallyOf(this.deps.owners(slotOfRow(work.row)));
     work.tally = tally;
-    work.ranked = this.world.rank(tally.members);
+    work.ranked = this.deps.rank(tally.members);
     for (let place = 0; place < tally.members.length; place++) work.seen[place] = undefined;
     work.seen.length = tally.members.length;
     work.seenMask = 0;
@@ -247,7 +247,7 @@ export class ReadCore<V> {
     work.asked = 0;
     work.digests = digests;
     while (work.asked < members.length) this.askNext(work);
-    work.dueMs = nowMs + this.world.hedgeAfterMs(members);
+    work.dueMs = nowMs + this.deps.hedgeAfterMs(members);
   }
 
   private firstRoundOf(tally: Tally, ranked: readonly MemberId[]): FirstRound {
@@ -271,7 +271,7 @@ export class ReadCore<V> {
   /** A quorum has answered but disagrees: the others may decide it, if they are quick. */
   private awaitOthers(work: ReadWork<V>, nowMs: number): void {
     work.phase = 'others';
-    work.dueMs = Math.min(work.deadlineMs, nowMs + this.world.hedgeAfterMs(work.ranked));
+    work.dueMs = Math.min(work.deadlineMs, nowMs + this.deps.hedgeAfterMs(work.ranked));
   }
 
   /** Answers with the state of a chosen version, and repairs owners that have an older one. */

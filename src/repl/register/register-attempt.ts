@@ -5,7 +5,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { tallyOf, type Tally } from './quorum.ts';
-import type { Held, Result } from './register-world.ts';
+import type { Held, Result } from './register-deps.ts';
 import { equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 /** A change and the time after which nobody waits for it. */

@@ -49,9 +49,9 @@ import type {
   RegisterEffect,
   RegisterEvent,
   RegisterLimits,
-  RegisterWorld,
+  RegisterDeps,
   Result,
-} from './register-world.ts';
+} from './register-deps.ts';
 import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 const UNCERTAIN = { kind: 'uncertain' } as const;
@@ -59,7 +59,7 @@ const NONE: readonly never[] = [];
 
 export class RegisterCore<V, C, R> {
   protected readonly ballots: BallotCache;
-  private readonly world: RegisterWorld<V, C, R>;
+  private readonly deps: RegisterDeps<V, C, R>;
   private readonly limits: RegisterLimits;
   private readonly rows = new InFlight<RowName, RowWork<V, C, R>>();
   private readonly attempts = new AttemptTable<V, C, R>();
@@ -70,8 +70,8 @@ export class RegisterCore<V, C, R> {
   private held: RowWork<V, C, R>[] | undefined = undefined;
   private effects: RegisterEffect<V, C, R>[] = [];
 
-  constructor(options: { world: RegisterWorld<V, C, R>; limits?: Partial<RegisterLimits>; ballots?: BallotCache }) {
-    this.world = options.world;
+  constructor(options: { deps: RegisterDeps<V, C, R>; limits?: Partial<RegisterLimits>; ballots?: BallotCache }) {
+    this.deps = options.deps;
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.ballots = options.ballots ?? new BallotCache();
   }
@@ -149,7 +149,7 @@ export class RegisterCore<V, C, R> {
    * refuse every change under a ballot from before that: so the next one asks for promises again.
    */
   outpromised(row: RowName, max: Version): void {
-    this.world.clock.observe(max.stamp);
+    this.deps.clock.observe(max.stamp);
     this.ballots.drop(row);
     const attempt = this.rows.get(row)?.attempt;
     if (attempt !== undefined) attempt.conflictSeen = true;
@@ -214,7 +214,7 @@ export class RegisterCore<V, C, R> {
    * quorum, and those that still are owners would take a request that carries the new epoch.
    */
   protected mayAccept(work: RowWork<V, C, R>, attempt: Attempt<V, R>): boolean {
-    return this.world.mayAccept(slotOfRow(work.row), attempt.owners);
+    return this.deps.mayAccept(slotOfRow(work.row), attempt.owners);
   }
 
   /** The state to build on: that of the higher version. */
@@ -281,7 +281,7 @@ export class RegisterCore<V, C, R> {
       case 'conflict':
         attempt.refused |= bit;
         attempt.conflictSeen = true;
-        this.world.clock.observe(answer.max.stamp);
+        this.deps.clock.observe(answer.max.stamp);
         break;
       case 'stale':
         attempt.refused |= bit;
@@ -343,8 +343,8 @@ export class RegisterCore<V, C, R> {
       this.rows.delete(work.row);
       return;
     }
-    const owners = this.world.owners(slotOfRow(work.row));
-    const local = this.world.held(work.row);
+    const owners = this.deps.owners(slotOfRow(work.row));
+    const local = this.deps.held(work.row);
     const cached = this.ballots.take(work.row, owners, nowMs);
     if (
       cached !== undefined &&
@@ -376,7 +376,7 @@ export class RegisterCore<V, C, R> {
   private judgePrepare(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
     if (!attempt.isPromised) {
       if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.rest(work, nowMs);
-    } else if (wantsAll(work, attempt, this.world.looks)) work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS);
+    } else if (wantsAll(work, attempt, this.deps.looks)) work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS);
     else this.promised(work, attempt, nowMs);
   }
 
@@ -408,7 +408,7 @@ export class RegisterCore<V, C, R> {
     held: Held<V>,
     nowMs: number,
   ): void {
-    const isOutdated = this.world.needsNewStamp?.(work.row, ballot, held.value) === true || isOld({ sinceMs }, nowMs);
+    const isOutdated = this.deps.needsNewStamp?.(work.row, ballot, held.value) === true || isOld({ sinceMs }, nowMs);
     // Not that of the next ballot, under which the next change may be made.
     const modified = isOutdated ? this.newBallot() : ballot;
     const next = this.newBallot();
@@ -425,7 +425,7 @@ export class RegisterCore<V, C, R> {
     } else work.batch = work.waiting.splice(0, room);
     const changes = changesOf(again, work.batch);
     if (doubt?.isOut === true) doubt.replies = undefined;
-    const result = this.world.run(work.row, changes, held.value, modified, held.version);
+    const result = this.deps.run(work.row, changes, held.value, modified, held.version);
     if (result === 'elsewhere' && doubt === undefined) {
       this.passOn(work, nowMs);
       return;
@@ -441,7 +441,7 @@ export class RegisterCore<V, C, R> {
     assert(compareVersions(next, ballot) > 0, 'ballots of this node only grow');
     const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, owners, held, result, next);
     const request = { kind: 'accept', row: work.row, ballot, value: result.value, next } as const;
-    const wayMs = this.world.transferMs?.(result.value) ?? 0;
+    const wayMs = this.deps.transferMs?.(result.value) ?? 0;
     this.ask(work, attempt, request, nowMs + this.limits.phaseTimeoutMs + wayMs);
   }
 
@@ -464,14 +464,14 @@ export class RegisterCore<V, C, R> {
     const { tally } = attempt;
     if (tally.isQuorum(attempt.yes)) this.succeed(work, attempt, nowMs);
     else if (tally.isAll(attempt.yes | attempt.refused | attempt.unable)) this.fail(work, attempt, nowMs);
-    else if (this.world.learnersOf !== undefined) this.tellLearners(work, attempt);
+    else if (this.deps.learnersOf !== undefined) this.tellLearners(work, attempt);
   }
 
   /** Tells the learners without which there is no majority yet, and with which there is one. */
   private tellLearners({ batch }: RowWork<V, C, R>, attempt: Attempt<V, R>): void {
     for (let i = 0; i < batch.length; i++) {
       const { change } = batch[i] as Waiting<C>;
-      for (const learner of this.world.learnersOf?.(change) ?? [])
+      for (const learner of this.deps.learnersOf?.(change) ?? [])
         if (isDecisive(attempt, learner)) this.emit({ kind: 'tell-learner', change, version: attempt.ballot, learner });
     }
   }
@@ -519,7 +519,7 @@ export class RegisterCore<V, C, R> {
     // one owner has it, rows may be gone already, so it must not be set again.
     if (isMarkRow(work.row)) for (const waiting of batch) this.reply(waiting, UNCERTAIN);
     else work.doubt = this.doubtOf(batch, replies, attempt.ballot, nowMs);
-    if (this.world.looks !== undefined) lookAgain(work, this.world.looks);
+    if (this.deps.looks !== undefined) lookAgain(work, this.deps.looks);
     this.begin(work, nowMs);
   }
 
@@ -538,7 +538,7 @@ export class RegisterCore<V, C, R> {
   /** Waits before the next attempt, longer each time and at random, so that one coordinator gets through. */
   private rest(work: RowWork<V, C, R>, nowMs: number): void {
     this.attempts.end(work);
-    work.dueMs = nowMs + backoffMs(work.tries++, this.world.random());
+    work.dueMs = nowMs + backoffMs(work.tries++, this.deps.random());
   }
 
   // --- parts -------------------------------------------------------------------------------------------------------
@@ -546,7 +546,7 @@ export class RegisterCore<V, C, R> {
   /** undefined: there are no stamps left, since the disk does not take the clock's next ceiling. */
   newBallot(): Version | undefined {
     try {
-      return { stamp: this.world.clock.next(), actor: this.world.actor };
+      return { stamp: this.deps.clock.next(), actor: this.deps.actor };
     } catch (error) {
       if (error instanceof EngineError && error.code === 'refused') return undefined;
       throw error;
@@ -560,7 +560,7 @@ export class RegisterCore<V, C, R> {
   private goAhead(tries: number): void {
     const from = this.newBallot();
     if (from === undefined) return;
-    this.world.clock.observe(from.stamp + Math.min(MAX_MARK_AHEAD_MS, 2 ** Math.min(tries, 20)) * STAMPS_PER_MS);
+    this.deps.clock.observe(from.stamp + Math.min(MAX_MARK_AHEAD_MS, 2 ** Math.min(tries, 20)) * STAMPS_PER_MS);
   }
 
   private ask(work: RowWork<V, C, R>, attempt: Attempt<V, R>, request: OwnerRequest<V>, dueMs: number): void {

@@ -1,6 +1,6 @@
 /** How long a coordinator of changes waits, and how much it does at a time. */
 
-import type { RegisterLimits } from './register-world.ts';
+import type { RegisterLimits } from './register-deps.ts';
 
 /** How long one phase waits for a quorum, besides `transferMs`. An owner that answers later is as good as gone. */
 export const PHASE_TIMEOUT_MS = 1_000;

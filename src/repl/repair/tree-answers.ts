@@ -24,7 +24,7 @@ import {
   type SlotRange,
   writeSlots,
 } from '../owner/slot-list.ts';
-import { visitRows, type WalkWorld } from '../owner/slot-walk.ts';
+import { visitRows, type WalkDeps } from '../owner/slot-walk.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
@@ -86,9 +86,9 @@ export function decodeTreeRequest(payload: Uint8Array): TreeRequest {
 
 export class TreeAnswers {
   private readonly trees: HashTrees;
-  private readonly walk: WalkWorld;
+  private readonly walk: WalkDeps;
 
-  constructor(options: { trees: HashTrees; walk: WalkWorld }) {
+  constructor(options: { trees: HashTrees; walk: WalkDeps }) {
     this.trees = options.trees;
     this.walk = options.walk;
   }

@@ -8,7 +8,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 import { lookup } from '../../engine/store.ts';
-import { visitRows, type WalkWorld } from '../owner/slot-walk.ts';
+import { visitRows, type WalkDeps } from '../owner/slot-walk.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
@@ -26,7 +26,7 @@ const IDLE_MS = 500;
 export interface TreeBuilderOptions {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: Pick<ClusterView, 'topology'>;
-  readonly walk: WalkWorld;
+  readonly walk: WalkDeps;
   readonly trees: HashTrees;
   /** Whether this node has the slot's rows, all of them or not. */
   isThere(slot: number): boolean;

@@ -34,10 +34,10 @@ export interface LargeRow {
  * Rejects with an `EngineError`.
  */
 export async function findLargeRow(
-  world: { readonly store: Store; readonly timers: Env['timers']; readonly keyspace: Pick<Keyspace, 'isFlushed'> },
+  deps: { readonly store: Store; readonly timers: Env['timers']; readonly keyspace: Pick<Keyspace, 'isFlushed'> },
   maxBytes: number,
 ): Promise<LargeRow | undefined> {
-  const { store, timers, keyspace } = world;
+  const { store, timers, keyspace } = deps;
   const head = new Head();
   const cursor = store.cursor({ upper: Uint8Array.of(EXPIRY_PREFIX >> 8, EXPIRY_PREFIX & 0xff) });
   let bytes = 0;

@@ -30,7 +30,7 @@ import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
 import { decodeAnswer, encodeRequest } from '../register/owner-codec.ts';
 import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { RegisterCore } from '../register/register-core.ts';
-import type { RegisterEffect, RegisterLimits, Result } from '../register/register-world.ts';
+import type { RegisterEffect, RegisterLimits, Result } from '../register/register-deps.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TOPOLOGY_ROW, type TopologyVoter } from './topology-voter.ts';
 
@@ -120,7 +120,7 @@ export class TopologyRegister {
     this.hlc = hlc;
     this.timer = new WakeTimer(env, () => this.carryOut(this.core.step({ kind: 'wake' }, this.nowMs())));
     this.core = new DocumentRegister({
-      world: {
+      deps: {
         get actor() {
           return options.actor();
         },

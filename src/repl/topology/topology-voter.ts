@@ -29,7 +29,7 @@ import { decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { PromiseTable } from '../register/promise-table.ts';
-import type { Held } from '../register/register-world.ts';
+import type { Held } from '../register/register-deps.ts';
 import { localKey } from '../../keyspace/rows/row-key.ts';
 import {
   equalVersions,

@@ -17,7 +17,7 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { markOfState } from '../../keyspace/state/given-rows.ts';
 import { isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { LockingWorld, States } from './row-locking.ts';
+import type { LockingDeps, States } from './row-locking.ts';
 
 /** Returns what is assumed of a row; undefined: nothing is, and the run must end there. */
 export type Guess = (row: RowName) => { readonly value: Uint8Array | undefined } | undefined;
@@ -29,20 +29,20 @@ const MORE_BLIND = 4;
 const ABSENT = { value: undefined } as const;
 
 export class RowGuesses {
-  private readonly world: Pick<LockingWorld, 'hasCopy' | 'copyOf' | 'wallMs'>;
+  private readonly deps: Pick<LockingDeps, 'hasCopy' | 'copyOf' | 'wallMs'>;
   private readonly guessed = new Map<RowName, Uint8Array | undefined>();
   private readonly madeAtMs: number;
   private blindLeft: number;
 
   /** `round`: the number of runs before this one. */
-  constructor(world: RowGuesses['world'], round: number) {
-    this.world = world;
-    this.madeAtMs = world.wallMs();
+  constructor(deps: RowGuesses['deps'], round: number) {
+    this.deps = deps;
+    this.madeAtMs = deps.wallMs();
     this.blindLeft = BLIND_GUESSES * MORE_BLIND ** Math.min(round, 8);
   }
 
   readonly at: Guess = (row) => {
-    const copy = this.world.hasCopy(row) ? this.world.copyOf(row) : undefined;
+    const copy = this.deps.hasCopy(row) ? this.deps.copyOf(row) : undefined;
     if (copy === undefined) {
       if (this.blindLeft-- <= 0) return undefined;
       this.guessed.set(row, undefined);
@@ -69,7 +69,7 @@ export class RowGuesses {
 
   /** Whether all rows that were guessed are so. Requires: `found` has them, as they were told when they were locked. */
   hold(found: States): boolean {
-    const nowMs = this.world.wallMs();
+    const nowMs = this.deps.wallMs();
     try {
       for (const [row, state] of this.guessed) if (!this.isSame(state, found.get(row), nowMs)) return false;
       return true;

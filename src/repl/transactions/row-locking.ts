@@ -15,7 +15,7 @@
 
 import { assert } from '../../util/assert.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome, Held } from '../register/register-world.ts';
+import type { ChangeOutcome, Held } from '../register/register-deps.ts';
 import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { RowOp, RowOpResult } from './row-op.ts';
 import { isDelta, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
@@ -24,7 +24,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 
 /** Random wait for another transaction's lock, in ms: at least, and at most. */
 const LEAST_WAIT_MS = 1;
-const MOST_WAIT_MS = 8;
+const MAX_WAIT_MS = 8;
 
 /** How long, in ms, a row that was found busy is assumed to be; and how many such rows are remembered. */
 const CONTENDED_MS = 500;
@@ -40,20 +40,20 @@ const ROWS_A_TURN = 128;
 
 /** Begins work on all rows, in order and over several turns if they are many, and waits for it. */
 export async function onAll<T>(
-  world: Pick<LockingWorld, 'sleep'>,
+  deps: Pick<LockingDeps, 'sleep'>,
   rows: readonly RowName[],
   work: (row: RowName, i: number) => Promise<T>,
 ): Promise<T[]> {
   const begun: Promise<T>[] = [];
   for (const [i, row] of rows.entries()) {
-    if (i > 0 && i % ROWS_A_TURN === 0) await world.sleep(0);
+    if (i > 0 && i % ROWS_A_TURN === 0) await deps.sleep(0);
     begun.push(work(row, i));
   }
   return Promise.all(begun);
 }
 
-export interface LockingWorld {
-  /** As in `TransactionWorld`. */
+export interface LockingDeps {
+  /** As in `TransactionDeps`. */
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>>;
   /** Whether this node should have a copy of the row: then a large collection is asked for without its elements. */
   hasCopy(row: RowName): boolean;
@@ -123,12 +123,12 @@ class LockedRows {
    * node's copies; or the first such row whose copy cannot stand in. A copy can if it has the lock and is at least as
    * new: a lock that was given up earlier may have stood on another state.
    */
-  given(world: LockingWorld, lock: RowLock): States | RowName {
+  given(deps: LockingDeps, lock: RowLock): States | RowName {
     const { states, versions } = this;
     let given: Map<RowName, Uint8Array | undefined> | undefined;
     for (const [row, state] of states) {
       if (!isDelta(state)) continue;
-      const copy = world.copyOf(row);
+      const copy = deps.copyOf(row);
       if (copy === undefined || compareVersions(copy.version, versions.get(row) as Version) < 0) return row;
       if (!isLockedState(copy.value) || !isSameLock(lockOfState(copy.value), lock)) return row;
       given ??= new Map(states);
@@ -139,14 +139,14 @@ class LockedRows {
 }
 
 export class RowLocking {
-  private readonly world: LockingWorld;
+  private readonly deps: LockingDeps;
   private readonly resolveLock: (row: RowName, lock: RowLock, deadlineMs: number) => Promise<Resolution>;
   /** When a row was last found busy. */
   private readonly contended = new Map<RowName, number>();
 
   /** `resolveLock`: ends another transaction's lock on a row, if allowed. */
-  constructor(world: LockingWorld, resolveLock: RowLocking['resolveLock']) {
-    this.world = world;
+  constructor(deps: LockingDeps, resolveLock: RowLocking['resolveLock']) {
+    this.deps = deps;
     this.resolveLock = resolveLock;
   }
 
@@ -167,8 +167,8 @@ export class RowLocking {
 
   /** Locks more rows without waiting; false: one is busy, or it is unknown whether it is locked. */
   async lockMore(rows: readonly RowName[], wanted: Wanted, locked: LockedRows): Promise<boolean> {
-    const outcomes = await onAll(this.world, rows, (row) =>
-      this.world.change(row, this.lockOp(row, wanted.lock, NO_MARKS, false), wanted.deadlineMs),
+    const outcomes = await onAll(this.deps, rows, (row) =>
+      this.deps.change(row, this.lockOp(row, wanted.lock, NO_MARKS, false), wanted.deadlineMs),
     );
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.kind !== 'done' || outcome.reply.kind !== 'locked') return false;
@@ -180,24 +180,24 @@ export class RowLocking {
   /** Fetches the state of a collection that is locked already, and that this node's copy does not show. */
   async tellWhole(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
     const { lock, deadlineMs, lacked } = wanted;
-    const mayComeYet = this.world.hasCopy(row) && locked.mayComeYet(row);
+    const mayComeYet = this.deps.hasCopy(row) && locked.mayComeYet(row);
     if (!mayComeYet && lacked !== undefined) {
       lacked(row);
       return 'too-large';
     }
     const op = { kind: 'lock', lock, marks: NO_MARKS, waits: false, whole: !mayComeYet } as const;
-    const outcome = await this.world.change(row, op, deadlineMs);
+    const outcome = await this.deps.change(row, op, deadlineMs);
     if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
     if (outcome.reply.kind !== 'locked') return 'aborted';
     // This node's copy may be complete soon (row-copies.ts).
-    if (isDelta(outcome.reply.state) && !mayComeYet) return this.world.hasCopy(row) ? 'aborted' : 'too-large';
+    if (isDelta(outcome.reply.state) && !mayComeYet) return this.deps.hasCopy(row) ? 'aborted' : 'too-large';
     locked.set(row, outcome.reply.state, outcome.version);
     return undefined;
   }
 
   /** A random wait for another transaction's lock. */
   waitMs(): number {
-    return LEAST_WAIT_MS + this.world.random() * (MOST_WAIT_MS - LEAST_WAIT_MS);
+    return LEAST_WAIT_MS + this.deps.random() * (MAX_WAIT_MS - LEAST_WAIT_MS);
   }
 
   /**
@@ -212,8 +212,8 @@ export class RowLocking {
   ): Promise<number | LockFailure> {
     const { lock, marks, deadlineMs } = wanted;
     const last = batch.length - 1;
-    const outcomes = await onAll(this.world, batch, (row, i) =>
-      this.world.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, waits && i === last), deadlineMs),
+    const outcomes = await onAll(this.deps, batch, (row, i) =>
+      this.deps.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, waits && i === last), deadlineMs),
     );
     let busyAt = -1;
     let busyWith: RowLock | undefined;
@@ -224,7 +224,7 @@ export class RowLocking {
       const { reply } = outcome;
       if (reply.kind === 'busy') {
         this.noteContended(row);
-        this.world.met?.(row, reply.lock);
+        this.deps.met?.(row, reply.lock);
         if (busyAt < 0) {
           busyAt = i;
           busyWith = reply.lock;
@@ -245,7 +245,7 @@ export class RowLocking {
   /** Releases locks; true: they have certainly gone. */
   private async release(rows: readonly RowName[], { lock, deadlineMs }: Wanted): Promise<boolean> {
     const op = { kind: 'apply', lock, write: undefined } as const;
-    const outcomes = await onAll(this.world, rows, (row) => this.world.change(row, op, deadlineMs));
+    const outcomes = await onAll(this.deps, rows, (row) => this.deps.change(row, op, deadlineMs));
     return this.hasGone(outcomes);
   }
 
@@ -260,18 +260,18 @@ export class RowLocking {
     wanted: Wanted,
     locked: LockedRows,
   ): Promise<LockFailure | undefined> {
-    const { world } = this;
+    const { deps } = this;
     const { lock, marks, deadlineMs } = wanted;
     let holder = waited;
     for (;;) {
       if (holder !== undefined) {
         const resolution = await this.resolveLock(row, holder, deadlineMs);
-        if (world.nowMs() >= deadlineMs) return 'no-quorum';
-        if (resolution !== 'gone') await world.sleep(this.waitMs());
+        if (deps.nowMs() >= deadlineMs) return 'no-quorum';
+        if (resolution !== 'gone') await deps.sleep(this.waitMs());
         // By now others may have aborted this transaction.
-        if (world.wallMs() >= lock.deadlineMs) return 'aborted';
+        if (deps.wallMs() >= lock.deadlineMs) return 'aborted';
       }
-      const outcome = await world.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), deadlineMs);
+      const outcome = await deps.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), deadlineMs);
       if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
       const { reply } = outcome;
       if (reply.kind === 'stale') return 'stale';
@@ -285,11 +285,11 @@ export class RowLocking {
   }
 
   private lockOp(row: RowName, lock: RowLock, marks: readonly RowMark[], waits: boolean): RowOp {
-    return { kind: 'lock', lock, marks, waits, byReference: this.world.hasCopy(row) };
+    return { kind: 'lock', lock, marks, waits, byReference: this.deps.hasCopy(row) };
   }
 
   private failureOf(kind: 'no-quorum' | 'uncertain' | 'overloaded', deadlineMs: number): LockFailure {
-    if (kind === 'uncertain' && this.world.nowMs() < deadlineMs) return 'aborted';
+    if (kind === 'uncertain' && this.deps.nowMs() < deadlineMs) return 'aborted';
     return kind === 'overloaded' ? kind : 'no-quorum';
   }
 
@@ -302,11 +302,11 @@ export class RowLocking {
 
   private isContended(row: RowName): boolean {
     const sinceMs = this.contended.get(row);
-    return sinceMs !== undefined && sinceMs > this.world.nowMs() - CONTENDED_MS;
+    return sinceMs !== undefined && sinceMs > this.deps.nowMs() - CONTENDED_MS;
   }
 
   private noteContended(row: RowName): void {
     if (this.contended.size >= MAX_CONTENDED) this.contended.clear();
-    this.contended.set(row, this.world.nowMs());
+    this.contended.set(row, this.deps.nowMs());
   }
 }

@@ -30,10 +30,10 @@ import type { Writes } from './row-op.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
 /** Time, in ms, in which bodies begin in one turn of the event loop: other clients wait meanwhile. */
-const MOST_MS = 10;
+const MAX_MS = 10;
 
 /** Bytes of all writes, unless one transaction alone has more: every owner of the decision's row gets them. */
-const MOST_BYTES = 1 << 20;
+const MAX_BYTES = 1 << 20;
 
 const NO_MARKS: readonly RowMark[] = [];
 
@@ -46,14 +46,14 @@ type Part = Writes | 'stale' | 'next' | 'alone';
 export class TransactionBatch {
   readonly run: TransactionRun;
   private readonly members: readonly TransactionRun[];
-  private readonly world: { nowMs(): number; wallMs(): number };
+  private readonly deps: { nowMs(): number; wallMs(): number };
   private parts: Part[] = [];
   private readonly versions = new Map<RowName, Version>();
 
   /** Whose deadline is next runs first, so nobody is left over again and again. */
-  constructor(members: readonly TransactionRun[], world: TransactionBatch['world']) {
+  constructor(members: readonly TransactionRun[], deps: TransactionBatch['deps']) {
     this.members = members.toSorted((a, b) => a.deadlineMs - b.deadlineMs);
-    this.world = world;
+    this.deps = deps;
     const rows = new Map<RowName, readonly RowMark[]>();
     for (const member of members) for (const row of member.rows.keys()) rows.set(row, NO_MARKS);
     this.run = {
@@ -87,23 +87,23 @@ export class TransactionBatch {
   }
 
   private runAll(states: States, guess: Guess): Writes {
-    const { members, world } = this;
+    const { members, deps } = this;
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
       if (written.has(row)) return { value: written.get(row) };
       // In a journal, a watched row may be locked by another transaction. A body that overwrote it would remove that lock.
       return states.has(row) && !isLockedState(states.get(row)) ? { value: states.get(row) } : guess(row);
     };
-    const untilMs = world.nowMs() + MOST_MS;
+    const untilMs = deps.nowMs() + MAX_MS;
     let bytes = 0;
     this.parts = members.map((member, i) => {
-      if (i > 0 && world.nowMs() >= untilMs) return 'next';
+      if (i > 0 && deps.nowMs() >= untilMs) return 'next';
       if (hasMarks(member) && !this.areMarksHeld(member, states, written)) return 'stale';
       const part = partOf(member, states, now);
       if (typeof part === 'string') return part;
       let more = 0;
       for (const state of part.values()) more += state?.length ?? 0;
-      if (bytes > 0 && bytes + more > MOST_BYTES) return 'next';
+      if (bytes > 0 && bytes + more > MAX_BYTES) return 'next';
       bytes += more;
       for (const [row, state] of part) written.set(row, state);
       return part;
@@ -113,7 +113,7 @@ export class TransactionBatch {
 
   /** Requires: all rows with marks are locked, and in `states`. */
   private areMarksHeld({ rows }: TransactionRun, states: States, written: Writes): boolean {
-    const nowMs = this.world.wallMs();
+    const nowMs = this.deps.wallMs();
     for (const [row, marks] of rows) {
       if (marks.length === 0) continue;
       assert(states.has(row), 'a row with marks is locked');
@@ -151,7 +151,7 @@ export class TransactionBatch {
         return outcome;
       case 'no-quorum':
         // Perhaps there was only no time left for the first of them.
-        return this.world.nowMs() < this.run.deadlineMs ? outcome : 'next';
+        return this.deps.nowMs() < this.run.deadlineMs ? outcome : 'next';
       default:
         return 'alone';
     }
@@ -168,7 +168,7 @@ function partOf(member: TransactionRun, states: States, now: Guess): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
   for (const row of member.rows.keys()) {
     if (!states.has(row)) continue;
-    // Another transaction has locked the row. That happens only in a journal (lease/journal-writer.ts).
+    // Another transaction has locked the row. That happens only in a journal (lease/leaseholder.ts).
     if (isLockedState(states.get(row))) return 'alone';
     own.set(row, now(row)?.value);
   }

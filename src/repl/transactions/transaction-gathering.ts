@@ -8,7 +8,7 @@ import { RowQueue, type Turn } from './row-queue.ts';
 import { type Fate, TransactionBatch } from './transaction-batch.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
-interface GatheringWorld {
+interface GatheringDeps {
   nowMs(): number;
   wallMs(): number;
   sleep(ms: number): Promise<void>;
@@ -23,7 +23,7 @@ interface Waiting {
 const OVERDUE_MS = 50;
 
 export class TransactionGathering {
-  private readonly world: GatheringWorld;
+  private readonly deps: GatheringDeps;
   private readonly runOne: (transaction: TransactionRun, turn?: Turn) => Promise<TransactionOutcome>;
   private readonly queue = new RowQueue<Waiting>();
   /** Those that have neither begun nor given up. */
@@ -31,21 +31,21 @@ export class TransactionGathering {
   private isWatching = false;
 
   /** `runOne`: runs one transaction, which has its turn at its rows or has to `enter`. */
-  constructor(world: GatheringWorld, runOne: TransactionGathering['runOne']) {
-    this.world = world;
+  constructor(deps: GatheringDeps, runOne: TransactionGathering['runOne']) {
+    this.deps = deps;
     this.runOne = runOne;
   }
 
   /** Waits for rows by itself; undefined: until it was too late. */
   enter(rows: readonly RowName[], deadlineMs: number): Promise<Turn | undefined> {
-    return this.queue.enter(rows, () => this.world.sleep(deadlineMs - this.world.nowMs()));
+    return this.queue.enter(rows, () => this.deps.sleep(deadlineMs - this.deps.nowMs()));
   }
 
   async run(transaction: TransactionRun): Promise<TransactionOutcome> {
     while (!this.queue.isFree(transaction.rows.keys())) {
       const fate = await this.gather(transaction);
       if (fate !== 'next' && fate !== 'alone') return fate;
-      if (this.world.nowMs() >= transaction.deadlineMs) return 'no-quorum';
+      if (this.deps.nowMs() >= transaction.deadlineMs) return 'no-quorum';
       if (fate === 'alone') break;
     }
     return this.runOne(transaction);
@@ -66,8 +66,8 @@ export class TransactionGathering {
   private async endOverdue(): Promise<void> {
     this.isWatching = true;
     while (this.waiting.size > 0) {
-      await this.world.sleep(OVERDUE_MS);
-      const nowMs = this.world.nowMs();
+      await this.deps.sleep(OVERDUE_MS);
+      const nowMs = this.deps.nowMs();
       for (const one of this.waiting) {
         if (one.run.deadlineMs > nowMs) continue;
         this.waiting.delete(one);
@@ -85,7 +85,7 @@ export class TransactionGathering {
     else {
       const batch = new TransactionBatch(
         all.map(({ run }) => run),
-        this.world,
+        this.deps,
       );
       const ended = this.runOne(batch.run, turn);
       for (const { run, end } of all) end(ended.then((outcome) => batch.fateOf(run, outcome)));

@@ -64,7 +64,7 @@ export type TransactionOutcome =
   | 'too-many'
   | 'too-large';
 
-/** What runs transactions without locks, under a lease (lease/journals.ts). */
+/** What runs transactions without locks, under a lease (lease/leases.ts). */
 export interface LeasedTransactions {
   /** Runs a transaction in the journal of its slots; undefined: they have none here. `elsewhere`: it cannot run there. */
   run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;

@@ -41,10 +41,10 @@
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decisionRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
-import { type LockingWorld, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
+import { type LockingDeps, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
 import type { Turn } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
 import { isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
@@ -57,14 +57,14 @@ import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-
 export const LOCK_MS = 500;
 
 /** The longest such time: a node may die after many attempts. */
-const LONGEST_LOCK_MS = 32 * LOCK_MS;
+const MAX_LOCK_MS = 32 * LOCK_MS;
 
 /** Transactions of this node that may be under way; more wait for a lane. */
 const MAX_LANES = 1024;
 
 /** Wait before something that must become known is tried again, in ms: doubled up to the longest. */
 const FIRST_RETRY_MS = 10;
-const LONGEST_RETRY_MS = 1_000;
+const MAX_RETRY_MS = 1_000;
 
 /** Time limit of one change of a row in the background, in ms. */
 const BACKGROUND_MS = 2_000;
@@ -94,7 +94,7 @@ const NOBODY = (): void => undefined;
  * What the protocol needs of its node. `change` goes to the row's coordinator, and sends `op` at most once: see
  * `uncertain`.
  */
-export interface TransactionWorld extends LockingWorld {
+export interface TransactionDeps extends LockingDeps {
   /** Resolves when all changes asked for until now have been sent to the rows' owners; may be left out if they are at once. */
   sent?(): Promise<void>;
   /** Runs it in the journal of its slot (journal/); undefined: it has none. `elsewhere`: nothing happened. */
@@ -138,7 +138,7 @@ interface Locked {
 }
 
 export class Transactions {
-  private readonly world: TransactionWorld;
+  private readonly deps: TransactionDeps;
   private readonly gathering: TransactionGathering;
   private readonly locking: RowLocking;
   private readonly free: Lane[] = [];
@@ -148,10 +148,10 @@ export class Transactions {
   /** For INFO, since the start. */
   readonly counts = { transactions: 0, transactionsAborted: 0, locksMet: 0, locksEnded: 0 };
 
-  constructor(world: TransactionWorld) {
-    this.world = world;
-    this.gathering = new TransactionGathering(world, (transaction, turn) => this.runOne(transaction, turn));
-    this.locking = new RowLocking(world, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
+  constructor(deps: TransactionDeps) {
+    this.deps = deps;
+    this.gathering = new TransactionGathering(deps, (transaction, turn) => this.runOne(transaction, turn));
+    this.locking = new RowLocking(deps, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
   }
 
   /** Number of lanes in use. */
@@ -166,7 +166,7 @@ export class Transactions {
   /** Runs a transaction. Settles once, at the latest a few seconds after the deadline. */
   async run(transaction: TransactionRun): Promise<TransactionOutcome> {
     this.counts.transactions++;
-    const journaled = this.world.inJournal?.(transaction);
+    const journaled = this.deps.inJournal?.(transaction);
     const outcome = journaled === undefined ? 'elsewhere' : await journaled;
     if (outcome !== 'elsewhere') return outcome;
     transaction.takesLocks?.();
@@ -175,7 +175,7 @@ export class Transactions {
 
   /** `entered`: its turn at its rows, if it has waited for that. */
   private async runOne(transaction: TransactionRun, entered?: Turn): Promise<TransactionOutcome> {
-    const { world } = this;
+    const { deps } = this;
     const rows = new Map(transaction.rows);
     let lockMs = LOCK_MS;
     let turn = entered;
@@ -193,12 +193,12 @@ export class Transactions {
         turn.leave();
         turn = undefined;
       } else if (outcome !== 'aborted') return outcome;
-      else if (world.nowMs() >= transaction.deadlineMs) {
+      else if (deps.nowMs() >= transaction.deadlineMs) {
         turn.leave();
         return 'no-quorum';
       } else {
-        lockMs = Math.min(2 * lockMs, LONGEST_LOCK_MS);
-        await world.sleep(this.waitMs());
+        lockMs = Math.min(2 * lockMs, MAX_LOCK_MS);
+        await deps.sleep(this.waitMs());
       }
     }
     return 'rows';
@@ -210,9 +210,9 @@ export class Transactions {
    */
   private async scout(known: KnownRows): Promise<Ran | undefined> {
     const { rows, turn } = known;
-    for (const row of rows.keys()) if (!this.world.hasCopy(row)) return undefined;
+    for (const row of rows.keys()) if (!this.deps.hasCopy(row)) return undefined;
     // This node's copies have the writes of the last transaction on the rows once these have been sent.
-    await this.world.sent?.();
+    await this.deps.sent?.();
     try {
       const ran = this.runOn(NO_STATES, known, 0);
       for (const row of ran.needed) if (!rows.has(row)) rows.set(row, NO_MARKS);
@@ -228,7 +228,7 @@ export class Transactions {
 
   /** Runs the body on locked rows, and on guesses at all others. `round`: the number of runs before. */
   private runOn(states: States, { body }: Pick<KnownRows, 'body'>, round: number): Ran {
-    const guesses = new RowGuesses(this.world, round);
+    const guesses = new RowGuesses(this.deps, round);
     const result = body(states, guesses.at);
     const needed = new Set(guesses.rows);
     if ('missed' in result) for (const row of result.missed) needed.add(row);
@@ -244,7 +244,7 @@ export class Transactions {
     lockMs: number,
     scouted: Ran | undefined,
   ): Promise<TransactionOutcome | 'aborted' | { readonly missed: ReadonlySet<RowName> }> {
-    const { world } = this;
+    const { deps } = this;
     const { rows, deadlineMs } = known;
     const leave = (): void => known.turn.leave();
     const names = [...rows.keys()].sort(compareNames);
@@ -267,7 +267,7 @@ export class Transactions {
       leave();
       return 'no-quorum';
     }
-    const lock: RowLock = { id, slot: lane.slot, lane: lane.number, deadlineMs: Math.ceil(world.wallMs() + lockMs) };
+    const lock: RowLock = { id, slot: lane.slot, lane: lane.number, deadlineMs: Math.ceil(deps.wallMs() + lockMs) };
     const locked = [...names];
     const giveUp = <T>(outcome: T): T => {
       this.counts.transactionsAborted++;
@@ -285,7 +285,7 @@ export class Transactions {
     if (typeof held === 'string') return giveUp(held);
     let ran = scouted;
     for (let rounds = 0; ;) {
-      const given = held.given(world, lock);
+      const given = held.given(deps, lock);
       if (typeof given === 'string') {
         const failure = await this.locking.tellWhole(given, wanted, held);
         if (failure === 'aborted') return again(failure);
@@ -305,7 +305,7 @@ export class Transactions {
       if ('load' in result) {
         ran = undefined;
         await result.load();
-        if (world.nowMs() >= deadlineMs) return giveUp('no-quorum');
+        if (deps.nowMs() >= deadlineMs) return giveUp('no-quorum');
         continue;
       }
       const missed = [...needed].filter((row) => !rows.has(row));
@@ -328,7 +328,7 @@ export class Transactions {
   /** undefined: there is none, since the disk takes nothing. */
   private newId(): Version | undefined {
     try {
-      return this.world.newId();
+      return this.deps.newId();
     } catch (thrown) {
       if (thrown instanceof EngineError && thrown.code === 'refused') return undefined;
       throw thrown;
@@ -340,7 +340,7 @@ export class Transactions {
     writes: Writes,
     deadlineMs: number,
   ): Promise<TransactionOutcome | 'aborted'> {
-    const proposed = await this.world.change(
+    const proposed = await this.deps.change(
       decisionRow(lock),
       { kind: 'decide', lock, decision: { kind: 'committed', writes } },
       deadlineMs,
@@ -370,30 +370,30 @@ export class Transactions {
 
   /** What the lane says, after aborting the transaction if it is undecided; `uncertain` if that is not known by the deadline. */
   async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
-    const { world } = this;
-    while (!this.isClosed && world.nowMs() < deadlineMs) {
-      const outcome = await world.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
+    const { deps } = this;
+    while (!this.isClosed && deps.nowMs() < deadlineMs) {
+      const outcome = await deps.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
       if (outcome.kind === 'done') return outcome;
-      await world.sleep(FIRST_RETRY_MS);
+      await deps.sleep(FIRST_RETRY_MS);
     }
     return { kind: 'uncertain' };
   }
 
   /** Finds out the uncertain decision of a transaction from its lane, and ends the transaction accordingly. */
   private async learn(names: readonly RowName[], lock: RowLock, lane: Lane): Promise<void> {
-    for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, LONGEST_RETRY_MS)) {
-      const decision = await this.endIfUndecided(lock, this.world.nowMs() + BACKGROUND_MS);
+    for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, MAX_RETRY_MS)) {
+      const decision = await this.endIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
       if (decision !== undefined) {
         await this.finish(names, lock, lane, decision);
         return;
       }
-      await this.world.sleep(retryMs);
+      await this.deps.sleep(retryMs);
     }
   }
 
   /** Writes the decision to every row; the lane is free when all of them have it. */
   private async finish(names: readonly RowName[], lock: RowLock, lane: Lane, decision: Decision): Promise<void> {
-    await onAll(this.world, names, (row) => this.applyUntilDone(row, lock, decision));
+    await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
     if (!this.isClosed) this.giveLane(lane);
   }
 
@@ -402,24 +402,24 @@ export class Transactions {
    * still stands, or arrives late, is void once a later transaction uses the lane.
    */
   private async unlock(names: readonly RowName[], lock: RowLock, lane: Lane): Promise<void> {
-    const deadlineMs = this.world.nowMs() + BACKGROUND_MS;
-    await onAll(this.world, names, (row) =>
-      this.world.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs),
+    const deadlineMs = this.deps.nowMs() + BACKGROUND_MS;
+    await onAll(this.deps, names, (row) =>
+      this.deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs),
     );
     this.giveLane(lane);
   }
 
   private async applyUntilDone(row: RowName, lock: RowLock, decision: Decision): Promise<void> {
-    for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, LONGEST_RETRY_MS)) {
-      if (await this.apply(row, lock, decision, this.world.nowMs() + BACKGROUND_MS)) return;
-      await this.world.sleep(retryMs);
+    for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, MAX_RETRY_MS)) {
+      if (await this.apply(row, lock, decision, this.deps.nowMs() + BACKGROUND_MS)) return;
+      await this.deps.sleep(retryMs);
     }
   }
 
   private async apply(row: RowName, lock: RowLock, decision: Decision, deadlineMs: number): Promise<boolean> {
     const write =
       decision.kind === 'committed' && decision.writes.has(row) ? { state: decision.writes.get(row) } : undefined;
-    const outcome = await this.world.change(row, { kind: 'apply', lock, write }, deadlineMs);
+    const outcome = await this.deps.change(row, { kind: 'apply', lock, write }, deadlineMs);
     return outcome.kind === 'done';
   }
 
@@ -427,10 +427,10 @@ export class Transactions {
 
   /** Ends another transaction's lock on a row, if allowed. */
   async resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
-    const { world, counts } = this;
+    const { deps, counts } = this;
     counts.locksMet++;
     const decision =
-      world.wallMs() < lock.deadlineMs && world.isGone?.(lock) !== true
+      deps.wallMs() < lock.deadlineMs && deps.isGone?.(lock) !== true
         ? await this.decisionOf(lock, deadlineMs)
         : await this.endIfUndecided(lock, deadlineMs);
     if (decision === undefined) return 'failed';
@@ -465,7 +465,7 @@ export class Transactions {
       if (stands && (decision === 'undecided' || decision.kind === 'aborted')) {
         return { ...again, state: unlockedState(again.state) };
       }
-      if (this.world.nowMs() >= deadlineMs) return { kind: 'no-quorum' };
+      if (this.deps.nowMs() >= deadlineMs) return { kind: 'no-quorum' };
       found = { version: again.version, state: again.state };
     }
   }
@@ -475,7 +475,7 @@ export class Transactions {
    * void.
    */
   private async decisionOf(lock: RowLock, deadlineMs: number): Promise<Decision | 'undecided' | undefined> {
-    const outcome = await this.world.read(decisionRow(lock), deadlineMs);
+    const outcome = await this.deps.read(decisionRow(lock), deadlineMs);
     if (outcome.kind !== 'done') return undefined;
     const standing = decisionAt(outcome.state, lock);
     return standing === 'over' ? ABORTED : standing;
@@ -483,7 +483,7 @@ export class Transactions {
 
   /** As `decisionOf`, but aborts an undecided transaction. */
   private async endIfUndecided(lock: RowLock, deadlineMs: number): Promise<Decision | undefined> {
-    const outcome = await this.world.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
+    const outcome = await this.deps.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
     if (outcome.kind !== 'done') return undefined;
     const result = outcome.reply;
     return result.kind === 'decided' ? result.decision : ABORTED;
@@ -500,11 +500,11 @@ export class Transactions {
     for (;;) {
       const lane = this.free.pop();
       if (lane !== undefined) return lane;
-      if (this.lanes < MAX_LANES) return { number: this.lanes++, slot: this.world.homeSlot(), isClear: false };
-      if (this.world.nowMs() >= deadlineMs || this.isClosed) return undefined;
+      if (this.lanes < MAX_LANES) return { number: this.lanes++, slot: this.deps.homeSlot(), isClear: false };
+      if (this.deps.nowMs() >= deadlineMs || this.isClosed) return undefined;
       await Promise.race([
         new Promise<void>((resolve) => this.waiting.push(resolve)),
-        this.world.sleep(deadlineMs - this.world.nowMs()),
+        this.deps.sleep(deadlineMs - this.deps.nowMs()),
       ]);
     }
   }
@@ -516,10 +516,10 @@ export class Transactions {
   private async clear(lane: Lane, id: Version, deadlineMs: number): Promise<boolean> {
     while (!lane.isClear) {
       const row = decisionRow({ id, slot: lane.slot, lane: lane.number });
-      const outcome = await this.world.read(row, deadlineMs);
-      if (outcome.kind !== 'done' || this.world.nowMs() >= deadlineMs) return false;
+      const outcome = await this.deps.read(row, deadlineMs);
+      if (outcome.kind !== 'done' || this.deps.nowMs() >= deadlineMs) return false;
       if (outcome.state === undefined) lane.isClear = true;
-      else lane.slot = this.world.homeSlot();
+      else lane.slot = this.deps.homeSlot();
     }
     return true;
   }
@@ -544,7 +544,7 @@ export class Transactions {
         throw error;
       });
     });
-    await Promise.race([work.catch(() => undefined), this.world.sleep(WRITTEN_PATIENCE_MS)]);
+    await Promise.race([work.catch(() => undefined), this.deps.sleep(WRITTEN_PATIENCE_MS)]);
   }
 }
 

@@ -25,7 +25,7 @@ import type { LevelRun, WriteTask } from '../../repl/eventual/level-run.ts';
 import type { SessionToken } from '../../repl/eventual/session-token.ts';
 import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../../repl/register/register-world.ts';
+import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { deletedRowState, isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
@@ -50,7 +50,7 @@ import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } fr
 const MAX_TRIES = 3;
 
 /** What all runs share. */
-export interface RunHost {
+export interface RunDeps {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly handler: RowHandler;
@@ -103,7 +103,7 @@ export class ClientCommand
   private workUs = 0;
   /** Whether whoever awaits the reply takes one that was made in slices (long-read.ts). */
   mayBeLong = false;
-  private readonly host: RunHost;
+  private readonly host: RunDeps;
   /** The reply of the last run. */
   private result: Reply = null;
   /** Whether the handler's last reply is a copy. */
@@ -118,7 +118,7 @@ export class ClientCommand
   /** How often another version was found than that of this node's copy. */
   private tries = 0;
 
-  constructor(host: RunHost, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
+  constructor(host: RunDeps, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
     super();
     this.host = host;
     this.client = client;

@@ -38,7 +38,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { Args } from '../../commands/args.ts';
 import { isWrite } from '../../commands/command.ts';
 import type { AnyCommand, Client } from '../client.ts';
-import type { ClusterHost, SeveralRowsHost } from './cluster-host.ts';
+import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import { ClusterKeyspace } from './cluster-keyspace.ts';
 import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import { explainOwners } from './cluster-explain.ts';
@@ -69,7 +69,7 @@ import { forgetTransaction } from '../transaction.ts';
 /** A row in the first slot. */
 const ANY_ROW: RowName = '\0\0\0';
 
-export class ClusterRun implements SeveralRowsHost, SharedRows {
+export class ClusterRun implements SeveralRowsDeps, SharedRows {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly handler: RowHandler;
@@ -79,7 +79,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   readonly systemRows: SystemRows;
   private readonly systemChanges: SystemChanges;
   readonly server: Server;
-  private readonly host: ClusterHost;
+  private readonly host: ClusterDeps;
   private readonly view: ClusterView;
   private readonly requestTimeoutMs: () => number;
   private readonly keyspace: ClusterKeyspace;
@@ -99,7 +99,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
   private namedFor: Args | undefined = undefined;
 
   constructor(options: {
-    host: ClusterHost;
+    host: ClusterDeps;
     view: ClusterView;
     coordinator: Coordinator;
     forwarder: Forwarder;
@@ -407,7 +407,7 @@ export class ClusterRun implements SeveralRowsHost, SharedRows {
       rowsToCopy: coordinator.copies?.lacking ?? 0,
       ...coordinator.repairMetrics?.(),
       ...this.transactions.protocol.counts,
-      ...coordinator.journals?.metrics,
+      ...coordinator.leases?.metrics,
       underWay: coordinator.pending + forwarder.pending,
       discardedWrites: levelRun.ledger.count,
     };

@@ -22,7 +22,7 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { Fence } from '../../repl/forwarding/outcome-finder.ts';
 import type { OutcomeRegisters } from '../../repl/forwarding/outcomes.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../../repl/register/register-world.ts';
+import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import {
   applyRowOp,
   decodeRowOp,
@@ -39,7 +39,7 @@ import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import { MeetingPlaces } from '../../repl/transactions/meeting-places.ts';
-import { Transactions, type TransactionWorld } from '../../repl/transactions/transaction.ts';
+import { Transactions, type TransactionDeps } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './forward-codec.ts';
@@ -61,7 +61,7 @@ export interface ClusterTransactionsOptions {
   readonly view: ClusterView;
 }
 
-export class ClusterTransactions implements TransactionWorld, OutcomeRegisters, ListedLocks {
+export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
   readonly protocol: Transactions;
   readonly holders: LockHolders;
   private readonly waiters: LockWaiters;
@@ -119,8 +119,8 @@ export class ClusterTransactions implements TransactionWorld, OutcomeRegisters, 
     });
   }
 
-  inJournal(transaction: TransactionRun): ReturnType<NonNullable<TransactionWorld['inJournal']>> {
-    return this.forwarder.journals?.run(transaction);
+  inJournal(transaction: TransactionRun): ReturnType<NonNullable<TransactionDeps['inJournal']>> {
+    return this.forwarder.leases?.run(transaction);
   }
 
   hasCopy(row: RowName): boolean {
@@ -168,7 +168,7 @@ export class ClusterTransactions implements TransactionWorld, OutcomeRegisters, 
   placeFor(rows: Iterable<RowName>): MemberId | undefined {
     const { view, coordinator } = this;
     const names = [...rows];
-    const writer = coordinator.journals?.writerFor(names);
+    const writer = coordinator.leases?.leaseholderFor(names);
     if (writer !== undefined) return writer;
     const place = this.places.of(names, this.nowMs());
     if (place === undefined || !view.isHealthy(place)) return undefined;

@@ -10,7 +10,7 @@ import type { ForwardTask } from '../../repl/forwarding/forward.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../../repl/register/register-world.ts';
+import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
 import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -23,7 +23,7 @@ import { databaseAt } from '../../commands/key-row.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
-import type { RunHost } from './client-command.ts';
+import type { RunDeps } from './client-command.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
@@ -108,7 +108,7 @@ function databaseAfter(args: QueuedCommand['args'], before: number, databases: n
 export class ExecRun implements RowTask, ForwardTask {
   readonly elements = 'here';
   readonly recovery: 'row' | 'read';
-  private readonly host: RunHost;
+  private readonly host: RunDeps;
   private readonly client: Client;
   private readonly plan: ExecPart;
   private readonly row: RowName;
@@ -124,7 +124,7 @@ export class ExecRun implements RowTask, ForwardTask {
   private runs: OwnRun<RowResult> | undefined = undefined;
 
   constructor(options: {
-    host: RunHost;
+    host: RunDeps;
     client: Client;
     plan: ExecPart;
     row: RowName;

@@ -44,7 +44,7 @@ import {
 import { SEVERAL_FORMAT } from './forward-several.ts';
 import { READ_FORMAT } from './forwarded-reads.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
-import { type ServedHost, ForwardedChange } from './forwarded-change.ts';
+import { type ServedDeps, ForwardedChange } from './forwarded-change.ts';
 import type { SeveralRows } from './several-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';
 
@@ -66,7 +66,7 @@ export interface ForwardServerOptions {
   isMember(): boolean;
 }
 
-export class ForwardServer implements ServedHost {
+export class ForwardServer implements ServedDeps {
   readonly handler: RowHandler;
   readonly transactions: ClusterTransactions;
   readonly standIn: Client;

@@ -16,7 +16,7 @@ import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
 import { mayRunAt, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../keyspace/state/row-state.ts';
-import type { ChangeOutcome } from '../../repl/register/register-world.ts';
+import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
@@ -32,7 +32,7 @@ import type { RowCommand, RowHandler } from './row-handler.ts';
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
 /** What all runs share. */
-export interface ServedHost {
+export interface ServedDeps {
   readonly handler: RowHandler;
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
   /** Stands in for clients of other nodes. */
@@ -68,7 +68,7 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
   tracked: TrackedRequest | undefined = undefined;
   /** The reply to the node that asked. */
   readonly asked: LearnerReply;
-  private readonly host: ServedHost;
+  private readonly host: ServedDeps;
   /** The row as the last run found it, if it was locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private reply: Reply = null;
@@ -85,7 +85,7 @@ export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
   /** The answer of the last run, once it was needed. */
   private answer: Uint8Array | undefined = undefined;
 
-  constructor(host: ServedHost) {
+  constructor(host: ServedDeps) {
     this.host = host;
     this.asked = new LearnerReply(host.notChosen);
   }

@@ -27,7 +27,7 @@ import { replyBytes } from './reply-codec.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { Client } from '../client.ts';
 import { standInFor } from '../no-connection.ts';
-import type { SeveralRowsHost } from './cluster-host.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
 import type { Server } from '../server-state.ts';
 
 /** First byte of such a request. */
@@ -70,12 +70,12 @@ function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
 }
 
 export class ForwardedReads {
-  private readonly runs: SeveralRowsHost;
+  private readonly runs: SeveralRowsDeps;
   private readonly server: Server;
   private readonly readSeveral: (client: Client, call: RowCommand) => Promise<Reply>;
 
   constructor(
-    runs: SeveralRowsHost,
+    runs: SeveralRowsDeps,
     server: Server,
     readSeveral: (client: Client, call: RowCommand) => Promise<Reply>,
   ) {

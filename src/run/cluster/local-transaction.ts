@@ -14,7 +14,7 @@ import type { AnyCommand, Client } from '../client.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import type { RoamingScripts } from '../scripts/roaming-scripts.ts';
 import { areTraces } from '../scripts/script-trace.ts';
-import type { RunHost } from './client-command.ts';
+import type { RunDeps } from './client-command.ts';
 import { encodeTransactionReply, isTellable, type MarkedRows, type TransactionReply } from './forward-several.ts';
 import { findOwnOutcome } from './own-outcome.ts';
 import type { RowCommand } from './row-handler.ts';
@@ -30,7 +30,7 @@ interface Produced {
 const NOTHING: Produced = { replies: [], changed: new Map(), notes: NO_NOTES };
 
 export interface LocalTransactionOptions {
-  readonly host: RunHost;
+  readonly host: RunDeps;
   readonly roaming: RoamingScripts;
   readonly client: Client;
   readonly calls: readonly RowCommand[];

@@ -30,7 +30,7 @@ const MAX_TOGETHER_BYTES = 1 << 20;
 /** Commands on whole databases: quoted in a script, or one of its words. */
 const ASKS_WHOLE = /["'](?:keys|scan|dbsize|randomkey|kv\.range)["']/i;
 const WHOLE: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey', 'kv.range']);
-const LONGEST_WHOLE = 9;
+const MAX_WHOLE = 9;
 
 /** Scripts of which is remembered whether they quote such a command. */
 const MAX_KNOWN = 1_000;
@@ -56,7 +56,7 @@ interface SentScript<C, K, B> {
   readonly pending: PendingReply;
 }
 
-export interface PipelinedScriptsHost<C, K, B> {
+export interface PipelinedScriptsDeps<C, K, B> {
   /** The source of a script that this node knows. */
   bodyOf(sha: string): Uint8Array | undefined;
   /** The reply is known. */
@@ -80,13 +80,13 @@ export function isPipelined({ runs, access }: CommandRow): boolean {
 }
 
 export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends Beyond> {
-  private readonly host: PipelinedScriptsHost<C, K, B>;
+  private readonly host: PipelinedScriptsDeps<C, K, B>;
   /** By client, what has not begun yet, while something is under way. */
   private readonly lines = new Map<C, SentScript<C, K, B>[]>();
   /** By the SHA1 of a script. */
   private readonly asksWhole = new Map<string, boolean>();
 
-  constructor(host: PipelinedScriptsHost<C, K, B>) {
+  constructor(host: PipelinedScriptsDeps<C, K, B>) {
     this.host = host;
   }
 
@@ -152,7 +152,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
   private mayJoin({ command, args, mayJoin }: SentScript<C, K, B>): boolean {
     if (!mayJoin) return false;
     for (let i = 2; i < args.count; i++)
-      if (args.length(i) <= LONGEST_WHOLE && WHOLE.has(args.text(i).toLowerCase())) return false;
+      if (args.length(i) <= MAX_WHOLE && WHOLE.has(args.text(i).toLowerCase())) return false;
     if (command.runs === 'script') return !ASKS_WHOLE.test(latin1(args.at(1)));
     const name = args.text(1).toLowerCase();
     const known = this.asksWhole.get(name);

@@ -17,7 +17,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import { Args } from '../../commands/args.ts';
-import type { ClusterHost, SeveralRowsHost } from './cluster-host.ts';
+import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import { readFailureText } from '../../commands/errors-cluster.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
 import { whenSettled } from '../pending-reply.ts';
@@ -49,10 +49,10 @@ type Ran =
   | { readonly missed: undefined; readonly wanted: WholeWanted };
 
 export class SeveralReads {
-  private readonly runs: SeveralRowsHost;
-  private readonly host: ClusterHost;
+  private readonly runs: SeveralRowsDeps;
+  private readonly host: ClusterDeps;
 
-  constructor(runs: SeveralRowsHost, host: ClusterHost) {
+  constructor(runs: SeveralRowsDeps, host: ClusterDeps) {
     this.runs = runs;
     this.host = host;
   }

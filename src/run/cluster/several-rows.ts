@@ -18,7 +18,7 @@ import { Args } from '../../commands/args.ts';
 import type { AnyCommand as Command, Client, QueuedCommand } from '../client.ts';
 import type { ClusterKeyspace } from './cluster-keyspace.ts';
 import { type Beyond, NOTHING_BEYOND } from './cluster-levels.ts';
-import type { ClusterHost, SeveralRowsHost } from './cluster-host.ts';
+import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import {
   DAMAGED_ROW,
   type Failure,
@@ -86,8 +86,8 @@ interface Place {
 }
 
 export class SeveralRows {
-  private readonly runs: SeveralRowsHost;
-  private readonly host: ClusterHost;
+  private readonly runs: SeveralRowsDeps;
+  private readonly host: ClusterDeps;
   private readonly server: Server;
   private readonly keyspace: ClusterKeyspace;
   private readonly reader: SeveralReads;
@@ -96,7 +96,7 @@ export class SeveralRows {
   /** Reads that other nodes run for this one, and the other way round. */
   readonly forwardedReads: ForwardedReads;
 
-  constructor({ runs, host, keyspace }: { runs: SeveralRowsHost; host: ClusterHost; keyspace: ClusterKeyspace }) {
+  constructor({ runs, host, keyspace }: { runs: SeveralRowsDeps; host: ClusterDeps; keyspace: ClusterKeyspace }) {
     this.runs = runs;
     this.host = host;
     this.server = host.server;
@@ -369,7 +369,7 @@ export class SeveralRows {
     const { row, target } = place;
     const commands = this.sent.callsFor(target, calls);
     const leftMs = deadlineMs - coordinator.nowMs();
-    const learner = coordinator.journals?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
+    const learner = coordinator.leases?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
     const payload = encodeTransaction({ isResp3: client.protocol === 3, leftMs, learner, rows, commands });
     const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
     return new Promise((resolve, reject) => {

@@ -50,7 +50,7 @@ export interface Known {
   readonly learnedMs: number;
 }
 
-export interface SystemChangesWorld {
+export interface SystemChangesDeps {
   nowMs(): number;
   /** The clock that stamps are made of. */
   wallMs(): number;
@@ -62,14 +62,14 @@ export interface SystemChangesWorld {
 }
 
 export class SystemChanges {
-  private readonly world: SystemChangesWorld;
+  private readonly deps: SystemChangesDeps;
   /** When clients of this node were told that such a change was made, by its words. */
   private readonly made = new Map<string, number>();
   /** Subcommand of all of them. */
   private madeKind = '';
 
-  constructor(world: SystemChangesWorld) {
-    this.world = world;
+  constructor(deps: SystemChangesDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -82,18 +82,18 @@ export class SystemChanges {
     { isShard, patienceMs }: { readonly isShard: boolean; readonly patienceMs: number },
     attempt: () => Promise<Reply>,
   ): Promise<Reply> {
-    const { world } = this;
-    const askedMs = world.nowMs();
-    const known = world.known() ?? (await this.lookFirst(askedMs));
+    const { deps } = this;
+    const askedMs = deps.nowMs();
+    const known = deps.known() ?? (await this.lookFirst(askedMs));
     const words = args
       .words()
       .map((word) => latin1(word))
       .join('\0');
     let isRepeated = false;
     let reply = await attempt();
-    while (isPassing(reply) && world.nowMs() - askedMs < patienceMs) {
+    while (isPassing(reply) && deps.nowMs() - askedMs < patienceMs) {
       isRepeated = true;
-      await world.sleep(RETRY_MS);
+      await deps.sleep(RETRY_MS);
       reply = await attempt();
     }
     if (reply instanceof ErrorReply && !isPassing(reply)) {
@@ -109,8 +109,8 @@ export class SystemChanges {
    * meanwhile, or just before: their stamp tells when.
    */
   private async lookFirst(askedMs: number): Promise<Known> {
-    const askedWallMs = this.world.wallMs();
-    const stamp = (await this.world.libraries())?.stamp ?? 0;
+    const askedWallMs = this.deps.wallMs();
+    const stamp = (await this.deps.libraries())?.stamp ?? 0;
     const ageMs = askedWallMs - msOfStamp(stamp);
     return ageMs < 0 ? { stamp: UNKNOWN, learnedMs: askedMs } : { stamp, learnedMs: askedMs - ageMs };
   }
@@ -118,7 +118,7 @@ export class SystemChanges {
   /** `before`: the libraries must have changed since this stamp. */
   private async replyIfMade(command: CommandRow, args: Args, before: number | undefined): Promise<Reply | undefined> {
     if (!REPEATED.has(command.name)) return undefined;
-    const libraries = await this.world.libraries();
+    const libraries = await this.deps.libraries();
     if (libraries === undefined || libraries.stamp === before) return undefined;
     return replyFor(command, args, libraries.codes);
   }
@@ -132,7 +132,7 @@ export class SystemChanges {
     if (kind !== this.madeKind) this.made.clear();
     this.madeKind = kind;
     this.made.delete(words);
-    this.made.set(words, this.world.nowMs());
+    this.made.set(words, this.deps.nowMs());
     const [oldest] = this.made.keys();
     if (this.made.size > MAX_MADE && oldest !== undefined) this.made.delete(oldest);
   }

@@ -13,13 +13,13 @@ import { type Machine, NO_MACHINE } from '../machine.ts';
 const LOOK_BYTES = 64 << 20;
 
 /** What a run may hold, if the JavaScript heap is at least twice as large. */
-const MOST_BYTES = 1 << 30;
+const MAX_BYTES = 1 << 30;
 
 /** In a small heap, half of the limit would be most of what can hold data for long. */
 const MAX_USABLE_SHARE = 0.6;
 
 /** Share of the limit allowed after a collection; with more the next collection would be due at once. */
-const MOST_AFTER_COLLECTION = 0.75;
+const MAX_AFTER_COLLECTION = 0.75;
 
 /** Memory of a string besides its bytes. */
 const OBJECT_BYTES = 128;
@@ -58,7 +58,7 @@ export class LuaMemory {
     this.made = 0;
     if (!this.isActive) return;
     const most = Math.min(
-      MOST_BYTES,
+      MAX_BYTES,
       gauge.heapLimitBytes / 2,
       usableHeapBytes(gauge.heapLimitBytes) * MAX_USABLE_SHARE,
     );
@@ -67,7 +67,7 @@ export class LuaMemory {
     // What was counted last may not be allocated yet.
     if (used + made - this.before <= most) return;
     gauge.collect();
-    if (usedBytes(gauge) + made - this.before <= most * MOST_AFTER_COLLECTION) return;
+    if (usedBytes(gauge) + made - this.before <= most * MAX_AFTER_COLLECTION) return;
     throw new RangeError(`not enough memory: a script may hold ${Math.floor(most / 2 ** 20)} MB`);
   }
 }

@@ -6,7 +6,7 @@ import { applyChanges } from '../../../src/cluster/topology.ts';
 import type { DirectTask } from '../../../src/repl/coordinator/row-tasks.ts';
 import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../../../src/repl/register/register-world.ts';
+import type { ChangeOutcome } from '../../../src/repl/register/register-deps.ts';
 import { Prng } from '../../sim/prng.ts';
 import { rowOf, sharedBy, stringState, textOf } from '../owner-bench.ts';
 import { TestCluster, type TestNode } from '../owner-cluster.ts';

@@ -10,7 +10,7 @@ import { rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
 import { RowInterest } from '../../../src/repl/feeds/row-interest.ts';
 import { rowNameOf } from '../../../src/keyspace/rows/row-namer.ts';
 import { newRowState } from '../../../src/keyspace/state/row-state.ts';
-import type { ChangeOutcome } from '../../../src/repl/register/register-world.ts';
+import type { ChangeOutcome } from '../../../src/repl/register/register-deps.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 
 const ROW = rowNameOf(0, Buffer.from('queue\0\xff', 'latin1'), 0, 7);

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { ChosenCopies } from '../../../src/repl/moves/chosen-copies.ts';
 import { markRowOf, type RowName } from '../../../src/keyspace/rows/row-name.ts';
 import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
-import type { Held } from '../../../src/repl/register/register-world.ts';
+import type { Held } from '../../../src/repl/register/register-deps.ts';
 import { ballot, rowOf, stringState } from '../owner-bench.ts';
 
 const ROW = rowOf('key');

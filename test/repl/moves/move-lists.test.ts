@@ -9,7 +9,7 @@ import type { Owners } from '../../../src/cluster/owners.ts';
 import { silentLog } from '../../../src/env/env.ts';
 import { MovePace, stepCost } from '../../../src/repl/moves/move-pace.ts';
 import { decodeListRequest, encodeList, type ListedRow, type ListRequest } from '../../../src/repl/owner/slot-list.ts';
-import { SlotMove, type SlotMoveWorld } from '../../../src/repl/moves/slot-move.ts';
+import { SlotMove, type SlotMoveDeps } from '../../../src/repl/moves/slot-move.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { VERSION_BYTES } from '../../../src/keyspace/versions/version.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
@@ -42,7 +42,7 @@ async function move(
     seen.listed += Math.min(limit, left.length);
     return encodeList({ rows: left.slice(0, limit), complete: left.length <= limit });
   };
-  const world: SlotMoveWorld = {
+  const world: SlotMoveDeps = {
     env,
     pace: new MovePace(env),
     ask: (to, { method, payload }, answered) => {

@@ -38,7 +38,7 @@ void test('a move that was cancelled and began anew is another one: what was cop
         return () => undefined;
       },
     },
-    world: {
+    deps: {
       env,
       pace: new MovePace(env),
       askTrees: () => Promise.resolve(undefined),

@@ -11,7 +11,7 @@ import {
   encodeJournal,
   type Entry,
   type Journal,
-  MOST_PAST,
+  MAX_PAST,
   nearerToClosed,
 } from '../../../src/repl/owner/journal-state.ts';
 import { Owner } from '../../../src/repl/owner/owner.ts';
@@ -87,9 +87,9 @@ for (const [who, modified, closings] of [
 
 void test('an entry keeps its first version, however often it is proposed again', () => {
   let journal = OPEN;
-  for (let count = 10; count < 10 + 3 * MOST_PAST; count++) journal = nearerToClosed(journal, undefined, ballot(count));
+  for (let count = 10; count < 10 + 3 * MAX_PAST; count++) journal = nearerToClosed(journal, undefined, ballot(count));
   const { was } = decodeEntry(must(journal.last, 'an entry'));
-  assert.deepEqual([was.length, was[0]], [MOST_PAST, ENTRY.version]);
+  assert.deepEqual([was.length, was[0]], [MAX_PAST, ENTRY.version]);
 });
 
 const OTHER_NODE = ballot(1).actor + 1;

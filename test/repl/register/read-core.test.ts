@@ -16,7 +16,7 @@ class Script {
 
   constructor(owners: Owners, maxReads?: number) {
     this.core = new ReadCore<string>({
-      world: { owners: () => owners, rank: (members) => members, hedgeAfterMs: () => HEDGE_MS },
+      deps: { owners: () => owners, rank: (members) => members, hedgeAfterMs: () => HEDGE_MS },
       tickMs: 1,
       ...(maxReads === undefined ? {} : { maxReads }),
     });

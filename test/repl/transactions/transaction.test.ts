@@ -24,7 +24,7 @@ import type { Guess } from '../../../src/repl/transactions/row-guesses.ts';
 import { LOCK_MS, Transactions } from '../../../src/repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../../src/repl/transactions/transaction-run.ts';
 import { ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
-import { lockOf, OTHER, ROW, stateOf, World } from './transaction-world.ts';
+import { lockOf, OTHER, ROW, stateOf, World } from './transaction-deps.ts';
 
 void test('rows become what the body says, and no lock is left', async () => {
   const world = new World();

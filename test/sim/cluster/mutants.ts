@@ -10,7 +10,7 @@ import type { PromiseTable } from '../../../src/repl/register/promise-table.ts';
 import { ReadCore, type ReadWork } from '../../../src/repl/register/read-core.ts';
 import type { Attempt, RowWork } from '../../../src/repl/register/register-attempt.ts';
 import { RegisterCore } from '../../../src/repl/register/register-core.ts';
-import type { Held } from '../../../src/repl/register/register-world.ts';
+import type { Held } from '../../../src/repl/register/register-deps.ts';
 import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
 import type { Change } from './operation.ts';
 import { productRules, type Rules } from './rules.ts';

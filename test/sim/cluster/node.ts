@@ -14,7 +14,7 @@ import type { MemberId } from '../../../src/cluster/member.ts';
 import type { Owners } from '../../../src/cluster/owners.ts';
 import type { ReadCore, ReadEffect } from '../../../src/repl/register/read-core.ts';
 import type { RegisterCore } from '../../../src/repl/register/register-core.ts';
-import type { ChangeOutcome, Held, RegisterEffect } from '../../../src/repl/register/register-world.ts';
+import type { ChangeOutcome, Held, RegisterEffect } from '../../../src/repl/register/register-deps.ts';
 import { equalVersions, ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
 import type { Prng } from '../prng.ts';
 import type { Kernel } from './kernel.ts';
@@ -118,7 +118,7 @@ export class SimNode {
     const promises = new PromiseTable({ promisedBefore, limit: swarm.promiseLimit });
     this.acceptor = rules.acceptor({ promises, clock: hlc });
     this.register = rules.register({
-      world: {
+      deps: {
         actor: this.id * 65_536 + life,
         clock: hlc,
         random: () => this.random.next(),
@@ -136,7 +136,7 @@ export class SimNode {
       ballots: new BallotCache({ limit: swarm.ballotLimit, maxAgeMs: swarm.ballotAgeMs }),
     });
     this.reads = rules.read({
-      world: {
+      deps: {
         owners: (slot) => this.owners(slot),
         rank: (members) => [...members].sort((a, b) => Number(b === this.id) - Number(a === this.id)),
         hedgeAfterMs: () => HEDGE_MS,

@@ -4,7 +4,7 @@
  */
 
 import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
-import type { Held } from '../../../src/repl/register/register-world.ts';
+import type { Held } from '../../../src/repl/register/register-deps.ts';
 import type { Prng } from '../prng.ts';
 
 interface Write<V> {

@@ -92,7 +92,7 @@ void test('DBSIZE at any node counts the last entry of a journal', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 84 });
   await stage.loop.advance(READY_MS);
   const journaled = (): number =>
-    clusterOf(must(stage.machines[0], 'a machine')).coordinator.journals?.metrics['journalTransactions'] ?? 0;
+    clusterOf(must(stage.machines[0], 'a machine')).coordinator.leases?.metrics['journalTransactions'] ?? 0;
   let keys = 0;
   const write = (): Promise<unknown> => stage.ask(0, 'MSET', `k${keys++}`, 'v', `k${keys++}`, 'v');
   for (let i = 0; i < 500 && journaled() === 0; i++) await write();

@@ -143,6 +143,6 @@ export async function journalAmongDirect(seed: number): Promise<string | undefin
   };
   const clients = Array.from({ length: 24 }, (_, i) => write(i % NODES.length, () => ['SET', `{t}${++last}`, 'v']));
   await loop.settle(Promise.all([...clients, write(0, () => ['MSET', '{t}a', 'v', '{t}b', 'v'])]));
-  const isOpened = machines.some((machine) => clusterOf(machine).coordinator.journals?.metrics['journalsOpened'] === 1);
+  const isOpened = machines.some((machine) => clusterOf(machine).coordinator.leases?.metrics['journalsOpened'] === 1);
   return stage.violations[0] ?? wrong[0] ?? (isOpened ? undefined : 'no journal was opened');
 }

@@ -82,7 +82,7 @@ export function votesOnAll(node: Node): boolean {
 
 /** Whether this node, as an owner, has an open journal for the key's slot. */
 export function hasJournalFor(node: Node, key: string): boolean {
-  return clusterOf(node)?.owner.journals.writerOf(slotOfRow(rowOf(key))) !== undefined;
+  return clusterOf(node)?.owner.journals.leaseholderOf(slotOfRow(rowOf(key))) !== undefined;
 }
 
 /** The version that this node has of a key of database 0, as text, whether it votes or not. */

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
-import { worth } from '../../../src/repl/lease/journal-demand.ts';
+import { worth } from '../../../src/repl/lease/lease-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';

@@ -414,7 +414,7 @@ export const mutants = {
   outbidsJournals: {
     why: 'direct changes go on while a journal of their slot is being opened, whose writer then lacks rows',
     file: 'repl/coordinator/coordinator.js',
-    find: 'this.journals?.keeps(slotOfRow(row)) === true',
+    find: 'this.leases?.keeps(slotOfRow(row)) === true',
     replace: 'false',
     nodes: 3,
     swarm: {},
@@ -423,7 +423,7 @@ export const mutants = {
   },
   closesOnlyWithItself: {
     why: 'a node proposes again and again an entry that only it has taken again, and that the others have gone beyond',
-    file: 'repl/lease/journal-closer.js',
+    file: 'repl/lease/lease-revoker.js',
     find: 'abstaining.add(home);',
     replace: ';',
     nodes: 3,
@@ -521,7 +521,7 @@ export const mutants = {
   },
   tellsOfNothing: {
     why: 'the node of a client learns from the journal that a transaction is committed which has written nothing and must run again',
-    file: 'repl/lease/journal-turn.js',
+    file: 'repl/lease/journal-round.js',
     find: 'run.learner === learner && this.isMade(run)',
     replace: 'run.learner === learner',
     nodes: 3,
@@ -530,7 +530,7 @@ export const mutants = {
   },
   answersBeforeChosen: {
     why: 'the writer of a journal answers though nobody else has what was changed',
-    file: 'repl/lease/journal-writer.js',
+    file: 'repl/lease/leaseholder.js',
     find: "if (outcome.kind === 'done') {",
     replace: 'if (outcome !== undefined) {',
     nodes: 3,
@@ -540,8 +540,8 @@ export const mutants = {
   },
   waitsForWriter: {
     why: 'changes go on being sent to the writer of a journal, which declines them',
-    file: 'repl/lease/journals.js',
-    find: 'if (this.writerOf(slot) === member)',
+    file: 'repl/lease/leases.js',
+    find: 'if (this.leaseholderOf(slot) === member)',
     replace: 'if (member < 0)',
     nodes: 3,
     swarm: {},
@@ -553,14 +553,14 @@ export const mutants = {
     file: 'repl/transactions/transaction-batch.js',
     find: 'states.has(row) && !isLockedState(states.get(row))',
     replace: 'states.has(row)',
-    also: { file: 'repl/lease/journal-writer.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
+    also: { file: 'repl/lease/leaseholder.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
     nodes: 3,
     swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
     seed: 7,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',
-    file: 'repl/lease/journals.js',
+    file: 'repl/lease/leases.js',
     find: 'const isNewest = this.same.isKnown(span) && (await this.same.areSame(kept, id, followers));',
     replace: 'const isNewest = true;',
     nodes: 3,

@@ -233,7 +233,7 @@ export async function deletedInJournal(seed: number): Promise<string | undefined
   await stage.ask(writer, 'DEL', late);
   const { coordinator, owner } = clusterOf(first);
   const { stamp } = must(owner.held(rowOf(late)), 'an owner has it').version;
-  assert(coordinator.journals?.writerOf(0) !== undefined, 'the journal is open');
+  assert(coordinator.leases?.leaseholderOf(0) !== undefined, 'the journal is open');
   await loop.settle(purged);
   const floor = repairOf(first).floorOf(slotOfRow(rowOf(late)));
   assert(floor > 0, 'a purge was made');

@@ -12,7 +12,7 @@ import { must } from '../../../src/util/assert.ts';
 import { EventLoop, type Life } from '../event-loop.ts';
 import { Prng } from '../prng.ts';
 import { keyName, readingOf, SimClient } from './client.ts';
-import { worth } from '../../../src/repl/lease/journal-demand.ts';
+import { worth } from '../../../src/repl/lease/lease-demand.ts';
 import { formationOf, type Formation } from './formation.ts';
 import { HintWriter } from './hint-writer.ts';
 import { History, type Outcome } from './history.ts';

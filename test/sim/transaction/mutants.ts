@@ -82,8 +82,8 @@ export const transactionMutants = {
   freesLaneEarly: {
     why: 'a lane goes to the next transaction before every row of the last one is written',
     file: 'repl/transactions/transaction.js',
-    find: 'await onAll(this.world, names, (row) => this.applyUntilDone(row, lock, decision));',
-    replace: 'void onAll(this.world, names, (row) => this.applyUntilDone(row, lock, decision));',
+    find: 'await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));',
+    replace: 'void onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));',
     seed: 44,
   },
   appliesAnyway: {
@@ -105,7 +105,7 @@ export const transactionMutants = {
     file: 'repl/transactions/row-locking.js',
     find: 'const failure = await this.lockBusy(',
     replace:
-      'const plain = await this.world.read(batch[busyAt], deadlineMs);\n' +
+      'const plain = await this.deps.read(batch[busyAt], deadlineMs);\n' +
       "        if (plain.kind === 'done') {\n" +
       '            locked.set(batch[busyAt], isLockedState(plain.state) ? unlockedState(plain.state) : plain.state, plain.version);\n' +
       '            return busyAt + 1;\n        }\n        const failure = await this.lockBusy(',

@@ -13,7 +13,7 @@ export interface Held<V> {
 }
 
 /** What the core needs to know of its node. All are plain look-ups. */
-export interface RegisterWorld<V, C, R> {
+export interface RegisterDeps<V, C, R> {
   /** This node's number in every ballot. */
   readonly actor: number;
   readonly clock: {

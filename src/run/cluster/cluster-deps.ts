@@ -5,11 +5,11 @@ import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client
 import type { ErrorReply, Reply } from '../../commands/reply.ts';
 import type { Server } from '../server-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { ClientCommand, RunHost } from './client-command.ts';
+import type { ClientCommand, RunDeps } from './client-command.ts';
 import type { SystemRows } from './system-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';
 
-export interface ClusterHost {
+export interface ClusterDeps {
   readonly server: Server;
   readonly table: CommandTable<ClientContext>;
   /** Why the client may not run the command; undefined: it may. */
@@ -20,7 +20,7 @@ export interface ClusterHost {
   runLocally(queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply>;
 }
 
-export interface SeveralRowsHost extends RunHost {
+export interface SeveralRowsDeps extends RunDeps {
   readonly systemRows: SystemRows;
   /** Counts transactions, and what is under way. */
   readonly writes: { underWay: number; transactions: number };

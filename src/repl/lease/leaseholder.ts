@@ -26,36 +26,36 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { ProposedRun } from '../lineage/link-recorder.ts';
 import { isDelta, isLockedState, modifiedOfState, modifiedState } from '../../keyspace/state/row-state.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome, Held } from '../register/register-world.ts';
+import type { ChangeOutcome, Held } from '../register/register-deps.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Guess } from '../transactions/row-guesses.ts';
 import { hasMarks } from '../transactions/transaction-batch.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { Writes } from '../register/row-writes.ts';
-import { ChosenNotices, type NoticeWorld } from './chosen-notices.ts';
+import { ChosenNotices, type NoticeDeps } from './chosen-notices.ts';
 import {
   type JournaledChange,
   type JournaledTransaction,
   type JournalOutcome,
-  JournalTurn,
+  JournalRound,
   NO_WRITES,
-} from './journal-turn.ts';
+} from './journal-round.ts';
 import {
   decodeJournal,
   encodeEntry,
   encodeJournal,
   isJournalOf,
-  MOST_PAST,
+  MAX_PAST,
   versionOfEntry,
 } from '../owner/journal-state.ts';
 
 /** Transactions and changes of single rows in one turn. */
-const MOST_TRANSACTIONS = 128;
-const MOST_CHANGES = 256;
+const MAX_TRANSACTIONS = 128;
+const MAX_CHANGES = 256;
 
 /** Bytes of an entry: more would not fit into a message together with the entry before it. */
-const MOST_BYTES = 8 << 20;
+const MAX_BYTES = 8 << 20;
 
 /**
  * How long a transaction waits, in ms, for rows that one over several slots has locked, before it goes where the locks of dead
@@ -68,12 +68,12 @@ const LOCKED_SHARE = 0.2;
 const LOOK_MS = 10;
 
 /** How often a transaction may begin again because it met data that had to be read from disk. */
-const MOST_LOADS = 64;
+const MAX_LOADS = 64;
 
 /** How long, in ms, a chosen entry waits for this node's own owner, which may have had to read its disk while the others took it. */
 const OWN_COPY_MS = 100;
 
-export interface WriterWorld extends NoticeWorld {
+export interface LeaseholderDeps extends NoticeDeps {
   /** The slot that has the journal. */
   readonly home: number;
   /** As `Coordinator.notChosen`. */
@@ -108,8 +108,8 @@ export interface WriterWorld extends NoticeWorld {
 const NO_CHANGES: readonly JournaledChange[] = [];
 const NO_TASKS: readonly RowTask[] = [];
 
-export class JournalWriter {
-  readonly world: WriterWorld;
+export class Leaseholder {
+  readonly deps: LeaseholderDeps;
   readonly notices: ChosenNotices;
   /** The ballot of the change that opened the journal; undefined: it is not open yet, and everything waits. */
   private id: Version | undefined = undefined;
@@ -119,7 +119,7 @@ export class JournalWriter {
   /** Those that wait until rows are not locked any more. */
   private locked: JournaledTransaction[] = [];
   private changes: JournaledChange[] = [];
-  private turn: JournalTurn | undefined = undefined;
+  private turn: JournalRound | undefined = undefined;
   /** Entries that were proposed, and are not chosen. */
   private discarded: Version[] = [];
   private haveAllFollowed = false;
@@ -131,10 +131,10 @@ export class JournalWriter {
   /** What has come since `takeCounts`. */
   private came = { transactions: 0, changes: 0 };
 
-  constructor(world: WriterWorld) {
-    this.world = world;
-    this.notices = new ChosenNotices(world);
-    this.usedMs = world.nowMs();
+  constructor(deps: LeaseholderDeps) {
+    this.deps = deps;
+    this.notices = new ChosenNotices(deps);
+    this.usedMs = deps.nowMs();
   }
 
   /** Changes that are not answered yet. */
@@ -162,7 +162,7 @@ export class JournalWriter {
 
   transact(run: TransactionRun): Promise<JournalOutcome> {
     return new Promise((end, fail) => {
-      this.usedMs = this.world.nowMs();
+      this.usedMs = this.deps.nowMs();
       this.came.transactions++;
       this.transactions.push({ run, end, fail, isAlone: false, loads: 0, lockedUntilMs: 0 });
       this.schedule();
@@ -172,7 +172,7 @@ export class JournalWriter {
   change(row: RowName, task: RowTask, deadlineMs: number): void {
     // Repairs come in floods, and end by themselves.
     if (task.looks !== true) this.came.changes++;
-    this.changes.push({ row, task: this.world.watched(row, task), deadlineMs, version: ZERO_VERSION });
+    this.changes.push({ row, task: this.deps.watched(row, task), deadlineMs, version: ZERO_VERSION });
     this.schedule();
   }
 
@@ -199,15 +199,15 @@ export class JournalWriter {
   end(): void {
     if (this.isOver) return;
     this.isOver = true;
-    const { changes, world } = this;
+    const { changes, deps } = this;
     const transactions = [...this.transactions, ...this.locked];
     this.locked = [];
     this.transactions = [];
     this.changes = [];
-    world.over();
+    deps.over();
     this.whenIdle?.();
     for (const { end } of transactions) end('elsewhere');
-    for (const { row, task, deadlineMs } of changes) world.resubmit(row, task, deadlineMs);
+    for (const { row, task, deadlineMs } of changes) deps.resubmit(row, task, deadlineMs);
   }
 
   // --- turns -------------------------------------------------------------------------------------------------------
@@ -216,7 +216,7 @@ export class JournalWriter {
   private schedule(): void {
     if (this.isScheduled || this.turn !== undefined || this.id === undefined) return;
     this.isScheduled = true;
-    this.world.atTurnEnd(() => {
+    this.deps.atTurnEnd(() => {
       this.isScheduled = false;
       this.next();
     });
@@ -225,17 +225,17 @@ export class JournalWriter {
   /** Begins the next turn; false: there is nothing to do. */
   private next(): boolean {
     if (this.turn !== undefined || this.id === undefined || this.isOver) return false;
-    const nowMs = this.world.nowMs();
+    const nowMs = this.deps.nowMs();
     const transactions = this.takeTransactions(nowMs);
     const changes = this.takeChanges(nowMs);
     if (transactions.length === 0 && changes.length === 0) return false;
     let deadlineMs = Infinity;
     for (const { run } of transactions) deadlineMs = Math.min(deadlineMs, run.deadlineMs);
     for (const change of changes) deadlineMs = Math.min(deadlineMs, change.deadlineMs);
-    const turn = new JournalTurn(this, transactions, changes);
+    const turn = new JournalRound(this, transactions, changes);
     this.turn = turn;
     this.notices.followed();
-    this.world.propose(turn, deadlineMs);
+    this.deps.propose(turn, deadlineMs);
     return true;
   }
 
@@ -244,7 +244,7 @@ export class JournalWriter {
     const left: JournaledTransaction[] = [];
     for (const each of this.transactions) {
       if (each.run.deadlineMs <= nowMs) each.end('no-quorum');
-      else if (taken.length >= MOST_TRANSACTIONS || taken[0]?.isAlone === true) left.push(each);
+      else if (taken.length >= MAX_TRANSACTIONS || taken[0]?.isAlone === true) left.push(each);
       else if (each.isAlone && taken.length > 0) left.push(each);
       else taken.push(each);
     }
@@ -256,14 +256,14 @@ export class JournalWriter {
     if (this.changes.length === 0) return NO_CHANGES;
     const taken: JournaledChange[] = [];
     const late: JournaledChange[] = [];
-    const taking = this.changes.splice(0, MOST_CHANGES);
+    const taking = this.changes.splice(0, MAX_CHANGES);
     for (const change of taking) (change.deadlineMs <= nowMs ? late : taken).push(change);
     for (const { task } of late) task.done({ kind: 'no-quorum' });
     return taken;
   }
 
   /** The journal's state after the turn. Throws `Miss`: it is then run again. */
-  run(turn: JournalTurn, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  run(turn: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const journal = decodeJournal(state);
     const last = versionOfEntry(journal?.last);
     // It runs again, so what it has proposed is not chosen.
@@ -284,7 +284,7 @@ export class JournalWriter {
     const writes = this.collect(turn, ballot);
     turn.writes = writes;
     const entry = writes.size === 0 ? undefined : encodeEntry({ version: ballot, was: [], writes });
-    turn.isTooLarge = (entry?.length ?? 0) > MOST_BYTES || this.discarded.length > MOST_PAST;
+    turn.isTooLarge = (entry?.length ?? 0) > MAX_BYTES || this.discarded.length > MAX_PAST;
     if (turn.isTooLarge) return state;
     if (entry !== undefined) turn.version = ballot;
     const chosen = journal.last === undefined ? journal.chosen : last;
@@ -293,12 +293,12 @@ export class JournalWriter {
   }
 
   /** Runs the handlers, and returns the new states of all rows that they have changed. */
-  private collect(turn: JournalTurn, ballot: Version): Writes {
-    const { world } = this;
+  private collect(turn: JournalRound, ballot: Version): Writes {
+    const { deps } = this;
     const writes = new Map<RowName, Uint8Array | undefined>();
     turn.rowRuns = new Map();
     for (const [row, state] of this.transactAll(turn)) {
-      const before = world.held(row)?.value;
+      const before = deps.held(row)?.value;
       assert(!isLockedState(before), 'a transaction in a journal changes no row that another one has locked');
       const after = state === undefined ? undefined : stamped(state, before, ballot);
       writes.set(row, after);
@@ -320,23 +320,23 @@ export class JournalWriter {
     writes: Map<RowName, Uint8Array | undefined>,
     ballot: Version,
   ): ProposedRun {
-    const { world } = this;
-    const held = world.held(row);
-    if (held === undefined) throw new Miss(() => world.load(row));
-    const whole: Whole = (state) => world.whole(row, state);
+    const { deps } = this;
+    const held = deps.held(row);
+    if (held === undefined) throw new Miss(() => deps.load(row));
+    const whole: Whole = (state) => deps.whole(row, state);
     const before = writes.has(row) ? writes.get(row) : held.value;
     const tasks = changes.map(({ task }) => task);
     const { value: after } = runTasks(tasks, before, ballot, whole);
     // Whoever only looks has met owners with different versions: all get this one. An owner that has to copy a large collection first
     // refuses the whole entry, so that is left while its vote is needed.
-    const isSettling = tasks.some((task) => task.looks === true) && (!isDelta(after) || world.areAllThere());
+    const isSettling = tasks.some((task) => task.looks === true) && (!isDelta(after) || deps.areAllThere());
     if (after !== before || isSettling) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
     for (const change of changes) change.version = version;
     return { row, ballot, parent: modifiedOf(held.value), after, tasks };
   }
 
-  private transactAll(turn: JournalTurn): Writes {
+  private transactAll(turn: JournalRound): Writes {
     const { batch, trouble, transactions } = turn;
     trouble.isElsewhere = false;
     trouble.isLocked = false;
@@ -363,8 +363,8 @@ export class JournalWriter {
     for (const { run } of transactions) {
       for (const [row, marks] of run.rows) {
         if (marks.length === 0) continue;
-        const held = this.world.held(row);
-        if (held === undefined) throw new Miss(() => this.world.load(row));
+        const held = this.deps.held(row);
+        if (held === undefined) throw new Miss(() => this.deps.load(row));
         states ??= new Map();
         states.set(row, held.value);
       }
@@ -372,13 +372,13 @@ export class JournalWriter {
     return states ?? NO_WRITES;
   }
 
-  private guessFor(trouble: JournalTurn['trouble']): Guess {
+  private guessFor(trouble: JournalRound['trouble']): Guess {
     return (row) => {
-      if (!this.world.covers(slotOfRow(row))) {
+      if (!this.deps.covers(slotOfRow(row))) {
         trouble.isElsewhere = true;
         return undefined;
       }
-      const held = this.world.held(row);
+      const held = this.deps.held(row);
       if (held === undefined) trouble.rows.add(row);
       else if (isLockedState(held.value)) trouble.isLocked = true;
       else return held;
@@ -388,58 +388,57 @@ export class JournalWriter {
 
   // --- outcomes ----------------------------------------------------------------------------------------------------
 
-  done(turn: JournalTurn, outcome: ChangeOutcome<undefined>): void {
+  done(turn: JournalRound, outcome: ChangeOutcome<undefined>): void {
     if (outcome.kind === 'done') {
       this.chosen(turn);
       return;
     }
     this.turn = undefined;
     // The other owners may not be able to take what this node proposes.
-    if (outcome.kind === 'uncertain') this.world.stuck();
+    if (outcome.kind === 'uncertain') this.deps.stuck();
     const answers: (() => void)[] = [];
     for (const each of turn.transactions) this.failed(turn, each, outcome.kind, answers);
     for (const { task, ...change } of turn.changes) {
-      if (outcome.kind === 'no-quorum' && change.deadlineMs > this.world.nowMs())
-        this.changes.push({ task, ...change });
+      if (outcome.kind === 'no-quorum' && change.deadlineMs > this.deps.nowMs()) this.changes.push({ task, ...change });
       else answers.push(() => task.done(outcome));
     }
     this.goOn(answers);
   }
 
   private failed(
-    turn: JournalTurn,
+    turn: JournalRound,
     transaction: JournaledTransaction,
     kind: 'no-quorum' | 'overloaded' | 'uncertain',
     answers: (() => void)[],
   ): void {
     const { run, end } = transaction;
     const mayBeMade = kind === 'uncertain' && (turn.batch?.fateOf(run, 'uncertain') ?? 'uncertain') === 'uncertain';
-    const isLate = run.deadlineMs <= this.world.nowMs();
+    const isLate = run.deadlineMs <= this.deps.nowMs();
     if (mayBeMade) answers.push(() => end('uncertain'));
     else if (kind === 'overloaded') answers.push(() => end('overloaded'));
     else if (isLate) answers.push(() => end('no-quorum'));
     else this.transactions.push(transaction);
   }
 
-  private chosen(turn: JournalTurn, mayApply = true, untilMs = this.world.nowMs() + OWN_COPY_MS): void {
+  private chosen(turn: JournalRound, mayApply = true, untilMs = this.deps.nowMs() + OWN_COPY_MS): void {
     const { standing, version, isTooLarge } = turn;
     if (standing === 'lost' || isTooLarge) {
       this.sendElsewhere(turn);
       return;
     }
-    const applied = version.stamp === 0 || (mayApply && this.world.apply(version));
+    const applied = version.stamp === 0 || (mayApply && this.deps.apply(version));
     if (typeof applied !== 'boolean') {
       void applied.then((isLoaded) => this.chosen(turn, isLoaded, untilMs));
       return;
     }
-    if (!applied && this.isMissingHere(version) && this.world.nowMs() < untilMs) {
-      this.world.after(1, () => this.chosen(turn, mayApply, untilMs));
+    if (!applied && this.isMissingHere(version) && this.deps.nowMs() < untilMs) {
+      this.deps.after(1, () => this.chosen(turn, mayApply, untilMs));
       return;
     }
     if (!applied) {
       // What is chosen is not in this node's rows, so nothing more can run on them.
       this.id = undefined;
-      this.world.stuck();
+      this.deps.stuck();
     }
     this.applied = version;
     this.turn = undefined;
@@ -461,11 +460,11 @@ export class JournalWriter {
 
   /** Whether this node's own owner has not taken the entry yet. */
   private isMissingHere(entry: Version): boolean {
-    const held = this.world.held(journalRowOf(this.world.home));
+    const held = this.deps.held(journalRowOf(this.deps.home));
     return held === undefined || compareVersions(held.version, entry) < 0;
   }
 
-  private answer(turn: JournalTurn, transaction: JournaledTransaction, answers: (() => void)[]): void {
+  private answer(turn: JournalRound, transaction: JournaledTransaction, answers: (() => void)[]): void {
     const { run, end } = transaction;
     const { batch, thrown, load, trouble } = turn;
     const isBlocked = trouble.isLocked && !trouble.isElsewhere && thrown === undefined && this.mayWait(transaction);
@@ -482,7 +481,7 @@ export class JournalWriter {
     } else if (thrown !== undefined) answers.push(() => transaction.fail(thrown.thrown));
     else if (trouble.isElsewhere || trouble.isLocked) answers.push(() => end('elsewhere'));
     else if (load !== undefined || trouble.rows.size > 0) {
-      if (++transaction.loads > MOST_LOADS) answers.push(() => end('elsewhere'));
+      if (++transaction.loads > MAX_LOADS) answers.push(() => end('elsewhere'));
       else void this.loadFor(transaction, load, [...trouble.rows]);
     } else {
       for (const row of turn.writes.keys()) run.locked?.(row, turn.version);
@@ -491,7 +490,7 @@ export class JournalWriter {
   }
 
   private mayWait(transaction: JournaledTransaction): boolean {
-    const nowMs = this.world.nowMs();
+    const nowMs = this.deps.nowMs();
     if (transaction.lockedUntilMs === 0) {
       transaction.lockedUntilMs = nowMs + Math.min(LOCKED_MS, LOCKED_SHARE * (transaction.run.deadlineMs - nowMs));
     }
@@ -513,7 +512,7 @@ export class JournalWriter {
   ): Promise<void> {
     try {
       await load?.();
-      for (const row of rows) await this.world.load(row);
+      for (const row of rows) await this.deps.load(row);
     } catch {
       // Whoever runs it elsewhere will meet the damage, and say so.
       transaction.end('elsewhere');
@@ -531,20 +530,20 @@ export class JournalWriter {
    * The next turn begins, or the others are told, before anybody is answered: so whoever then asks another owner mostly
    * finds the rows there.
    */
-  private goOn(answers: readonly (() => void)[], turn?: JournalTurn): void {
-    const { world } = this;
+  private goOn(answers: readonly (() => void)[], turn?: JournalRound): void {
+    const { deps } = this;
     if (!this.next() && turn !== undefined && turn.version.stamp !== 0)
       this.notices.chosen(turn.version, turn.writes.size);
-    if (turn !== undefined) for (const [row, state] of turn.writes) world.changed(row, state);
+    if (turn !== undefined) for (const [row, state] of turn.writes) deps.changed(row, state);
     for (const answer of answers) answer();
-    if (this.locked.length > 0) this.world.after(LOOK_MS, () => this.tryLocked());
+    if (this.locked.length > 0) this.deps.after(LOOK_MS, () => this.tryLocked());
     if (this.turn === undefined) {
       this.whenIdle?.();
       this.whenIdle = undefined;
     }
   }
 
-  private sendElsewhere(turn: JournalTurn): void {
+  private sendElsewhere(turn: JournalRound): void {
     this.turn = undefined;
     unshiftAll(this.transactions, turn.transactions);
     unshiftAll(this.changes, turn.changes);

@@ -5,7 +5,7 @@ import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { ChosenCopies } from '../repl/moves/chosen-copies.ts';
 import { MovePace } from '../repl/moves/move-pace.ts';
 import type { Owner } from '../repl/owner/owner.ts';
-import type { SlotMoveWorld } from '../repl/moves/slot-move.ts';
+import type { SlotMoveDeps } from '../repl/moves/slot-move.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 /** A row of a moving slot that is not settled after this time is tried again. */
@@ -16,9 +16,9 @@ export function moveWorld(options: {
   keeper: TopologyKeeper;
   coordinator: Coordinator;
   owner: Owner;
-  ask: SlotMoveWorld['ask'];
-  repair: Pick<SlotMoveWorld, 'askTrees'>;
-}): SlotMoveWorld {
+  ask: SlotMoveDeps['ask'];
+  repair: Pick<SlotMoveDeps, 'askTrees'>;
+}): SlotMoveDeps {
   const { env, keeper, coordinator, ask } = options;
   const copies = new ChosenCopies(options);
   return {

@@ -5,7 +5,7 @@ import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import type { RowLock } from '../../../src/keyspace/state/row-lock.ts';
 import { applyRowOp, type RowOp, type RowOpResult } from '../../../src/repl/transactions/row-op.ts';
 import { encodeRowState } from '../../../src/keyspace/state/row-state.ts';
-import type { TransactionWorld } from '../../../src/repl/transactions/transaction.ts';
+import type { TransactionDeps } from '../../../src/repl/transactions/transaction.ts';
 import { ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
 
 export const ROW: RowName = '\0\x01\0a\0';
@@ -17,7 +17,7 @@ export function stateOf(text: string): Uint8Array {
 }
 
 /** Registers that are always reachable, and whatever the test wants to happen before a step. */
-export class World implements TransactionWorld {
+export class World implements TransactionDeps {
   readonly rows = new Map<RowName, { version: Version; state: Uint8Array | undefined }>();
   timeMs = 1000;
   stamp = 100;
@@ -50,7 +50,7 @@ export class World implements TransactionWorld {
     return this.copyOf(row) !== undefined;
   }
 
-  copyOf: TransactionWorld['copyOf'] = () => undefined;
+  copyOf: TransactionDeps['copyOf'] = () => undefined;
   isGone: (lock: RowLock) => boolean = () => false;
 
   nowMs(): number {

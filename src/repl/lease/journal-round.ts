@@ -1,5 +1,5 @@
 /**
- * One turn of a journal's writer (journal-writer.ts): what runs together, and what came of it.
+ * One turn of a journal's writer (leaseholder.ts): what runs together, and what came of it.
  *
  * Clients of other owners need not wait for the writer's answer. Once only their node is missing from a majority, it is told
  * what holds when it has taken the journal's new version (coordinator/learner-reply.ts).
@@ -12,7 +12,7 @@ import type { NotChosen } from '../coordinator/learner-reply.ts';
 import { learnersOf, type RowTask } from '../coordinator/row-tasks.ts';
 import type { ProposedRun, RunReceipt } from '../lineage/link-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { TransactionBatch } from '../transactions/transaction-batch.ts';
 import type { TransactionOutcome, TransactionRun } from '../transactions/transaction-run.ts';
@@ -48,7 +48,7 @@ interface Trouble {
   readonly rows: Set<RowName>;
 }
 
-interface TurnWorld {
+interface TurnDeps {
   /** The slot that has the journal. */
   readonly home: number;
   /** Versions that learners were told of, and that were not chosen. */
@@ -58,17 +58,17 @@ interface TurnWorld {
 }
 
 interface TurnWriter {
-  readonly world: TurnWorld;
-  run(turn: JournalTurn, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined;
-  done(turn: JournalTurn, outcome: ChangeOutcome<undefined>): void;
+  readonly deps: TurnDeps;
+  run(turn: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined;
+  done(turn: JournalRound, outcome: ChangeOutcome<undefined>): void;
 }
 
 export const NO_WRITES: Writes = new Map();
 
 /** In a larger turn nobody is told early: their next requests would come one by one, and turns become smaller and more. */
-const MOST_TOLD = 4;
+const MAX_TOLD = 4;
 
-export class JournalTurn implements RowTask {
+export class JournalRound implements RowTask {
   readonly elements = 'here';
   readonly transactions: readonly JournaledTransaction[];
   readonly changes: readonly JournaledChange[];
@@ -98,7 +98,7 @@ export class JournalTurn implements RowTask {
     if (transactions.length > 0 && !isOne) {
       this.batch = new TransactionBatch(
         transactions.map(({ run }) => run),
-        writer.world,
+        writer.deps,
       );
     }
   }
@@ -120,7 +120,7 @@ export class JournalTurn implements RowTask {
     const receipts: RunReceipt[] = [];
     if (!this.isProposed) return receipts;
     for (const { run } of this.transactions) {
-      const receipt = this.isMade(run) ? run.proposedIn?.(this.writer.world.home, this.version) : undefined;
+      const receipt = this.isMade(run) ? run.proposedIn?.(this.writer.deps.home, this.version) : undefined;
       if (receipt !== undefined) receipts.push(receipt);
     }
     return receipts;
@@ -137,7 +137,7 @@ export class JournalTurn implements RowTask {
   // --- learners ----------------------------------------------------------------------------------------------------
 
   get learners(): readonly MemberId[] {
-    if (this.transactions.length + this.changes.length > MOST_TOLD) return [];
+    if (this.transactions.length + this.changes.length > MAX_TOLD) return [];
     const learners = new Set<MemberId>();
     for (const { run } of this.transactions) if (run.learner !== undefined) learners.add(run.learner);
     for (const { task } of this.changes) for (const learner of learnersOf(task)) learners.add(learner);
@@ -146,7 +146,7 @@ export class JournalTurn implements RowTask {
 
   tellLearner(version: Version, learner: MemberId): void {
     if (!this.isProposed) return;
-    const { home } = this.writer.world;
+    const { home } = this.writer.deps;
     this.told = version;
     for (const { run } of this.transactions) {
       if (run.learner === learner && this.isMade(run)) run.tellLearner?.(version, home, this.version);
@@ -165,7 +165,7 @@ export class JournalTurn implements RowTask {
   }
 
   private takeBack(): void {
-    if (this.told !== undefined) this.writer.world.notChosen.add(this.told.stamp);
+    if (this.told !== undefined) this.writer.deps.notChosen.add(this.told.stamp);
     this.told = undefined;
   }
 }

@@ -1,4 +1,4 @@
-/** Where transactions come often enough for a journal, and at which node: what journals.ts decides by. */
+/** Where transactions come often enough for a journal, and at which node: what leases.ts decides by. */
 
 import type { MemberId } from '../../cluster/member.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
@@ -20,11 +20,11 @@ export const IDLE_MS = 5_000;
 const LEAD_LOST = 3;
 
 /** Spans whose transactions are counted. */
-const MOST_COUNTED = 4_096;
+const MAX_COUNTED = 4_096;
 
 /** How long a span rests after its journal had to be closed: doubled each time, up to the longest, unless it was open longer. */
 const REST_MS = 100;
-export const LONGEST_REST_MS = 10_000;
+export const MAX_REST_MS = 10_000;
 
 /** Transactions on the rows of a span. */
 interface Count {
@@ -45,7 +45,7 @@ interface Count {
 
 type Counted = Pick<Span, 'home' | 'isWide'>;
 
-export class JournalDemand {
+export class LeaseDemand {
   /** By home; wide ones by −1 − home. */
   private readonly counts = new Map<number, Count>();
 
@@ -97,10 +97,10 @@ export class JournalDemand {
   /** The journal that was opened by this change has to be closed. That counts once, however many wait for it. */
   disturbed(span: Counted, id: Version, wallMs: number, nowMs: number): void {
     const count = this.countOf(span, nowMs);
-    const isBrief = wallMs - msOfStamp(id.stamp) < LONGEST_REST_MS;
+    const isBrief = wallMs - msOfStamp(id.stamp) < MAX_REST_MS;
     const restMs = equalVersions(id, count.disturbed) ? count.restMs : 2 * count.restMs;
     count.disturbed = id;
-    this.rest(span, isBrief ? Math.min(restMs, LONGEST_REST_MS) : REST_MS, nowMs);
+    this.rest(span, isBrief ? Math.min(restMs, MAX_REST_MS) : REST_MS, nowMs);
   }
 
   rest(span: Counted, restMs: number, nowMs: number): void {
@@ -114,7 +114,7 @@ export class JournalDemand {
     const key = isWide ? -1 - home : home;
     let count = counts.get(key);
     if (count === undefined) {
-      if (counts.size >= MOST_COUNTED) counts.clear();
+      if (counts.size >= MAX_COUNTED) counts.clear();
       count = {
         times: 0,
         lastMs: nowMs,

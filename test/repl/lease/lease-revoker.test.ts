@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { JournalCloser } from '../../../src/repl/lease/journal-closer.ts';
+import { LeaseRevoker } from '../../../src/repl/lease/lease-revoker.ts';
 import { encodeEntry, encodeJournal } from '../../../src/repl/owner/journal-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 
@@ -15,7 +15,7 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
   const abstaining = new Set<number>();
   const made: boolean[] = [];
   const last = encodeEntry({ version: ID, was: [], writes: new Map() });
-  new JournalCloser({
+  new LeaseRevoker({
     view: { self: 1, owners: () => ({ current: [1, 2, 3], incoming: [] }), isHealthy: (id) => healthy.includes(id) },
     abstaining,
     nowMs: () => 0,

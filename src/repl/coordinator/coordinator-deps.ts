@@ -15,7 +15,7 @@ import type { OwnProposals, Wanted } from '../owner/own-proposals.ts';
 import type { RowCopies } from '../owner/row-copies.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
-import type { Held, RegisterLimits } from '../register/register-world.ts';
+import type { Held, RegisterLimits } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
 /** What a coordinator needs of the node's view of the cluster; `ClusterView` has it. */
@@ -63,18 +63,18 @@ export interface CoordinatorOwner {
   readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
 }
 
-/** Rows that change together with others (lease/journals.ts). */
-export interface RowJournals {
+/** Rows that change together with others (lease/leases.ts). */
+export interface RowLeases {
   /** Takes a change of a row that a journal covers; false: none does. */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
   /** Whether changes of the slot's rows go into a journal here, or are held back for one. */
   keeps(slot: number): boolean;
   /** The node that writes the journal which covers the slot, and so coordinates its rows; undefined: none does. */
-  writerOf(slot: number): MemberId | undefined;
+  leaseholderOf(slot: number): MemberId | undefined;
   /** The member has not begun a change of the slot's rows. If it is their writer, nobody else can until its journal is closed. */
   declined(slot: number, member: MemberId): void;
-  /** As `writerOf`, if it is one for all these rows. */
-  writerFor(rows: Iterable<RowName>): MemberId | undefined;
+  /** As `leaseholderOf`, if it is one for all these rows. */
+  leaseholderFor(rows: Iterable<RowName>): MemberId | undefined;
   /** Whether the member is known to understand journals, in the life that it is in. */
   knows(member: MemberId): boolean;
   /** What has come here and is not answered yet. */

@@ -22,18 +22,18 @@ import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.t
 
 export const kind = { SAME: 1, CHOSEN: 2, WANTED: 3, HOLD: 4, RELEASE: 5, HOLD_SLOT: 6, OFFER: 7, AWAITED: 8 } as const;
 
-export interface JournalMessage {
+export interface LeaseMessage {
   readonly kind: number;
   readonly slot: number;
   readonly version: Version;
 }
 
-export function encodeMessage({ kind: of, slot, version }: JournalMessage): Uint8Array {
+export function encodeMessage({ kind: of, slot, version }: LeaseMessage): Uint8Array {
   return putVersion(new ByteWriter().u8(of).u16(slot), version).finish();
 }
 
 /** Throws `DamagedError`. */
-export function decodeMessage(payload: Uint8Array): JournalMessage {
+export function decodeMessage(payload: Uint8Array): LeaseMessage {
   const reader = new ByteReader(payload);
   const message = { kind: reader.u8(), slot: reader.u16(), version: takeVersion(reader) };
   reader.finish();

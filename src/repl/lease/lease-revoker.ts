@@ -1,26 +1,26 @@
 /** Closes journals that this node does not write, or no longer: those of dead nodes, and those that were left open. */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeJournal, encodeJournal, nearerToClosed } from '../owner/journal-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
 /** How long a journal is left alone after it was closed, or was found to be closed: then doubled up to the longest. */
 const CALM_MS = 50;
-const LONGEST_CALM_MS = 1_000;
+const MAX_CALM_MS = 1_000;
 
 /** Journals remembered for that. */
-const MOST_CALM = 4_096;
+const MAX_CALM = 4_096;
 
 /** Steps in which a journal is closed, with those that fail. */
-const MOST_STEPS = 12;
+const MAX_STEPS = 12;
 
 /** Steps that fail one after another before every second one goes without this node's promise. */
 const STEPS_WITH_SELF = 3;
 
 export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
 
-export interface CloserWorld {
+export interface RevokerDeps {
   readonly view: Pick<ClusterView, 'owners' | 'self' | 'isHealthy'>;
   /** As `OwnerJournals.abstaining`. */
   readonly abstaining: Set<number>;
@@ -31,8 +31,8 @@ export interface CloserWorld {
   change(home: number, change: JournalChange): Promise<ChangeOutcome<undefined>>;
 }
 
-export class JournalCloser {
-  private readonly world: CloserWorld;
+export class LeaseRevoker {
+  private readonly deps: RevokerDeps;
   private readonly closing = new Set<number>();
   /**
    * Journals that are left alone for a while: whoever changes the register disturbs the changes of all rows, and an owner that was
@@ -40,21 +40,21 @@ export class JournalCloser {
    */
   private readonly calm = new Map<number, { readonly untilMs: number; readonly restMs: number }>();
 
-  constructor(world: CloserWorld) {
-    this.world = world;
+  constructor(deps: RevokerDeps) {
+    this.deps = deps;
   }
 
   close(home: number): void {
-    const { world, calm } = this;
+    const { deps, calm } = this;
     const before = calm.get(home);
-    const isCalm = before !== undefined && world.nowMs() < before.untilMs;
-    if (this.closing.has(home) || world.isOwn(home) || isCalm) return;
+    const isCalm = before !== undefined && deps.nowMs() < before.untilMs;
+    if (this.closing.has(home) || deps.isOwn(home) || isCalm) return;
     this.closing.add(home);
     void this.closeFound(home).then((wasOpen) => {
       this.closing.delete(home);
-      const restMs = wasOpen ? CALM_MS : Math.min(2 * (before?.restMs ?? CALM_MS), LONGEST_CALM_MS);
-      if (calm.size >= MOST_CALM) calm.clear();
-      calm.set(home, { untilMs: world.nowMs() + restMs, restMs });
+      const restMs = wasOpen ? CALM_MS : Math.min(2 * (before?.restMs ?? CALM_MS), MAX_CALM_MS);
+      if (calm.size >= MAX_CALM) calm.clear();
+      calm.set(home, { untilMs: deps.nowMs() + restMs, restMs });
     });
   }
 
@@ -68,11 +68,11 @@ export class JournalCloser {
     let known: Version | undefined;
     let isOver = false;
     let failed = 0;
-    for (let tries = 0; !isOver && tries < MOST_STEPS && !this.world.isOwn(home); tries++) {
+    for (let tries = 0; !isOver && tries < MAX_STEPS && !this.deps.isOwn(home); tries++) {
       let proposed: Version | undefined;
       const before = known;
       if (failed >= STEPS_WITH_SELF && failed % 2 === 1) this.abstain(home);
-      const outcome = await this.world.change(home, (state, ballot) => {
+      const outcome = await this.deps.change(home, (state, ballot) => {
         proposed = undefined;
         const journal = decodeJournal(state);
         isOver = journal?.isOpen !== true;
@@ -82,7 +82,7 @@ export class JournalCloser {
         if (next.isOpen) proposed = ballot;
         return encodeJournal(next, ballot);
       });
-      this.world.abstaining.delete(home);
+      this.deps.abstaining.delete(home);
       failed = outcome.kind === 'done' ? 0 : failed + 1;
       known = outcome.kind === 'done' ? proposed : undefined;
       if (outcome.kind !== 'done') isOver = false;
@@ -95,7 +95,7 @@ export class JournalCloser {
    * they have changed its rows (`EntryRows.canRepeat`). Its version is the highest, so only a majority without this node finds theirs.
    */
   private abstain(home: number): void {
-    const { view, abstaining } = this.world;
+    const { view, abstaining } = this.deps;
     const others = view.owners(home).current.filter((member) => member !== view.self);
     if (others.length >= 2 && others.every((member) => view.isHealthy(member))) abstaining.add(home);
   }

@@ -1,7 +1,7 @@
 /**
  * Decides which slots of this node have a journal: those where transactions come so often that they are worth it. A journal is for one
  * slot, or for all with the same owners (span.ts), if there are many transactions over several slots. The writers
- * (journal-writer.ts) do the rest.
+ * (leaseholder.ts) do the rest.
  *
  * ```
  * open    all owners know how; no change of the span's rows is under way at any of them, and none begins
@@ -24,27 +24,27 @@ import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
 import { monotonicMs, sleep, type Env, type Timer } from '../../env/env.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
-import type { RowJournals } from '../coordinator/coordinator-world.ts';
+import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
 import type { Owner } from '../owner/owner.ts';
 import { isInSystem, journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { ChangeOutcome } from '../register/register-world.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import { memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
-import { type JournalChange, JournalCloser } from './journal-closer.ts';
-import { IDLE_MS, JournalDemand, LONGEST_REST_MS, RECENT_MS } from './journal-demand.ts';
-import { decodeMessage, encodeMessage, type JournalMessage, kind } from './journal-message.ts';
-import { decodeJournal, encodeJournal, type Journal, MOST_PAST, pastWith } from '../owner/journal-state.ts';
-import type { JournalOutcome } from './journal-turn.ts';
-import { JournalWriter } from './journal-writer.ts';
+import { type JournalChange, LeaseRevoker } from './lease-revoker.ts';
+import { IDLE_MS, LeaseDemand, MAX_REST_MS, RECENT_MS } from './lease-demand.ts';
+import { decodeMessage, encodeMessage, type LeaseMessage, kind } from './lease-message.ts';
+import { decodeJournal, encodeJournal, type Journal, MAX_PAST, pastWith } from '../owner/journal-state.ts';
+import type { JournalOutcome } from './journal-round.ts';
+import { Leaseholder } from './leaseholder.ts';
 import { SameRows } from './same-rows.ts';
 import { type Span, spanOfSlot, type WideSpans } from '../owner/span.ts';
 
-const MOST_JOURNALS = 256;
+const MAX_JOURNALS = 256;
 
 /** A wide journal is closed if a transaction comes only with so many changes of single rows. */
-const MOST_SINGLE = 50;
+const MAX_SINGLE = 50;
 
 /** How long changes may hold up the opening. */
 const DRAIN_MS = 50;
@@ -61,12 +61,12 @@ const PASS_ON_MS = 1;
 /** How long a node that stops waits for others to close their journals. */
 const FINISH_MS = 200;
 
-const GREETING: JournalMessage = { kind: kind.SAME, slot: 0, version: ZERO_VERSION };
+const GREETING: LeaseMessage = { kind: kind.SAME, slot: 0, version: ZERO_VERSION };
 
 const PHASE_MS = 2_000;
 const TIMEOUT_MS = 500;
 
-export interface JournalsOptions {
+export interface LeasesOptions {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: ClusterView;
   readonly coordinator: Coordinator;
@@ -91,7 +91,7 @@ export interface JournalsOptions {
 
 interface Kept {
   readonly span: Span;
-  readonly writer: JournalWriter;
+  readonly writer: Leaseholder;
   readonly owners: Owners;
   readonly sinceMs: number;
   /** It only holds changes back, for another node that opens a journal. */
@@ -103,17 +103,17 @@ interface Kept {
   isClosing: boolean;
 }
 
-export class Journals implements RowJournals {
-  private readonly options: JournalsOptions;
+export class Leases implements RowLeases {
+  private readonly options: LeasesOptions;
   /** A node of an earlier release would take a journal's register for any other. */
   private readonly members: AbleMembers;
-  private readonly closer: JournalCloser;
+  private readonly closer: LeaseRevoker;
   private readonly spans: WideSpans;
   private readonly same: SameRows;
   /** By the home of their spans. */
   private readonly kept = new Map<number, Kept>();
   private wide: readonly Kept[] = [];
-  private readonly demand = new JournalDemand();
+  private readonly demand = new LeaseDemand();
   private readonly sweeper: Timer;
   private readonly stop: () => void;
   private isClosed = false;
@@ -122,7 +122,7 @@ export class Journals implements RowJournals {
   /** Since the start. */
   private readonly counted = { journalsOpened: 0, journalsBorrowed: 0, journalTransactions: 0 };
 
-  constructor(options: JournalsOptions) {
+  constructor(options: LeasesOptions) {
     this.options = options;
     const { env, view, owner, coordinator } = options;
     this.spans = owner.journals.spans;
@@ -133,7 +133,7 @@ export class Journals implements RowJournals {
       ask: (to, message) => this.ask(to, message),
       until: (ms, isSo) => this.until(ms, isSo),
     });
-    this.closer = new JournalCloser({
+    this.closer = new LeaseRevoker({
       view,
       abstaining: owner.journals.abstaining,
       nowMs: () => this.nowMs(),
@@ -146,7 +146,7 @@ export class Journals implements RowJournals {
     owner.journals.ended = (home, slots) => {
       for (const member of view.owners(home).current) if (member !== view.self) options.suspect(member, slots);
     };
-    coordinator.journals = this;
+    coordinator.leases = this;
     this.stop = view.onTopology(() =>
       this.closeWhere(({ owners, span }) => view.owners(span.home) !== owners || !this.spans.isInForce(span)),
     );
@@ -231,7 +231,7 @@ export class Journals implements RowJournals {
       kept.writer.change(row, task, deadlineMs);
       return true;
     }
-    if (task.passOn === undefined || this.writerOf(slot) === undefined) return false;
+    if (task.passOn === undefined || this.leaseholderOf(slot) === undefined) return false;
     this.options.env.timers.after(PASS_ON_MS, () => {
       if (this.nowMs() < deadlineMs) task.passOn?.();
       else task.done({ kind: 'no-quorum' });
@@ -244,15 +244,15 @@ export class Journals implements RowJournals {
   }
 
   declined(slot: number, member: MemberId): void {
-    if (this.writerOf(slot) === member) this.options.owner.journals.end(slot);
+    if (this.leaseholderOf(slot) === member) this.options.owner.journals.end(slot);
   }
 
   /** The node that writes the journal which covers the slot; undefined: none does, or it is out of reach. */
-  writerOf(slot: number): MemberId | undefined {
+  leaseholderOf(slot: number): MemberId | undefined {
     const { owner, view } = this.options;
     // What comes while it is opened waits for it here.
     if (this.kept.size > 0 && this.kept.get(slot)?.isBorrowed === true) return view.self;
-    const actor = owner.journals.writerOf(slot);
+    const actor = owner.journals.leaseholderOf(slot);
     if (actor === undefined) return undefined;
     const member = memberWithActor(view.topology, actor);
     if (member === undefined || !view.isHealthy(member)) return undefined;
@@ -260,10 +260,10 @@ export class Journals implements RowJournals {
   }
 
   /** The node that writes the journals which cover all these rows. */
-  writerFor(rows: Iterable<RowName>): MemberId | undefined {
+  leaseholderFor(rows: Iterable<RowName>): MemberId | undefined {
     let writer: MemberId | undefined;
     for (const row of rows) {
-      const own = this.writerOf(slotOfRow(row));
+      const own = this.leaseholderOf(slotOfRow(row));
       if (own === undefined || (writer ?? own) !== own) return undefined;
       writer = own;
     }
@@ -279,7 +279,8 @@ export class Journals implements RowJournals {
   /** Opens a journal if transactions on these slots, or others with the same owners, come often. */
   private note(slots: ReadonlySet<number>): void {
     const [slot] = slots;
-    if (slot === undefined || (this.options.owner.journals.isWide(slot) && this.writerOf(slot) !== undefined)) return;
+    if (slot === undefined || (this.options.owner.journals.isWide(slot) && this.leaseholderOf(slot) !== undefined))
+      return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
     if (span === undefined) return;
     const isWorth = this.demand.note(span, this.nowMs());
@@ -307,7 +308,7 @@ export class Journals implements RowJournals {
   private async open(span: Span, isBorrowed = false): Promise<void> {
     const { view } = this.options;
     const owners = view.owners(span.home);
-    if (this.kept.size >= MOST_JOURNALS || !this.mayOpen(span, owners)) return;
+    if (this.kept.size >= MAX_JOURNALS || !this.mayOpen(span, owners)) return;
     if (!(await this.members.allKnow(owners)) || !(await this.same.know(span))) return;
     if (span.isWide) await this.clear(span);
     const kept = this.mayOpen(span, owners) ? this.keep(span, owners, { isHold: false, isBorrowed }) : undefined;
@@ -344,7 +345,7 @@ export class Journals implements RowJournals {
     for (const { span: other } of this.kept.values()) {
       if (span.has(other.home) || other.has(span.home)) return undefined;
     }
-    const writer = new JournalWriter(this.worldOf(span));
+    const writer = new Leaseholder(this.worldOf(span));
     const kept: Kept = { span, writer, owners, sinceMs: this.nowMs(), id: undefined, isClosing: false, ...purpose };
     this.kept.set(span.home, kept);
     if (span.isWide) this.wide = [...this.wide, kept];
@@ -407,7 +408,7 @@ export class Journals implements RowJournals {
       isOpen = found?.isOpen === true;
       const discarded = found?.discarded ?? [];
       const past = found === undefined ? [] : pastWith(found);
-      if (isOpen || past.length > MOST_PAST) return state;
+      if (isOpen || past.length > MAX_PAST) return state;
       opened = { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past, last: undefined };
       return encodeJournal(opened, ballot);
     });
@@ -423,8 +424,8 @@ export class Journals implements RowJournals {
       // At first transactions that have begun before finish with locks: to the writer these are changes of single rows.
       if (id === undefined || nowMs - sinceMs < 2 * RECENT_MS) return false;
       const { transactions, changes } = writer.takeCounts();
-      if (span.isWide && changes > MOST_SINGLE * Math.max(transactions, 1)) {
-        this.demand.rest(span, LONGEST_REST_MS, nowMs);
+      if (span.isWide && changes > MAX_SINGLE * Math.max(transactions, 1)) {
+        this.demand.rest(span, MAX_REST_MS, nowMs);
         return true;
       }
       return nowMs - writer.usedMs > IDLE_MS || !this.options.isAllowed(span);
@@ -479,7 +480,7 @@ export class Journals implements RowJournals {
   /** A read waits for an entry of the journal with this home (chosen-notices.ts). */
   private remind(home: number): void {
     if (this.kept.has(home) || !this.demand.isAwaitedAnew({ home, isWide: false }, this.nowMs())) return;
-    const writer = this.writerOf(home);
+    const writer = this.leaseholderOf(home);
     if (writer !== undefined)
       this.options.tell(writer, encodeMessage({ kind: kind.AWAITED, slot: home, version: ZERO_VERSION }));
   }
@@ -520,13 +521,13 @@ export class Journals implements RowJournals {
     }
   }
 
-  private ask(to: MemberId, message: JournalMessage): Promise<Uint8Array | undefined> {
+  private ask(to: MemberId, message: LeaseMessage): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => {
       this.options.ask(to, encodeMessage(message), (answer) => resolve(answer?.slice()), TIMEOUT_MS);
     });
   }
 
-  private tellOthers({ owners }: Pick<Kept, 'owners'>, message: JournalMessage): void {
+  private tellOthers({ owners }: Pick<Kept, 'owners'>, message: LeaseMessage): void {
     const { view, tell } = this.options;
     const notice = encodeMessage(message);
     for (const member of distinctOwners(owners)) if (member !== view.self) tell(member, notice);
@@ -541,7 +542,7 @@ export class Journals implements RowJournals {
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  private worldOf({ home, has }: Span): ConstructorParameters<typeof JournalWriter>[0] {
+  private worldOf({ home, has }: Span): ConstructorParameters<typeof Leaseholder>[0] {
     const { env, view, owner, coordinator } = this.options;
     return {
       home,
