@@ -12,7 +12,7 @@ import { BlockedClients } from './blocking/blocked-clients.ts';
 import { BusyScript } from './scripts/busy-script.ts';
 import type { AnyCommand, Client } from './client.ts';
 import { ClientTraffic } from './client-connection.ts';
-import type { ClusterFacade } from './cluster/cluster-facade.ts';
+import type { ClusterFacade } from './cluster/layout/cluster-facade.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import { AclLog } from './acl/acl-log.ts';
 import { AclUsers } from './acl/acl-users.ts';

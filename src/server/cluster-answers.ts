@@ -7,10 +7,10 @@ import { formatHostPort } from '../config/cluster-options.ts';
 import type { Member, MemberId } from '../cluster/member.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import type { Topology } from '../cluster/topology.ts';
-import type { ClusterFacade } from '../run/cluster/cluster-facade.ts';
-import { rangesByMaster, weightShare } from '../run/cluster/cluster-layout.ts';
+import type { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
+import { rangesByMaster, weightShare } from '../run/cluster/layout/cluster-layout.ts';
 import { type PortKind, PLAIN_PORT } from '../run/client-connection.ts';
-import { layoutOf } from '../run/cluster/shard.ts';
+import { layoutOf } from '../run/cluster/layout/shard.ts';
 import { slotCountsOf } from './slot-counts.ts';
 import { BooleanReply, DoubleReply, MapReply, type Reply } from '../commands/reply.ts';
 

@@ -21,8 +21,8 @@ import {
   sharedSlots,
   tlsFields,
 } from './cluster-answers.ts';
-import type { ClusterFacade } from '../run/cluster/cluster-facade.ts';
-import { noteNodesAsked } from '../run/cluster/shard.ts';
+import type { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
+import { noteNodesAsked } from '../run/cluster/layout/shard.ts';
 import type { CommandFlag } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError } from '../commands/errors.ts';

@@ -5,7 +5,7 @@ import type { Args } from '../commands/args.ts';
 import { isAtSentinelPort, isReadyCheck, sentinelFields } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import type { Client } from '../run/client.ts';
-import { coverageOf } from '../run/cluster/shard.ts';
+import { coverageOf } from '../run/cluster/layout/shard.ts';
 import { slotCountsOf } from './slot-counts.ts';
 import { type InfoFields, infoText } from './info-format.ts';
 import {

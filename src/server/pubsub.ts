@@ -3,7 +3,7 @@
 import { latin1 } from '../util/bytes.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
-import { asksEveryNode } from '../run/cluster/shard.ts';
+import { asksEveryNode } from '../run/cluster/layout/shard.ts';
 import { isStandIn } from '../run/no-connection.ts';
 import type { Client } from '../run/client.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -5,8 +5,8 @@
 
 import type { MemberId } from '../cluster/member.ts';
 import type { Topology } from '../cluster/topology.ts';
-import type { ClusterFacade } from '../run/cluster/cluster-facade.ts';
-import { slotsByOwner, slotsInReach, slotsShortOfReplicas } from '../run/cluster/cluster-layout.ts';
+import type { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
+import { slotsByOwner, slotsInReach, slotsShortOfReplicas } from '../run/cluster/layout/cluster-layout.ts';
 
 export interface SlotCounts {
   /** Slots of which each member is an owner. */

@@ -7,7 +7,7 @@ import {
   slotsInReach,
   slotsShortOfReplicas,
   weightShare,
-} from '../../src/run/cluster/cluster-layout.ts';
+} from '../../src/run/cluster/layout/cluster-layout.ts';
 import type { MemberId } from '../../src/cluster/member.ts';
 import type { Owners } from '../../src/cluster/owners.ts';
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';

@@ -10,14 +10,14 @@ import {
   encodeForward,
   encodeForwardAnswer,
   type ForwardedOutcome,
-} from '../../src/run/cluster/forward-codec.ts';
+} from '../../src/run/cluster/codecs/forward-codec.ts';
 import {
   decodeTransaction,
   encodeTransaction,
   encodeTransactionReply,
   readTransactionReply,
-} from '../../src/run/cluster/forward-several.ts';
-import { replyBytes, writeReplyValue } from '../../src/run/cluster/reply-codec.ts';
+} from '../../src/run/cluster/codecs/transaction-codec.ts';
+import { replyBytes, writeReplyValue } from '../../src/run/cluster/codecs/reply-codec.ts';
 import {
   BigNumberReply,
   BooleanReply,

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { listCommands } from '../../src/commands/collections/list.ts';
 import type { AnyCommand } from '../../src/run/client.ts';
 import { NotChosen } from '../../src/repl/coordinator/learner-reply.ts';
-import { decodeForwardAnswer } from '../../src/run/cluster/forward-codec.ts';
+import { decodeForwardAnswer } from '../../src/run/cluster/codecs/forward-codec.ts';
 import { RowHandler } from '../../src/run/cluster/row-handler.ts';
 import { Following } from '../../src/run/following.ts';
 import { ForwardedChange } from '../../src/run/cluster/forwarded-change.ts';

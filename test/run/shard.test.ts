@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MemberId } from '../../src/cluster/member.ts';
 import { applyChanges, foundTopology, type Topology } from '../../src/cluster/topology.ts';
-import type { ClusterFacade } from '../../src/run/cluster/cluster-facade.ts';
+import type { ClusterFacade } from '../../src/run/cluster/layout/cluster-facade.ts';
 import {
   asksEveryNode,
   coverageOf,
@@ -10,7 +10,7 @@ import {
   followLayouts,
   movedText,
   noteNodesAsked,
-} from '../../src/run/cluster/shard.ts';
+} from '../../src/run/cluster/layout/shard.ts';
 import type { Client } from '../../src/run/client.ts';
 
 function entryOf(number: number) {

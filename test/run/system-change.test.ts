@@ -7,7 +7,7 @@ import { utf8 } from '../../src/util/bytes.ts';
 import { Args } from '../../src/commands/args.ts';
 import { ErrorReply, OK, type Reply } from '../../src/commands/reply.ts';
 import { STAMPS_PER_MS } from '../../src/keyspace/versions/hlc.ts';
-import { SystemChanges } from '../../src/run/cluster/system-change.ts';
+import { SystemChanges } from '../../src/run/cluster/system/system-change.ts';
 
 const LIBRARY = '#!lua name=lib\nreturn 1';
 const EXISTS = new ErrorReply("ERR Library 'lib' already exists");

@@ -37,7 +37,7 @@ import type { CommandObserver } from '../observe/observer.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
 import { failureText, notEverywhere, readFailureText, type Failure } from '../../commands/errors-cluster.ts';
-import { encodeForward, outcomeOf } from './forward-codec.ts';
+import { encodeForward, outcomeOf } from './codecs/forward-codec.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';

@@ -6,7 +6,7 @@ import type { ErrorReply, Reply } from '../../commands/reply.ts';
 import type { Server } from '../server-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunDeps } from './client-command.ts';
-import type { SystemRows } from './system-rows.ts';
+import type { SystemRows } from './system/system-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';
 
 export interface ClusterDeps {

@@ -42,7 +42,7 @@ import { MeetingPlaces } from '../../repl/transactions/meeting-places.ts';
 import { Transactions, type TransactionDeps } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './forward-codec.ts';
+import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './codecs/forward-codec.ts';
 import { LockHolders } from './lock-holders.ts';
 
 /** How long, in ms, a busy row's coordinator waits for its lock before the lock's transaction is looked up. */

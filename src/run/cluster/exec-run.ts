@@ -18,7 +18,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Client, QueuedCommand, WatchedKey } from '../client.ts';
 import { plan, Planned, planOf } from './cluster-plan.ts';
 import { failureText, NO_SWAP, TOO_MANY_COMMANDS, type Failure } from '../../commands/errors-cluster.ts';
-import { encodeForward, MAX_FORWARDED_COMMANDS, outcomeOf } from './forward-codec.ts';
+import { encodeForward, MAX_FORWARDED_COMMANDS, outcomeOf } from './codecs/forward-codec.ts';
 import { databaseAt } from '../../commands/key-row.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';

@@ -40,8 +40,8 @@ import {
   forwardedNameEnd,
   forwardedNameStart,
   readSingle,
-} from './forward-codec.ts';
-import { SEVERAL_FORMAT } from './forward-several.ts';
+} from './codecs/forward-codec.ts';
+import { SEVERAL_FORMAT } from './codecs/transaction-codec.ts';
 import { READ_FORMAT } from './forwarded-reads.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import { type ServedDeps, ForwardedChange } from './forwarded-change.ts';

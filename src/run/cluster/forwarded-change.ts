@@ -22,7 +22,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
-import { encodeForwardAnswer, NOT_BEGUN, type SingleCommand } from './forward-codec.ts';
+import { encodeForwardAnswer, NOT_BEGUN, type SingleCommand } from './codecs/forward-codec.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { areTraces } from '../scripts/script-trace.ts';

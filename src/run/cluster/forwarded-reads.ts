@@ -20,10 +20,16 @@ import type { ForwardFailure } from '../../repl/forwarding/forward.ts';
 import { ONE, QUORUM } from '../../repl/coordinator/level.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { readFailureText, TOO_LONG_TO_SEND } from '../../commands/errors-cluster.ts';
-import { encodeForwardAnswer, type ForwardedCommand, outcomeOf, readCommand, writeCommandTo } from './forward-codec.ts';
+import {
+  encodeForwardAnswer,
+  type ForwardedCommand,
+  outcomeOf,
+  readCommand,
+  writeCommandTo,
+} from './codecs/forward-codec.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
-import { replyBytes } from './reply-codec.ts';
+import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { Client } from '../client.ts';
 import { standInFor } from '../no-connection.ts';

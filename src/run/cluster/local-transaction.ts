@@ -15,7 +15,12 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import type { RoamingScripts } from '../scripts/roaming-scripts.ts';
 import { areTraces } from '../scripts/script-trace.ts';
 import type { RunDeps } from './client-command.ts';
-import { encodeTransactionReply, isTellable, type MarkedRows, type TransactionReply } from './forward-several.ts';
+import {
+  encodeTransactionReply,
+  isTellable,
+  type MarkedRows,
+  type TransactionReply,
+} from './codecs/transaction-codec.ts';
 import { findOwnOutcome } from './own-outcome.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';

@@ -17,8 +17,8 @@ import type { Outcomes } from '../../repl/forwarding/outcomes.ts';
 import { encodePostponed, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
-import { encodeForwardAnswer, NOT_BEGUN } from './forward-codec.ts';
-import { encodeTransactionReply, type TransactionReply } from './forward-several.ts';
+import { encodeForwardAnswer, NOT_BEGUN } from './codecs/forward-codec.ts';
+import { encodeTransactionReply, type TransactionReply } from './codecs/transaction-codec.ts';
 
 export interface ServedTransactionOptions {
   readonly coordinator: Pick<Coordinator, 'notChosen' | 'newestStamp'>;

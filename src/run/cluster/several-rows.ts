@@ -16,7 +16,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import type { AnyCommand as Command, Client, QueuedCommand } from '../client.ts';
-import type { ClusterKeyspace } from './cluster-keyspace.ts';
+import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
 import { type Beyond, NOTHING_BEYOND } from './cluster-levels.ts';
 import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import {
@@ -36,7 +36,7 @@ import {
   UNREAD,
 } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, type ExecPart, ExecRun } from './exec-run.ts';
-import { type ForwardedCommand, outcomeOf } from './forward-codec.ts';
+import { type ForwardedCommand, outcomeOf } from './codecs/forward-codec.ts';
 import {
   decodeTransaction,
   encodeTransaction,
@@ -45,7 +45,7 @@ import {
   type MarkedRows,
   readTransactionReply,
   type TransactionReply,
-} from './forward-several.ts';
+} from './codecs/transaction-codec.ts';
 import { isFaultText } from '../handler-faults.ts';
 import { isStandIn, standInFor } from '../no-connection.ts';
 import { TOLD } from '../observe/observer.ts';

@@ -2,7 +2,7 @@
 
 import type { Args } from '../../commands/args.ts';
 import { ErrorReply, MapReply, type Reply, SetReply, SimpleString } from '../../commands/reply.ts';
-import { replyBytes } from '../cluster/reply-codec.ts';
+import { replyBytes } from '../cluster/codecs/reply-codec.ts';
 
 /** A type byte, and CR LF. */
 const LINE = 3;

@@ -17,14 +17,14 @@
  * Valid if and only if the format and the numbers fit and nothing is left; else a `DamagedError`.
  */
 
-import { bytesOf } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
-import type { MemberId } from '../../cluster/member.ts';
-import { recurringText } from '../../util/recurring-text.ts';
-import { isRowName, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import type { RowMark } from '../../keyspace/rows/row.ts';
+import { bytesOf } from '../../../util/bytes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
+import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
+import type { MemberId } from '../../../cluster/member.ts';
+import { recurringText } from '../../../util/recurring-text.ts';
+import { isRowName, slotOfRow, type RowName } from '../../../keyspace/rows/row-name.ts';
+import { type Version, ZERO_VERSION } from '../../../keyspace/versions/version.ts';
+import type { RowMark } from '../../../keyspace/rows/row.ts';
 import {
   encodeForwardAnswer,
   type ForwardedCommand,
@@ -34,7 +34,7 @@ import {
   writeCommandTo,
   writeMarks,
 } from './forward-codec.ts';
-import type { Reply } from '../../commands/reply.ts';
+import type { Reply } from '../../../commands/reply.ts';
 import { replyBytes } from './reply-codec.ts';
 
 /** First byte of such a request. */

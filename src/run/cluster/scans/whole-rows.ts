@@ -3,23 +3,29 @@
  * on one node, and only wait for other nodes where they would wait for the disk.
  */
 
-import { GivenRows } from '../../keyspace/state/given-rows.ts';
-import { QUORUM } from '../../repl/coordinator/level.ts';
-import type { RowLists } from '../../repl/reads/row-lists.ts';
-import type { RowReader } from '../../repl/reads/row-reader.ts';
-import { type ListedRow, MAX_LISTED } from '../../repl/owner/slot-list.ts';
-import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { type Head, type RowType, rowType } from '../../keyspace/rows/head.ts';
-import { Miss } from '../../keyspace/rows/miss.ts';
-import { type CountedRows, SlotCounts } from '../../keyspace/rows/row-counts.ts';
-import { databaseStart, keyOfHead } from '../../keyspace/rows/row-key.ts';
-import { isInBounds, type RowScan, type ScanOptions, type ScanStep, scanStep } from '../../keyspace/rows/row-scan.ts';
-import type { RowSource } from '../../keyspace/rows/row-source.ts';
-import { latin1 } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { CommandError } from '../../commands/errors.ts';
-import { readFailureText, UNLISTED } from '../../commands/errors-cluster.ts';
-import type { SpeaksFor } from './shard.ts';
+import { GivenRows } from '../../../keyspace/state/given-rows.ts';
+import { QUORUM } from '../../../repl/coordinator/level.ts';
+import type { RowLists } from '../../../repl/reads/row-lists.ts';
+import type { RowReader } from '../../../repl/reads/row-reader.ts';
+import { type ListedRow, MAX_LISTED } from '../../../repl/owner/slot-list.ts';
+import type { RowName } from '../../../keyspace/rows/row-name.ts';
+import { type Head, type RowType, rowType } from '../../../keyspace/rows/head.ts';
+import { Miss } from '../../../keyspace/rows/miss.ts';
+import { type CountedRows, SlotCounts } from '../../../keyspace/rows/row-counts.ts';
+import { databaseStart, keyOfHead } from '../../../keyspace/rows/row-key.ts';
+import {
+  isInBounds,
+  type RowScan,
+  type ScanOptions,
+  type ScanStep,
+  scanStep,
+} from '../../../keyspace/rows/row-scan.ts';
+import type { RowSource } from '../../../keyspace/rows/row-source.ts';
+import { latin1 } from '../../../util/bytes.ts';
+import { SLOT_COUNT } from '../../../cluster/slot.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
+import type { SpeaksFor } from '../layout/shard.ts';
 
 /** Slots that a walk lists at first; doubled after each list that ends there. */
 const FIRST_WINDOW_SLOTS = 1_024;

@@ -8,10 +8,10 @@
  * ```
  */
 
-import { EMPTY } from '../../util/bytes.ts';
-import { readU64, writeU64 } from '../../cluster/big-endian.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import type { ScanTokens } from '../../commands/keys/scan-tokens.ts';
+import { EMPTY } from '../../../util/bytes.ts';
+import { readU64, writeU64 } from '../../../cluster/big-endian.ts';
+import { DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { ScanTokens } from '../../../commands/keys/scan-tokens.ts';
 
 const CURSOR_BYTES = 8;
 

@@ -12,17 +12,17 @@
  * Invariant: of two overlapping reads of a row, the result of the one that began first is dropped.
  */
 
-import { EMPTY } from '../../util/bytes.ts';
-import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import { QUORUM } from '../../repl/coordinator/level.ts';
-import type { RowReader } from '../../repl/reads/row-reader.ts';
-import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
-import { decodeRowState } from '../../keyspace/state/row-state.ts';
-import { USERS_KEY } from '../acl/acl-users.ts';
+import { EMPTY } from '../../../util/bytes.ts';
+import type { Coordinator } from '../../../repl/coordinator/coordinator.ts';
+import { SYSTEM_DATABASE } from '../../../keyspace/rows/row-key.ts';
+import { QUORUM } from '../../../repl/coordinator/level.ts';
+import type { RowReader } from '../../../repl/reads/row-reader.ts';
+import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
+import { decodeRowState } from '../../../keyspace/state/row-state.ts';
+import { USERS_KEY } from '../../acl/acl-users.ts';
 import type { Known, Libraries } from './system-change.ts';
-import { decodeCodes, FUNCTIONS_KEY } from '../scripts/function-libraries.ts';
-import type { Server } from '../server-state.ts';
+import { decodeCodes, FUNCTIONS_KEY } from '../../scripts/function-libraries.ts';
+import type { Server } from '../../server-state.ts';
 
 /** How long, in ms, a node uses functions and users without reading them again. */
 const FOLLOW_MS = 1_000;

@@ -8,31 +8,31 @@
  * that was acknowledged before it began is gone when it has been answered.
  */
 
-import { sleep } from '../../env/env.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import { raiseMarks } from '../../repl/owner/flush-core.ts';
-import { markRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { RowLists } from '../../repl/reads/row-lists.ts';
-import type { RowReader } from '../../repl/reads/row-reader.ts';
-import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
-import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
-import type { Version } from '../../keyspace/versions/version.ts';
-import type { Args } from '../../commands/args.ts';
-import type { AnyCommand, Client } from '../client.ts';
-import { CommandError } from '../../commands/errors.ts';
-import { asFault } from '../handler-faults.ts';
-import { DAMAGED_ROW, FLUSHED_IN_PART, NO_SWAP, UNLISTED } from '../../commands/errors-cluster.ts';
-import { ErrorReply, OK, ownBytes, type Reply } from '../../commands/reply.ts';
-import { likelyRows, WholeWanted } from '../scripts/script-wholes.ts';
-import type { Server } from '../server-state.ts';
-import { Miss } from '../../keyspace/rows/miss.ts';
-import { View } from '../../keyspace/rows/view.ts';
-import { must } from '../../util/assert.ts';
-import { overTurns } from '../../commands/sliced.ts';
+import { sleep } from '../../../env/env.ts';
+import { DamagedError } from '../../../cluster/byte-cursor.ts';
+import { SLOT_COUNT } from '../../../cluster/slot.ts';
+import type { Coordinator } from '../../../repl/coordinator/coordinator.ts';
+import { raiseMarks } from '../../../repl/owner/flush-core.ts';
+import { markRowOf, type RowName } from '../../../keyspace/rows/row-name.ts';
+import type { RowLists } from '../../../repl/reads/row-lists.ts';
+import type { RowReader } from '../../../repl/reads/row-reader.ts';
+import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
+import { EVERY_DATABASE } from '../../../keyspace/state/slot-marks.ts';
+import type { Version } from '../../../keyspace/versions/version.ts';
+import type { Args } from '../../../commands/args.ts';
+import type { AnyCommand, Client } from '../../client.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import { asFault } from '../../handler-faults.ts';
+import { DAMAGED_ROW, FLUSHED_IN_PART, NO_SWAP, UNLISTED } from '../../../commands/errors-cluster.ts';
+import { ErrorReply, OK, ownBytes, type Reply } from '../../../commands/reply.ts';
+import { likelyRows, WholeWanted } from '../../scripts/script-wholes.ts';
+import type { Server } from '../../server-state.ts';
+import { Miss } from '../../../keyspace/rows/miss.ts';
+import { View } from '../../../keyspace/rows/view.ts';
+import { must } from '../../../util/assert.ts';
+import { overTurns } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
-import { coverageOf, flushCoverageOf, type SpeaksFor } from './shard.ts';
+import { coverageOf, flushCoverageOf, type SpeaksFor } from '../layout/shard.ts';
 
 /** How many such questions one script may ask: it runs again from the start after each. */
 const MAX_TOLD = 1_000;

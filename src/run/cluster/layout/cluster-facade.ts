@@ -1,18 +1,18 @@
 /** What commands need of this node's part in a cluster: CLUSTER and KV.MEMBERS. */
 
-import type { Bus } from '../../cluster/bus.ts';
-import type { Member, MemberId } from '../../cluster/member.ts';
-import { aboutOf, type Membership } from '../../cluster/membership.ts';
-import type { MemberPorts } from '../../cluster/member-ports.ts';
-import type { MemberStatus } from '../../cluster/swim-message.ts';
-import type { Topology } from '../../cluster/topology.ts';
-import type { PortKind } from '../client-connection.ts';
-import { formatHostPort } from '../../config/cluster-options.ts';
-import { monotonicMs, type Env } from '../../env/env.ts';
-import { forgetMember } from '../../repl/topology/topology-forget.ts';
-import type { TopologyJoin } from '../../repl/topology/topology-join.ts';
-import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
-import type { TopologyRegister } from '../../repl/topology/topology-register.ts';
+import type { Bus } from '../../../cluster/bus.ts';
+import type { Member, MemberId } from '../../../cluster/member.ts';
+import { aboutOf, type Membership } from '../../../cluster/membership.ts';
+import type { MemberPorts } from '../../../cluster/member-ports.ts';
+import type { MemberStatus } from '../../../cluster/swim-message.ts';
+import type { Topology } from '../../../cluster/topology.ts';
+import type { PortKind } from '../../client-connection.ts';
+import { formatHostPort } from '../../../config/cluster-options.ts';
+import { monotonicMs, type Env } from '../../../env/env.ts';
+import { forgetMember } from '../../../repl/topology/topology-forget.ts';
+import type { TopologyJoin } from '../../../repl/topology/topology-join.ts';
+import type { TopologyKeeper } from '../../../repl/topology/topology-keeper.ts';
+import type { TopologyRegister } from '../../../repl/topology/topology-register.ts';
 
 /** How long CLUSTER FORGET waits for slots to move before it replies that they are moving. */
 export const FORGET_TIMEOUT_MS = 15_000;

@@ -15,15 +15,15 @@
  * counts for SWEEP_MS, unless this node has made the change itself: whoever loads a library twice is told so, as in Redis.
  */
 
-import { equalBytes, latin1 } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import type { Args } from '../../commands/args.ts';
-import type { CommandRow } from '../../commands/command.ts';
-import { NO_QUORUM, UNCERTAIN } from '../../commands/errors-cluster.ts';
-import { restoreFunctions } from '../../rdb/payload.ts';
-import { ErrorReply, OK, type Reply } from '../../commands/reply.ts';
-import { msOfStamp } from '../../keyspace/versions/hlc.ts';
-import { libraryName } from '../scripts/function-libraries.ts';
+import { equalBytes, latin1 } from '../../../util/bytes.ts';
+import { DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { Args } from '../../../commands/args.ts';
+import type { CommandRow } from '../../../commands/command.ts';
+import { NO_QUORUM, UNCERTAIN } from '../../../commands/errors-cluster.ts';
+import { restoreFunctions } from '../../../rdb/payload.ts';
+import { ErrorReply, OK, type Reply } from '../../../commands/reply.ts';
+import { msOfStamp } from '../../../keyspace/versions/hlc.ts';
+import { libraryName } from '../../scripts/function-libraries.ts';
 
 /** How long a client may take to ask all nodes one after the other. */
 const SWEEP_MS = 5_000;

@@ -8,9 +8,9 @@
  * Pure functions of the document and the set of reachable nodes.
  */
 
-import type { Member, MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
-import type { Topology } from '../../cluster/topology.ts';
+import type { Member, MemberId } from '../../../cluster/member.ts';
+import type { Owners } from '../../../cluster/owners.ts';
+import type { Topology } from '../../../cluster/topology.ts';
 
 export interface SlotRange {
   readonly from: number;

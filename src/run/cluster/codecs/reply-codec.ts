@@ -20,10 +20,10 @@
  * Tags are append-only.
  */
 
-import { assert } from '../../util/assert.ts';
-import { bytesOf, copyOf, latin1, textOf, utf8 } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { BulksReply } from '../../commands/collections/bulks-reply.ts';
+import { assert } from '../../../util/assert.ts';
+import { bytesOf, copyOf, latin1, textOf, utf8 } from '../../../util/bytes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
+import { BulksReply } from '../../../commands/collections/bulks-reply.ts';
 import {
   BigNumberReply,
   BooleanReply,
@@ -42,7 +42,7 @@ import {
   SetReply,
   SimpleString,
   VerbatimReply,
-} from '../../commands/reply.ts';
+} from '../../../commands/reply.ts';
 
 const tag = {
   BYTES: 1,

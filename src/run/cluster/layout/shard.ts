@@ -23,9 +23,9 @@
  *   sent before the slot has had its master for CALM_MS; until then the command is simply run.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { Topology } from '../../cluster/topology.ts';
-import type { Client } from '../client.ts';
+import { SLOT_COUNT } from '../../../cluster/slot.ts';
+import type { Topology } from '../../../cluster/topology.ts';
+import type { Client } from '../../client.ts';
 import type { ClusterFacade } from './cluster-facade.ts';
 import { rangesOf, type SlotRange } from './cluster-layout.ts';
 

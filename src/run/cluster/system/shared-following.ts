@@ -16,19 +16,19 @@
  * Row "following" of the system database: a string with the JSON of a `FollowingMember`. No row, or an empty one: none.
  */
 
-import { EMPTY, utf8 } from '../../util/bytes.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
-import { formatHostPort } from '../../config/cluster-options.ts';
-import { sleep, type Timer } from '../../env/env.ts';
-import { QUORUM } from '../../repl/coordinator/level.ts';
-import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
-import type { RowChange } from '../../repl/coordinator/row-tasks.ts';
-import { decodeRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
-import { rowType } from '../../keyspace/rows/head.ts';
-import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import { type FollowClaims, type FollowingMember, LEASE_MS } from '../following.ts';
-import type { ClusterRun } from './cluster-run.ts';
+import { EMPTY, utf8 } from '../../../util/bytes.ts';
+import type { ClusterView } from '../../../cluster/cluster-view.ts';
+import type { DurableValues } from '../../../cluster/durable-values.ts';
+import { formatHostPort } from '../../../config/cluster-options.ts';
+import { sleep, type Timer } from '../../../env/env.ts';
+import { QUORUM } from '../../../repl/coordinator/level.ts';
+import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
+import type { RowChange } from '../../../repl/coordinator/row-tasks.ts';
+import { decodeRowState, encodeRowState } from '../../../keyspace/state/row-state.ts';
+import { rowType } from '../../../keyspace/rows/head.ts';
+import { SYSTEM_DATABASE } from '../../../keyspace/rows/row-key.ts';
+import { type FollowClaims, type FollowingMember, LEASE_MS } from '../../following.ts';
+import type { ClusterRun } from '../cluster-run.ts';
 
 const NAME = 'following';
 const KEY = utf8(NAME);

@@ -18,17 +18,17 @@
  * a mark no longer holds. Valid if and only if format, flags and numbers fit and nothing is left; else `DamagedError`.
  */
 
-import { unreachable } from '../../util/assert.ts';
-import { latin1, pooledBytes, pooledCopy } from '../../util/bytes.ts';
-import { readU32 } from '../../cluster/big-endian.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import type { MemberId } from '../../cluster/member.ts';
-import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
-import { readVersion, VERSION_BYTES, type Version, writeVersion } from '../../keyspace/versions/version.ts';
-import type { RowMark } from '../../keyspace/rows/row.ts';
-import { Args } from '../../commands/args.ts';
+import { unreachable } from '../../../util/assert.ts';
+import { latin1, pooledBytes, pooledCopy } from '../../../util/bytes.ts';
+import { readU32 } from '../../../cluster/big-endian.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../../cluster/member.ts';
+import { isRowName, type RowName } from '../../../keyspace/rows/row-name.ts';
+import { readVersion, VERSION_BYTES, type Version, writeVersion } from '../../../keyspace/versions/version.ts';
+import type { RowMark } from '../../../keyspace/rows/row.ts';
+import { Args } from '../../../commands/args.ts';
 import { OK_TAG, readReplyValue, writeReplyValue } from './reply-codec.ts';
-import { OK, type Reply } from '../../commands/reply.ts';
+import { OK, type Reply } from '../../../commands/reply.ts';
 
 const FORMAT = 1;
 const flag = { RESP3: 1, EXEC: 2 } as const;
