@@ -52,7 +52,7 @@ export const busMethod = {
   PURGE: 36,
   /** Rows of a slot that change together: repl/lease/leases.ts */
   JOURNAL: 37,
-  /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
+  /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/fast-path.ts */
   TAKES_DIRECT: 38,
   /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/handoff/parked-writes.ts */
   TAKES_EVENTUAL: 39,
@@ -66,7 +66,7 @@ export const busMethod = {
   RECALL_HELD: 48,
   /** A notice of how far a node has written: repl/recovery/write-progress.ts */
   PROGRESS: 57,
-  /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/turns.ts */
+  /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/fast-path.ts */
   TAKES_SERIES: 49,
   /** The key that a cursor of SCAN stands for: run/cluster/scan-cursors.ts */
   CURSOR: 50,

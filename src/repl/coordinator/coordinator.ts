@@ -44,7 +44,7 @@ import {
 } from './row-tasks.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
-import { Turns } from './turns.ts';
+import { FastPath } from './fast-path.ts';
 
 export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';
 
@@ -91,7 +91,7 @@ export class Coordinator {
   private readonly ballots: RowBallots;
   private readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   /** Changes of idle rows, which begin and end in groups. */
-  private readonly turns: Turns;
+  private readonly fastPath: FastPath;
   private readonly runner: ChangeRunner;
   private readonly reads: RowReads;
   /** Whether another owner would coordinate the slot's rows while this node lacks elements of one. */
@@ -162,7 +162,7 @@ export class Coordinator {
     this.catchUp = new RowCatchUp({
       timers: env.timers,
       nowMs: () => this.nowMs(),
-      isAtWork: (row) => this.turns.isAtWork(row) || this.register.isAtWork(row),
+      isAtWork: (row) => this.fastPath.isAtWork(row) || this.register.isAtWork(row),
       isCopied: (state) => this.isCopied(state),
       read: (row, elements, done) => this.read(row, elements, this.nowMs() + PHASE_TIMEOUT_MS, done),
       deliver: (to, request, answered) => this.deliver(to, request, priority.REPAIR, answered),
@@ -199,7 +199,7 @@ export class Coordinator {
       ask: (attempt, to, request) => this.askForChange({ attempt, request }, [to]),
       answered: (attempt, to, request, answer) => this.answeredChange(to, { attempt, request }, answer),
     });
-    this.turns = new Turns({
+    this.fastPath = new FastPath({
       timers: env.timers,
       view,
       bus: options.bus,
@@ -265,12 +265,12 @@ export class Coordinator {
 
   /** Owners in the order in which to ask them. */
   rank(members: readonly MemberId[]): readonly MemberId[] {
-    return this.reads.pace.rank(members);
+    return this.reads.ranking.rank(members);
   }
 
   /** How long these owners may take before others are asked too. */
   hedgeAfterMs(members: readonly MemberId[]): number {
-    return this.reads.pace.hedgeAfterMs(members);
+    return this.reads.ranking.hedgeAfterMs(members);
   }
 
   /** Whether this node should coordinate changes of the slot's rows. */
@@ -315,7 +315,7 @@ export class Coordinator {
    */
   changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
     if (this.isClosed || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
-    if (!this.turns.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) {
+    if (!this.fastPath.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) {
       return mayWait && this.changeNext(row, task, deadlineMs);
     }
     this.hasBegun = true;
@@ -326,7 +326,7 @@ export class Coordinator {
   }
 
   private changeNext(row: RowName, task: DirectTask, deadlineMs: number): boolean {
-    return this.turns.whenRowIsFree(row, () => {
+    return this.fastPath.whenRowIsFree(row, () => {
       if (!this.changeDirectly(row, task, deadlineMs, this.nowMs(), false)) task.collided();
     });
   }
@@ -341,7 +341,7 @@ export class Coordinator {
   /** Whether changes of rows in these slots are under way here; those of the system's rows do not count. */
   isAtWork(has: (slot: number) => boolean): boolean {
     const isSuch = (row: RowName): boolean => has(slotOfRow(row)) && !isSystemRow(row);
-    return this.turns.hasWork(isSuch) || this.register.hasWork(isSuch);
+    return this.fastPath.hasWork(isSuch) || this.register.hasWork(isSuch);
   }
 
   /** At least the stamp of every version that this node has given or seen. */
@@ -379,7 +379,7 @@ export class Coordinator {
     this.hasBegun = true;
     this.counts.changes++;
     const change = this.watched?.(row, task) ?? task;
-    if (this.turns.propose(row, change, deadlineMs, nowMs)) this.wakeInTime();
+    if (this.fastPath.propose(row, change, deadlineMs, nowMs)) this.wakeInTime();
     else this.carryOut(this.register.step({ kind: 'submit', row, change, deadlineMs }, nowMs));
   }
 
@@ -500,7 +500,7 @@ export class Coordinator {
       else if (kind !== 'need') this.missed.undecided(to, request, nowMs);
     }
     if (isOver && answer.kind === 'conflict') {
-      this.turns.handOver(request.row, nowMs);
+      this.fastPath.handOver(request.row, nowMs);
       this.register.outpromised(request.row, answer.max);
     }
     this.tellCore(attempt, to, answer, nowMs);
@@ -537,7 +537,7 @@ export class Coordinator {
   // --- time --------------------------------------------------------------------------------------------------------
 
   private wakeInTime(): void {
-    const wantedMs = Math.min(this.turns.wakeAtMs, this.register.wakeAtMs, this.reads.wakeAtMs);
+    const wantedMs = Math.min(this.fastPath.wakeAtMs, this.register.wakeAtMs, this.reads.wakeAtMs);
     if (wantedMs >= this.timerAtMs || this.isClosed) return;
     this.wakeAt(wantedMs);
   }
@@ -553,7 +553,7 @@ export class Coordinator {
     this.timerAtMs = Number.POSITIVE_INFINITY;
     if (this.isClosed) return;
     const nowMs = this.nowMs();
-    this.turns.wake(nowMs);
+    this.fastPath.wake(nowMs);
     if (this.register.wakeAtMs <= nowMs) this.carryOut(this.register.step({ kind: 'wake' }, nowMs));
     this.reads.wake(nowMs);
     if (this.early.length > 0) this.startEarly(nowMs);

@@ -37,7 +37,7 @@ import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Held } from '../register/register-deps.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
 import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
-import type { OwnerPace } from './owner-pace.ts';
+import type { OwnerRanking } from './owner-ranking.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type SeriesRead } from './row-tasks.ts';
 
 /** A quorum read of a row. */
@@ -61,7 +61,7 @@ export interface ReadGroupsOptions {
   readonly view: CoordinatorView;
   readonly bus: Pick<CoordinatorBus, 'sendTogether'>;
   readonly owner: Pick<CoordinatorOwner, 'answerNow' | 'isDurable'>;
-  readonly pace: OwnerPace;
+  readonly ranking: OwnerRanking;
   takesSeries(member: MemberId): boolean;
   nowMs(): number;
   /** `wakeAtMs` may have changed. */
@@ -226,11 +226,11 @@ export class ReadGroups {
 
   /** The owner that the core would ask beside this node, if the two are the smallest quorum. */
   private partnerAmong(owners: Owners): MemberId | undefined {
-    const { view, pace } = this.options;
+    const { view, ranking } = this.options;
     const tally = tallyOf(owners);
     const own = tally.bitOf(view.self);
     if (own === 0 || tally.isQuorum(own)) return undefined;
-    const other = pace.rank(tally.members)[1] as MemberId;
+    const other = ranking.rank(tally.members)[1] as MemberId;
     return tally.isQuorum(own | tally.bitOf(other)) ? other : undefined;
   }
 
@@ -248,19 +248,19 @@ export class ReadGroups {
     if (group.count === 0) return;
     group.sentMs = this.options.nowMs();
     const factor = group.takesSeries === true ? SERIES_DELAY_FACTOR : 1;
-    group.dueMs = group.sentMs + factor * this.options.pace.hedgeAfterMs([group.owner]);
+    group.dueMs = group.sentMs + factor * this.options.ranking.hedgeAfterMs([group.owner]);
     this.sent.push(group);
     this.wakeAtMs = Math.min(this.wakeAtMs, group.dueMs);
     this.options.waits();
   }
 
   answered(group: ReadGroup, read: GroupedRead, outcome: BusOutcome): void {
-    const { owner, pace } = this.options;
+    const { owner, ranking } = this.options;
     const { own } = read;
     const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
     if (isAnswer && !group.isTimed) {
       group.isTimed = true;
-      pace.took(group.owner, this.options.nowMs() - group.sentMs);
+      ranking.took(group.owner, this.options.nowMs() - group.sentMs);
     }
     if (own === undefined) {
       read.ended?.(outcome);

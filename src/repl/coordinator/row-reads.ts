@@ -12,7 +12,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { OwnerAsks } from './owner-asks.ts';
-import { OwnerPace } from './owner-pace.ts';
+import { OwnerRanking } from './owner-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type RowTask, type SeriesRead, Settle } from './row-tasks.ts';
 
@@ -39,7 +39,7 @@ export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' 
 export class RowReads {
   /** Set by the layer that can forward. */
   lookElsewhere: LookElsewhere | undefined = undefined;
-  readonly pace: OwnerPace;
+  readonly ranking: OwnerRanking;
   private readonly options: RowReadsOptions;
   private readonly groups: ReadGroups;
   private readonly core: ReadCore<Uint8Array>;
@@ -50,12 +50,12 @@ export class RowReads {
   constructor(options: RowReadsOptions) {
     const { env, view, bus, owner } = options;
     this.options = options;
-    this.pace = new OwnerPace({ view, clock: env.clock, random: env.random });
+    this.ranking = new OwnerRanking({ view, clock: env.clock, random: env.random });
     this.groups = new ReadGroups({
       view,
       bus,
       owner,
-      pace: this.pace,
+      ranking: this.ranking,
       takesSeries: options.takesSeries ?? (() => false),
       nowMs: () => options.nowMs(),
       waits: () => options.waits(),
@@ -64,8 +64,8 @@ export class RowReads {
     this.core = new ReadCore<Uint8Array>({
       deps: {
         owners: (slot) => view.owners(slot),
-        rank: (members) => this.pace.rank(members),
-        hedgeAfterMs: (members) => this.pace.hedgeAfterMs(members),
+        rank: (members) => this.ranking.rank(members),
+        hedgeAfterMs: (members) => this.ranking.hedgeAfterMs(members),
       },
     });
   }
@@ -143,7 +143,7 @@ export class RowReads {
   private ask(attempt: number, to: MemberId, request: OwnerRequest<Uint8Array>, sentMs: number): void {
     this.options.asks.ask(to, request, priority.CLIENT, (answer) => {
       const nowMs = this.options.nowMs();
-      if (answer.kind === 'held') this.pace.took(to, nowMs - sentMs);
+      if (answer.kind === 'held') this.ranking.took(to, nowMs - sentMs);
       this.tellCore(attempt, to, answer, nowMs);
     });
   }

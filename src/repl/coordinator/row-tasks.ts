@@ -70,7 +70,7 @@ export interface SeriesRead extends SeriesTask {
   collided(): void;
 }
 
-/** A change that any owner may make (turns.ts). */
+/** A change that any owner may make (fast-path.ts). */
 export interface DirectTask extends RowTask, SeriesTask {
   /** `nextState` makes the same of any state that has no lock, and need not be given one. */
   readonly isBlind?: boolean;

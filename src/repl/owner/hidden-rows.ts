@@ -1,6 +1,6 @@
 /**
  * Rows that this node does not show while its own direct change of them is undecided and a later change of the same series
- * may already be visible (coordinator/turns.ts). A replica that has the later change has this one too, so a majority that
+ * may already be visible (coordinator/fast-path.ts). A replica that has the later change has this one too, so a majority that
  * does not know of this change includes this node. Quorum reads, lists and counts therefore wait here.
  */
 

@@ -1,5 +1,5 @@
 /**
- * This node's owner as the one that proposes direct changes (coordinator/turns.ts). It promises the ballot first, but takes the change
+ * This node's owner as the one that proposes direct changes (coordinator/fast-path.ts). It promises the ballot first, but takes the change
  * only once another owner has. Until then the proposal is *open*, and requests that would outbid it wait: else it could be left with one
  * vote, and nobody could tell what became of it.
  *

@@ -96,7 +96,7 @@ export class RegisterCore<V, C, R> {
     return this.held === undefined && !this.rows.has(row);
   }
 
-  /** Counts a change that begins elsewhere (coordinator/turns.ts) until `release` or `adopt`; false: there are too many. */
+  /** Counts a change that begins elsewhere (coordinator/fast-path.ts) until `release` or `adopt`; false: there are too many. */
   reserve(): boolean {
     if (this.changes >= this.limits.maxChanges) return false;
     this.changes++;

@@ -36,7 +36,7 @@ const MAX_WAITED = 3;
 const NO_MARKS: readonly RowMark[] = [];
 
 /** Rows for which work begins in one turn: a node that is busy for longer than others wait is taken for dead. */
-const ROWS_A_TURN = 128;
+const ROWS_PER_TICK = 128;
 
 /** Begins work on all rows, in order and over several turns if they are many, and waits for it. */
 export async function onAll<T>(
@@ -46,7 +46,7 @@ export async function onAll<T>(
 ): Promise<T[]> {
   const begun: Promise<T>[] = [];
   for (const [i, row] of rows.entries()) {
-    if (i > 0 && i % ROWS_A_TURN === 0) await deps.sleep(0);
+    if (i > 0 && i % ROWS_PER_TICK === 0) await deps.sleep(0);
     begun.push(work(row, i));
   }
   return Promise.all(begun);

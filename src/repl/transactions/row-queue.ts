@@ -16,14 +16,14 @@ const MAX_GATHERED = 128;
 const MAX_GATHERED_ROWS = 2048;
 
 /** A transaction's turn at its rows. */
-export interface Turn {
+export interface Ticket {
   /** Lets the next ones at the rows. */
   leave(): void;
   /** Others that come now wait for these rows too, unless somebody is at them already. */
   add(names: Iterable<RowName>): void;
 }
 
-class Place<T> implements Turn {
+class Place<T> implements Ticket {
   readonly number: number;
   readonly rows: RowName[] = [];
   /** Places that must be left first. */
@@ -89,7 +89,7 @@ export class RowQueue<T> {
   }
 
   /** Waits until everybody before it has left; undefined: `tooLate` settled first. */
-  async enter(names: Iterable<RowName>, tooLate: () => Promise<void>): Promise<Turn | undefined> {
+  async enter(names: Iterable<RowName>, tooLate: () => Promise<void>): Promise<Ticket | undefined> {
     const place = this.open(names);
     if (place.before.size === 0) return place;
     const reached = place.reach();
@@ -103,7 +103,7 @@ export class RowQueue<T> {
    * Joins those that wait for any of these rows, if it may. Else it opens a place, which is returned once: the caller has to
    * wait for its turn, and to run all who have gathered by then.
    */
-  gather(names: readonly RowName[], one: T): (Turn & { reach(): Promise<readonly T[]> }) | undefined {
+  gather(names: readonly RowName[], one: T): (Ticket & { reach(): Promise<readonly T[]> }) | undefined {
     let newest: Place<T> | undefined;
     for (const row of names) {
       const place = this.last.get(row);

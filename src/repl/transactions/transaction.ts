@@ -32,7 +32,7 @@
  *   long the client is told so, and the lane stays taken until its content is known.
  * - Transactions of one node on the same rows run one after another (`row-queue.ts`). The locks of one follow the writes of
  *   the last to the rows' coordinators, so they hardly ever meet. Those that have to wait run together, as one
- *   (transaction-batch.ts); those of several nodes come to one of them (meeting-places.ts).
+ *   (transaction-batch.ts); those of several nodes come to one of them (row-affinity.ts).
  * - While a row is locked, its state stays as it was when it was locked; its version may change (settling, moves).
  * - A reader shows the old value under a lock only if lock and version still stood after the lane did not say
  *   COMMITTED.
@@ -45,11 +45,11 @@ import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decisionRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
 import { type LockingDeps, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
-import type { Turn } from './row-queue.ts';
+import type { Ticket } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
 import { isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
-import { TransactionGathering } from './transaction-gathering.ts';
+import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
@@ -119,7 +119,7 @@ interface Lane {
 /** A transaction with the rows that it is known to need. */
 interface KnownRows extends TransactionRun {
   readonly rows: Map<RowName, readonly RowMark[]>;
-  readonly turn: Turn;
+  readonly ticket: Ticket;
 }
 
 /** What a run of the body came to, and the rows that it needs besides the locked ones. */
@@ -139,7 +139,7 @@ interface Locked {
 
 export class Transactions {
   private readonly deps: TransactionDeps;
-  private readonly gathering: TransactionGathering;
+  private readonly batcher: TransactionBatcher;
   private readonly locking: RowLocking;
   private readonly free: Lane[] = [];
   private lanes = 0;
@@ -150,7 +150,7 @@ export class Transactions {
 
   constructor(deps: TransactionDeps) {
     this.deps = deps;
-    this.gathering = new TransactionGathering(deps, (transaction, turn) => this.runOne(transaction, turn));
+    this.batcher = new TransactionBatcher(deps, (transaction, ticket) => this.runOne(transaction, ticket));
     this.locking = new RowLocking(deps, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
   }
 
@@ -170,31 +170,31 @@ export class Transactions {
     const outcome = journaled === undefined ? 'elsewhere' : await journaled;
     if (outcome !== 'elsewhere') return outcome;
     transaction.takesLocks?.();
-    return await this.gathering.run(transaction);
+    return await this.batcher.run(transaction);
   }
 
   /** `entered`: its turn at its rows, if it has waited for that. */
-  private async runOne(transaction: TransactionRun, entered?: Turn): Promise<TransactionOutcome> {
+  private async runOne(transaction: TransactionRun, entered?: Ticket): Promise<TransactionOutcome> {
     const { deps } = this;
     const rows = new Map(transaction.rows);
     let lockMs = LOCK_MS;
-    let turn = entered;
+    let ticket = entered;
     let mayScout = transaction.scouts === true || rows.size === 0;
     for (let round = 0; round < MAX_ROUNDS;) {
-      turn ??= await this.gathering.enter([...rows.keys()], transaction.deadlineMs);
-      if (turn === undefined) return 'no-quorum';
-      const known = { ...transaction, rows, turn };
+      ticket ??= await this.batcher.enter([...rows.keys()], transaction.deadlineMs);
+      if (ticket === undefined) return 'no-quorum';
+      const known = { ...transaction, rows, ticket };
       const scouted = mayScout ? await this.scout(known) : undefined;
       mayScout = false;
       const outcome = await this.attempt(known, lockMs, scouted);
       if (typeof outcome === 'object') {
         for (const row of outcome.missed) rows.set(row, NO_MARKS);
         round++;
-        turn.leave();
-        turn = undefined;
+        ticket.leave();
+        ticket = undefined;
       } else if (outcome !== 'aborted') return outcome;
       else if (deps.nowMs() >= transaction.deadlineMs) {
-        turn.leave();
+        ticket.leave();
         return 'no-quorum';
       } else {
         lockMs = Math.min(2 * lockMs, MAX_LOCK_MS);
@@ -209,19 +209,19 @@ export class Transactions {
    * others that were named need no lock. undefined: nothing came of it.
    */
   private async scout(known: KnownRows): Promise<Ran | undefined> {
-    const { rows, turn } = known;
+    const { rows, ticket } = known;
     for (const row of rows.keys()) if (!this.deps.hasCopy(row)) return undefined;
     // This node's copies have the writes of the last transaction on the rows once these have been sent.
     await this.deps.sent?.();
     try {
       const ran = this.runOn(NO_STATES, known, 0);
       for (const row of ran.needed) if (!rows.has(row)) rows.set(row, NO_MARKS);
-      turn.add(ran.needed);
+      ticket.add(ran.needed);
       if ('load' in ran.result) return undefined;
       for (const [row, marks] of rows) if (marks.length === 0 && !ran.needed.has(row)) rows.delete(row);
       return ran;
     } catch (thrown) {
-      turn.leave();
+      ticket.leave();
       throw thrown;
     }
   }
@@ -246,7 +246,7 @@ export class Transactions {
   ): Promise<TransactionOutcome | 'aborted' | { readonly missed: ReadonlySet<RowName> }> {
     const { deps } = this;
     const { rows, deadlineMs } = known;
-    const leave = (): void => known.turn.leave();
+    const leave = (): void => known.ticket.leave();
     const names = [...rows.keys()].sort(compareNames);
     if (names.length === 0) {
       leave();
@@ -321,7 +321,7 @@ export class Transactions {
       for (const row of missed) locked.push(row);
       if (!(await this.locking.lockMore(missed, wanted, held))) return again({ missed: new Set(missed) });
       for (const row of missed) rows.set(row, NO_MARKS);
-      known.turn.add(missed);
+      known.ticket.add(missed);
     }
   }
 

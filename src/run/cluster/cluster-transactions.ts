@@ -38,7 +38,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
-import { MeetingPlaces } from '../../repl/transactions/meeting-places.ts';
+import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import { Transactions, type TransactionDeps } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -65,7 +65,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   readonly protocol: Transactions;
   readonly holders: LockHolders;
   private readonly waiters: LockWaiters;
-  private readonly places = new MeetingPlaces();
+  private readonly places = new RowAffinity();
   /** Operations that begin at the end of this turn. */
   private soon: OpTask[] = [];
   private readonly env: ClusterTransactionsOptions['env'];

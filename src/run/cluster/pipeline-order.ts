@@ -3,7 +3,7 @@
  *
  * A command on one row is linked behind the connection's previous unanswered command: any command in the order `all`, or
  * one of the same slot in the order `slot`. It begins when that command has ended, or at once if it can join its *series*: requests
- * in one message to the same replicas, which keep their order (repl/coordinator/turns.ts, read-groups.ts).
+ * in one message to the same replicas, which keep their order (repl/coordinator/fast-path.ts, read-groups.ts).
  *
  * ```
  * add ─▶ waiting ── is first, or joins a series ──▶ running ──▶ ended

@@ -127,7 +127,7 @@ export class RowHandler {
   }
 
   /**
-   * Whether any owner may make a change with these words (repl/coordinator/turns.ts). Events of a row are published in their order by
+   * Whether any owner may make a change with these words (repl/coordinator/fast-path.ts). Events of a row are published in their order by
    * one node, its coordinator; and long words would make a state that is too long.
    */
   mayBeDirect({ starts, ends, count }: Args): boolean {

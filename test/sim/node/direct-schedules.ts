@@ -1,4 +1,4 @@
-/** Directed schedules about direct changes (src/repl/coordinator/turns.ts); see schedules.ts. */
+/** Directed schedules about direct changes (src/repl/coordinator/fast-path.ts); see schedules.ts. */
 
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';

@@ -354,9 +354,9 @@ export const mutants = {
   },
   answersTurnEarly: {
     why: 'the changes of a turn are answered as soon as one owner has them',
-    file: 'repl/coordinator/turns.js',
-    find: 'if (tally.isQuorum(sent.yes))',
-    replace: 'if (sent.yes !== 0)',
+    file: 'repl/coordinator/fast-path.js',
+    find: 'if (tally.isQuorum(proposal.yes))',
+    replace: 'if (proposal.yes !== 0)',
     nodes: 3,
     swarm: { ...busy, ...cutting, kills: true },
     seed: 27,
@@ -383,7 +383,7 @@ export const mutants = {
   },
   takesUnknownForRefused: {
     why: 'a direct change whose answers were lost counts as refused, and is made again',
-    file: 'repl/coordinator/turns.js',
+    file: 'repl/coordinator/fast-path.js',
     find: "outcome.kind === 'unknown' ? undefined : answer",
     replace: 'answer',
     nodes: 3,

@@ -4,11 +4,11 @@
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { RowQueue, type Turn } from './row-queue.ts';
+import { RowQueue, type Ticket } from './row-queue.ts';
 import { type Fate, TransactionBatch } from './transaction-batch.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
-interface GatheringDeps {
+interface BatcherDeps {
   nowMs(): number;
   wallMs(): number;
   sleep(ms: number): Promise<void>;
@@ -22,22 +22,22 @@ interface Waiting {
 /** How often, in ms, deadlines are looked at while transactions wait: a timer for each would outlive it by far. */
 const OVERDUE_MS = 50;
 
-export class TransactionGathering {
-  private readonly deps: GatheringDeps;
-  private readonly runOne: (transaction: TransactionRun, turn?: Turn) => Promise<TransactionOutcome>;
+export class TransactionBatcher {
+  private readonly deps: BatcherDeps;
+  private readonly runOne: (transaction: TransactionRun, ticket?: Ticket) => Promise<TransactionOutcome>;
   private readonly queue = new RowQueue<Waiting>();
   /** Those that have neither begun nor given up. */
   private readonly waiting = new Set<Waiting>();
   private isWatching = false;
 
   /** `runOne`: runs one transaction, which has its turn at its rows or has to `enter`. */
-  constructor(deps: GatheringDeps, runOne: TransactionGathering['runOne']) {
+  constructor(deps: BatcherDeps, runOne: TransactionBatcher['runOne']) {
     this.deps = deps;
     this.runOne = runOne;
   }
 
   /** Waits for rows by itself; undefined: until it was too late. */
-  enter(rows: readonly RowName[], deadlineMs: number): Promise<Turn | undefined> {
+  enter(rows: readonly RowName[], deadlineMs: number): Promise<Ticket | undefined> {
     return this.queue.enter(rows, () => this.deps.sleep(deadlineMs - this.deps.nowMs()));
   }
 
@@ -77,17 +77,17 @@ export class TransactionGathering {
     this.isWatching = false;
   }
 
-  private begin(gathered: readonly Waiting[], turn: Turn): void {
+  private begin(gathered: readonly Waiting[], ticket: Ticket): void {
     const all = gathered.filter((one) => this.waiting.delete(one));
     const [first] = all;
-    if (first === undefined) turn.leave();
-    else if (all.length === 1) first.end(this.runOne(first.run, turn));
+    if (first === undefined) ticket.leave();
+    else if (all.length === 1) first.end(this.runOne(first.run, ticket));
     else {
       const batch = new TransactionBatch(
         all.map(({ run }) => run),
         this.deps,
       );
-      const ended = this.runOne(batch.run, turn);
+      const ended = this.runOne(batch.run, ticket);
       for (const { run, end } of all) end(ended.then((outcome) => batch.fateOf(run, outcome)));
     }
   }

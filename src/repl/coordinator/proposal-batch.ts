@@ -1,4 +1,4 @@
-/** The changes that one turn of the event loop has begun (turns.ts), and their ACCEPTs: written once, for all owners. */
+/** The changes that one turn of the event loop has begun (fast-path.ts), and their ACCEPTs: written once, for all owners. */
 
 import { EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
@@ -30,15 +30,15 @@ export const NO_ATTEMPT = 0;
 const RESULT_REPLIES = [undefined] as const;
 
 /** A change under way, and the ACCEPT that its owners are asked for. */
-export class Sent
-  implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined>, Chained<Sent>
+export class Proposal
+  implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined>, Chained<Proposal>
 {
   readonly kind = 'accept';
   readonly row: RowName;
   readonly ballot: Version;
   change: RowTask;
   readonly deadlineMs: number;
-  readonly route: Route;
+  readonly route: BatchRoute;
   value: Uint8Array | undefined = undefined;
   next: Version;
   /** Set if it is direct. */
@@ -61,9 +61,9 @@ export class Sent
   /** Begins the next change of its row. */
   follower: (() => void) | undefined = undefined;
   chain = 0;
-  behind: Sent | undefined = undefined;
+  behind: Proposal | undefined = undefined;
 
-  constructor(row: RowName, ballot: Version, change: RowTask, deadlineMs: number, route: Route) {
+  constructor(row: RowName, ballot: Version, change: RowTask, deadlineMs: number, route: BatchRoute) {
     this.row = row;
     this.ballot = ballot;
     this.next = ballot;
@@ -86,7 +86,7 @@ export class Sent
   }
 
   get dueMs(): number {
-    return this.route.turn.dueMs;
+    return this.route.batch.dueMs;
   }
 
   get waiting(): { readonly change: RowTask; readonly deadlineMs: number } {
@@ -99,34 +99,34 @@ export class Sent
 }
 
 /** How a turn reaches the owners of some slots, all of which are healthy. */
-export class Route {
-  readonly turn: Turn;
+export class BatchRoute {
+  readonly batch: ProposalBatch;
   readonly owners: Owners;
   readonly tally: Tally;
   /** To the other owners. */
-  readonly bundles: readonly TurnBundle[];
+  readonly bundles: readonly BatchBundle[];
   /** Whether all of them take direct changes, and each is a majority with this node; undefined: nobody has asked yet. */
   isDirect: boolean | undefined = undefined;
   /** Whether all of them keep the order of a series; undefined: nobody has asked yet. */
   takesSeries: boolean | undefined = undefined;
 
-  constructor(turn: Turn, owners: Owners, bundles: readonly TurnBundle[]) {
-    this.turn = turn;
+  constructor(batch: ProposalBatch, owners: Owners, bundles: readonly BatchBundle[]) {
+    this.batch = batch;
     this.owners = owners;
     this.tally = tallyOf(owners);
     this.bundles = bundles;
   }
 
   /** Whether both reach the same other owners in the same turn. */
-  isSameAs({ bundles }: Route): boolean {
+  isSameAs({ bundles }: BatchRoute): boolean {
     if (bundles.length !== this.bundles.length) return false;
-    for (let i = 0; i < bundles.length; i++) if (!this.bundles.includes(bundles[i] as TurnBundle)) return false;
+    for (let i = 0; i < bundles.length; i++) if (!this.bundles.includes(bundles[i] as BatchBundle)) return false;
     return true;
   }
 }
 
 /** What a turn has begun. */
-export class Turn implements DurableGroup {
+export class ProposalBatch implements DurableGroup {
   readonly epoch: number;
   readonly dueMs: number;
   /** The requests as a batch has them: u32 length | ACCEPT. Borrowed until `close`. */
@@ -134,13 +134,13 @@ export class Turn implements DurableGroup {
   private end = 0;
   private count = 0;
   /** The change that was enlisted last. */
-  last: Sent | undefined = undefined;
+  last: Proposal | undefined = undefined;
   /** Those that this node's own owner has taken before the others were asked. */
-  readonly taken: Sent[] = [];
+  readonly taken: Proposal[] = [];
   /** One for each other owner. */
-  readonly bundles: TurnBundle[] = [];
+  readonly bundles: BatchBundle[] = [];
   /** undefined: these owners are not reached. */
-  readonly routes = new Map<Owners, Route | undefined>();
+  readonly routes = new Map<Owners, BatchRoute | undefined>();
   isOpen = true;
   isSealed = false;
   /** What must be durable before this node's own owner may say that it has accepted. */
@@ -158,19 +158,19 @@ export class Turn implements DurableGroup {
   }
 
   /** Writes its request behind the others; without `enlist` the next one takes its place. Requires: it is short. */
-  writeRequest(sent: Sent): void {
-    sent.start = this.end + REQUEST_HEADER;
-    sent.end = writeAccept(this.bytes, sent.start, sent);
+  writeRequest(proposal: Proposal): void {
+    proposal.start = this.end + REQUEST_HEADER;
+    proposal.end = writeAccept(this.bytes, proposal.start, proposal);
   }
 
   /** The other owners are to be asked for what was written last. */
-  enlist(sent: Sent): void {
-    const { bundles } = sent.route;
-    writeU32(this.bytes, this.end, sent.end - sent.start);
-    for (let i = 0; i < bundles.length; i++) (bundles[i] as TurnBundle).include(sent, this.end, sent.end);
-    this.end = sent.end;
+  enlist(proposal: Proposal): void {
+    const { bundles } = proposal.route;
+    writeU32(this.bytes, this.end, proposal.end - proposal.start);
+    for (let i = 0; i < bundles.length; i++) (bundles[i] as BatchBundle).include(proposal, this.end, proposal.end);
+    this.end = proposal.end;
     this.count++;
-    this.last = sent;
+    this.last = proposal;
   }
 
   /** Nothing is added any more. */
@@ -182,63 +182,63 @@ export class Turn implements DurableGroup {
 }
 
 /** Who hears what becomes of a turn's bundles. */
-export interface TurnListener {
+export interface BatchListener {
   /** The requests of the turn are about to leave. */
-  sealed(turn: Turn): void;
-  answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void;
+  sealed(batch: ProposalBatch): void;
+  answered(changes: readonly Proposal[], from: MemberId, outcome: BusOutcome): void;
 }
 
 /** The changes of a turn that one other owner is asked for. */
-export class TurnBundle extends Bundle {
+export class BatchBundle extends Bundle {
   readonly owner: MemberId;
-  private readonly sent: Sent[] = [];
+  private readonly proposals: Proposal[] = [];
   /** Ranges of the turn's bytes: start, end, start, end, … */
   private readonly ranges: number[] = [];
   length = 0;
-  private readonly listener: TurnListener;
-  private readonly turn: Turn;
+  private readonly listener: BatchListener;
+  private readonly batch: ProposalBatch;
 
-  constructor(listener: TurnListener, turn: Turn, owner: MemberId) {
-    super({ method: busMethod.OWNER, epoch: turn.epoch, deadlineMs: turn.dueMs });
+  constructor(listener: BatchListener, batch: ProposalBatch, owner: MemberId) {
+    super({ method: busMethod.OWNER, epoch: batch.epoch, deadlineMs: batch.dueMs });
     this.listener = listener;
-    this.turn = turn;
+    this.batch = batch;
     this.owner = owner;
   }
 
   get count(): number {
-    return this.sent.length;
+    return this.proposals.length;
   }
 
   protected firstPayload(): Uint8Array {
-    const { start, end } = this.sent[0] as Sent;
-    return this.turn.bytes.subarray(start, end);
+    const { start, end } = this.proposals[0] as Proposal;
+    return this.batch.bytes.subarray(start, end);
   }
 
   /** Adds the request in bytes[start, end) of the turn. */
-  include(sent: Sent, start: number, end: number): void {
+  include(proposal: Proposal, start: number, end: number): void {
     const { ranges } = this;
     const last = ranges.length - 1;
-    this.sent.push(sent);
+    this.proposals.push(proposal);
     this.length += end - start;
     if (last > 0 && ranges[last] === start) ranges[last] = end;
     else ranges.push(start, end);
   }
 
   seal(): void {
-    this.listener.sealed(this.turn);
+    this.listener.sealed(this.batch);
   }
 
   writePayload(into: Uint8Array, start: number): void {
-    const { ranges, turn } = this;
+    const { ranges, batch } = this;
     let at = start;
     for (let i = 0; i < ranges.length; i += 2) {
-      const range = turn.bytes.subarray(ranges[i], ranges[i + 1]);
+      const range = batch.bytes.subarray(ranges[i], ranges[i + 1]);
       into.set(range, at);
       at += range.length;
     }
   }
 
   protected endRequests(from: number, to: number, outcome: BusOutcome): void {
-    this.listener.answered(this.sent.slice(from, to), this.owner, outcome);
+    this.listener.answered(this.proposals.slice(from, to), this.owner, outcome);
   }
 }

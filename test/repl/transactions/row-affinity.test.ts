@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MeetingPlaces } from '../../../src/repl/transactions/meeting-places.ts';
+import { RowAffinity } from '../../../src/repl/transactions/row-affinity.ts';
 
 const A = '\0\x01\0a\0';
 const B = '\0\x02\0b\0';
 const C = '\0\x03\0c\0';
 
 void test('who meets a lock remembers the lower of both members, for a while', () => {
-  const places = new MeetingPlaces();
+  const places = new RowAffinity();
   assert.equal(places.of([A], 0), undefined);
   places.met(A, 2, 3, 0);
   assert.equal(places.of([B], 0), undefined);
@@ -18,7 +18,7 @@ void test('who meets a lock remembers the lower of both members, for a while', (
 });
 
 void test('rows that are shared by way of others have one place in the end', () => {
-  const members = [1, 2, 3].map((id) => ({ id, places: new MeetingPlaces() }));
+  const members = [1, 2, 3].map((id) => ({ id, places: new RowAffinity() }));
   const sets = [[A, B], [B, C], [C]];
   // Member 1 works on A and B, 2 on B and C, 3 on C: each meets the locks of its neighbour where they now run.
   for (let round = 0; round < 4; round++) {

@@ -1,4 +1,4 @@
-/** Changes that a turn of the event loop begins together (turns.ts): each row stays a register of its own. */
+/** Changes that a turn of the event loop begins together (fast-path.ts): each row stays a register of its own. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,6 +1,6 @@
 /**
  * Short changes of idle rows, which need one round of messages. Those of one turn of the event loop are sent as a group
- * (turn-group.ts); each row stays a register of its own, with its ballot, its owners and its majority.
+ * (proposal-batch.ts); each row stays a register of its own, with its ballot, its owners and its majority.
  *
  * ```
  * direct    at any owner: promise a new ballot ─ run on the own copy ─ DIRECT ─ one takes it ─ so does this node ─▶ done
@@ -49,13 +49,13 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';
 import { type DirectTask, learnersOf, type RowTask, RunOnce, type Whole } from './row-tasks.ts';
-import { NO_ATTEMPT, Route, Sent, Turn, TurnBundle, type TurnListener } from './turn-group.ts';
+import { NO_ATTEMPT, BatchRoute, Proposal, ProposalBatch, BatchBundle, type BatchListener } from './proposal-batch.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
 
 type Answer = OwnerAnswer<Uint8Array>;
 
-export interface TurnsOptions {
+export interface FastPathOptions {
   readonly timers: Pick<Timers, 'atTurnEnd'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;
@@ -83,16 +83,16 @@ export interface TurnsOptions {
   nowMs(): number;
 }
 
-export class Turns implements TurnListener {
-  private readonly options: TurnsOptions;
-  private readonly underWay = new RowTable<Sent>();
-  private turn: Turn | undefined = undefined;
+export class FastPath implements BatchListener {
+  private readonly options: FastPathOptions;
+  private readonly underWay = new RowTable<Proposal>();
+  private batch: ProposalBatch | undefined = undefined;
   /** Of the turn that is open. */
   private readonly bytes = new Uint8Array(BATCH_BYTES);
   /** When `wake` is wanted next; Infinity: nothing is under way. */
   wakeAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(options: TurnsOptions) {
+  constructor(options: FastPathOptions) {
     this.options = options;
   }
 
@@ -109,7 +109,7 @@ export class Turns implements TurnListener {
   /** Begins a direct change; false: it is none, and nothing has happened. `change`: the task, or what wraps it. */
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, owner } = this.options;
-    if (task.follows !== undefined && this.turn?.last?.direct !== task.follows) return false;
+    if (task.follows !== undefined && this.batch?.last?.direct !== task.follows) return false;
     const route = this.routeFor(row, deadlineMs, nowMs);
     if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.isAtWork(row)) return false;
     const before = task.follows === undefined ? undefined : this.endOfSeries(task.follows, route);
@@ -119,34 +119,34 @@ export class Turns implements TurnListener {
     const isReserved = learnersOf(task).length > 0;
     const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
-    const sent = new Sent(row, ballot, change, deadlineMs, route);
-    sent.value = change.nextState(held.value, ballot, this.options.wholeOf(row));
-    if (!sent.isShort || !register.reserve()) return false;
-    if (task.receipts !== undefined) this.recordLink(sent, ballot, held.value);
-    sent.direct = task;
-    sent.builtOn = held.version;
+    const proposal = new Proposal(row, ballot, change, deadlineMs, route);
+    proposal.value = change.nextState(held.value, ballot, this.options.wholeOf(row));
+    if (!proposal.isShort || !register.reserve()) return false;
+    if (task.receipts !== undefined) this.recordLink(proposal, ballot, held.value);
+    proposal.direct = task;
+    proposal.builtOn = held.version;
     owner.proposals.promise(row, ballot);
-    route.turn.writeRequest(sent);
-    if (before !== undefined) this.joinSeries(before, sent);
-    this.addToGroup(sent);
+    route.batch.writeRequest(proposal);
+    if (before !== undefined) this.joinSeries(before, proposal);
+    this.addToBatch(proposal);
     return true;
   }
 
   /** The direct change of this task, if a change on this route can follow it in a series. */
-  private endOfSeries(task: object, route: Route): Sent | undefined {
-    const { last } = route.turn;
+  private endOfSeries(task: object, route: BatchRoute): Proposal | undefined {
+    const { last } = route.batch;
     if (last?.direct !== task || last.attempt !== NO_ATTEMPT || !route.isSameAs(last.route)) return undefined;
     route.takesSeries ??= route.bundles.filter(({ owner }) => !this.options.takesSeries(owner)).length === 0;
     return route.takesSeries ? last : undefined;
   }
 
-  private joinSeries(before: Sent, sent: Sent): void {
-    before.isInSeries = sent.isInSeries = true;
+  private joinSeries(before: Proposal, proposal: Proposal): void {
+    before.isInSeries = proposal.isInSeries = true;
     before.hidden = this.options.owner.proposals.hidden.hide(before.row);
-    markFollowing(sent.route.turn.bytes, sent.start);
+    markFollowing(proposal.route.batch.bytes, proposal.start);
   }
 
-  private showRow({ hidden }: Sent): void {
+  private showRow({ hidden }: Proposal): void {
     if (hidden !== undefined) this.options.owner.proposals.hidden.show(hidden);
   }
 
@@ -155,15 +155,15 @@ export class Turns implements TurnListener {
    * another one waits for it already, and the row is busy enough for its coordinator.
    */
   whenRowIsFree(row: RowName, next: () => void): boolean {
-    const sent = this.underWay.get(row);
-    if (sent?.direct === undefined || sent.follower !== undefined) return false;
-    sent.follower = next;
+    const proposal = this.underWay.get(row);
+    if (proposal?.direct === undefined || proposal.follower !== undefined) return false;
+    proposal.follower = next;
     return true;
   }
 
-  private isDirect({ tally, bundles }: Route): boolean {
+  private isDirect({ tally, bundles }: BatchRoute): boolean {
     const own = tally.bitOf(this.options.view.self);
-    const isEnough = ({ owner }: TurnBundle): boolean => tally.isQuorum(own | tally.bitOf(owner));
+    const isEnough = ({ owner }: BatchBundle): boolean => tally.isQuorum(own | tally.bitOf(owner));
     // Each of them that is not known yet is asked.
     return (
       own !== 0 &&
@@ -193,222 +193,223 @@ export class Turns implements TurnListener {
       ballots.put(row, cached);
       return false;
     }
-    const sent = new Sent(row, ballot, change, deadlineMs, route);
-    sent.next = next;
-    sent.value = change.nextState(held.value, modified, this.options.wholeOf(row));
-    this.recordLink(sent, modified, held.value);
-    const { turn, tally } = route;
-    const { isShort } = sent;
-    if (isShort) turn.writeRequest(sent);
-    if (isShort && this.takeHere(sent, turn)) {
-      turn.taken.push(sent);
-      this.addToGroup(sent);
+    const proposal = new Proposal(row, ballot, change, deadlineMs, route);
+    proposal.next = next;
+    proposal.value = change.nextState(held.value, modified, this.options.wholeOf(row));
+    this.recordLink(proposal, modified, held.value);
+    const { batch, tally } = route;
+    const { isShort } = proposal;
+    if (isShort) batch.writeRequest(proposal);
+    if (isShort && this.takeHere(proposal, batch)) {
+      batch.taken.push(proposal);
+      this.addToBatch(proposal);
     } else {
-      sent.attempt = register.adopt(sent, nowMs);
-      this.options.ask(sent, tally.members);
+      proposal.attempt = register.adopt(proposal, nowMs);
+      this.options.ask(proposal, tally.members);
     }
     return true;
   }
 
-  private recordLink({ row, value, change }: Sent, ballot: Version, before: Uint8Array | undefined): void {
+  private recordLink({ row, value, change }: Proposal, ballot: Version, before: Uint8Array | undefined): void {
     this.options.links?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
   }
 
   /** Whether this node's own owner takes the change at once; it says so when `group` is durable. */
-  private takeHere(sent: Sent, group: DurableGroup): boolean {
+  private takeHere(proposal: Proposal, group: DurableGroup): boolean {
     const { owner } = this.options;
-    const { bytes, epoch } = sent.route.turn;
-    if (owner.answerPlain(bytes, sent.start, sent.end, epoch, group) === ACCEPTED_BYTES) return true;
-    return owner.answerNow(sent, epoch, group)?.kind === 'accepted';
+    const { bytes, epoch } = proposal.route.batch;
+    if (owner.answerPlain(bytes, proposal.start, proposal.end, epoch, group) === ACCEPTED_BYTES) return true;
+    return owner.answerNow(proposal, epoch, group)?.kind === 'accepted';
   }
 
   /** The bus has the group's bundles already (`newRoute`), and sends them when the turn ends. */
-  private addToGroup(sent: Sent): void {
-    const { turn } = sent.route;
-    turn.enlist(sent);
-    if (turn.dueMs < this.wakeAtMs) this.wakeAtMs = turn.dueMs;
-    this.underWay.insert(sent);
+  private addToBatch(proposal: Proposal): void {
+    const { batch } = proposal.route;
+    batch.enlist(proposal);
+    if (batch.dueMs < this.wakeAtMs) this.wakeAtMs = batch.dueMs;
+    this.underWay.insert(proposal);
   }
 
   /** The way to the row's owners in the group that is open; undefined: the change is none for a group. */
-  private routeFor(row: RowName, deadlineMs: number, nowMs: number): Route | undefined {
+  private routeFor(row: RowName, deadlineMs: number, nowMs: number): BatchRoute | undefined {
     const { view, register } = this.options;
     if (deadlineMs <= nowMs || isInSystem(row) || !register.isIdle(row)) return undefined;
     const owners = view.owners(slotOfRow(row));
     const epoch = view.topology?.epoch ?? 0;
-    let { turn } = this;
-    if (turn === undefined || !turn.isOpen || turn.isFull || turn.epoch !== epoch) {
-      turn?.close();
-      turn = new Turn(epoch, nowMs + PHASE_TIMEOUT_MS, this.bytes);
+    let { batch } = this;
+    if (batch === undefined || !batch.isOpen || batch.isFull || batch.epoch !== epoch) {
+      batch?.close();
+      batch = new ProposalBatch(epoch, nowMs + PHASE_TIMEOUT_MS, this.bytes);
     }
-    return turn.routes.get(owners) ?? (turn.routes.has(owners) ? undefined : this.newRoute(turn, owners));
+    return batch.routes.get(owners) ?? (batch.routes.has(owners) ? undefined : this.newRoute(batch, owners));
   }
 
-  private newRoute(turn: Turn, owners: Owners): Route | undefined {
+  private newRoute(batch: ProposalBatch, owners: Owners): BatchRoute | undefined {
     const { view, bus } = this.options;
     const others = tallyOf(owners).members.filter((member) => member !== view.self);
-    turn.routes.set(owners, undefined);
+    batch.routes.set(owners, undefined);
     if (others.length === 0 || !others.every((member) => view.isHealthy(member))) return undefined;
-    const bundles: TurnBundle[] = [];
+    const bundles: BatchBundle[] = [];
     for (const member of others) {
-      let bundle = turn.bundles.find(({ owner }) => owner === member);
+      let bundle = batch.bundles.find(({ owner }) => owner === member);
       if (bundle === undefined) {
-        bundle = new TurnBundle(this, turn, member);
+        bundle = new BatchBundle(this, batch, member);
         if (!bus.sendTogether(view.nameOf(member), bundle)) return undefined;
-        turn.bundles.push(bundle);
+        batch.bundles.push(bundle);
         // From now on it is certain to be sealed.
-        this.turn = turn;
+        this.batch = batch;
       }
       bundles.push(bundle);
     }
-    const route = new Route(turn, owners, bundles);
-    turn.routes.set(owners, route);
+    const route = new BatchRoute(batch, owners, bundles);
+    batch.routes.set(owners, route);
     return route;
   }
 
-  sealed(turn: Turn): void {
-    if (turn.isSealed) return;
-    turn.isSealed = true;
-    turn.close();
-    if (turn.taken.length > 0) this.voteWhenDurable(turn.taken, turn);
+  sealed(batch: ProposalBatch): void {
+    if (batch.isSealed) return;
+    batch.isSealed = true;
+    batch.close();
+    if (batch.taken.length > 0) this.voteWhenDurable(batch.taken, batch);
   }
 
-  private voteWhenDurable(taken: readonly Sent[], { sequence }: DurableGroup): void {
+  private voteWhenDurable(taken: readonly Proposal[], { sequence }: DurableGroup): void {
     const { owner, view } = this.options;
     owner.whenDurable(sequence, () => {
-      for (const sent of taken) this.countVote(sent, view.self);
+      for (const proposal of taken) this.countVote(proposal, view.self);
     });
   }
 
   // --- answers -----------------------------------------------------------------------------------------------------
 
-  answered(changes: readonly Sent[], from: MemberId, outcome: BusOutcome): void {
+  answered(changes: readonly Proposal[], from: MemberId, outcome: BusOutcome): void {
     const answer = this.options.answerOf(from, outcome);
     if (answer.kind === 'accepted') {
       this.accepted(changes, from);
       return;
     }
-    for (const sent of changes) {
-      if (sent.direct !== undefined) this.notTaken(sent, from, outcome.kind === 'unknown' ? undefined : answer);
+    for (const proposal of changes) {
+      if (proposal.direct !== undefined) this.notTaken(proposal, from, outcome.kind === 'unknown' ? undefined : answer);
       else {
-        if (!sent.isChosen) this.leave(sent, this.options.nowMs());
-        this.options.answered(from, sent, answer);
+        if (!proposal.isChosen) this.leave(proposal, this.options.nowMs());
+        this.options.answered(from, proposal, answer);
       }
     }
   }
 
-  private accepted(changes: readonly Sent[], from: MemberId): void {
+  private accepted(changes: readonly Proposal[], from: MemberId): void {
     const group = { sequence: 0 };
-    const taken: Sent[] = [];
+    const taken: Proposal[] = [];
     for (let i = 0; i < changes.length; i++) {
       if (i % EXPECTED_ROWS === 0 && changes.length - i >= EXPECTED_MIN) this.expect(changes, i);
-      const sent = changes[i] as Sent;
-      if (sent.builtOn !== undefined && this.acceptAfterPeer(sent, group)) taken.push(sent);
-      this.countVote(sent, from);
+      const proposal = changes[i] as Proposal;
+      if (proposal.builtOn !== undefined && this.acceptAfterPeer(proposal, group)) taken.push(proposal);
+      this.countVote(proposal, from);
     }
     if (taken.length > 0) this.voteWhenDurable(taken, group);
   }
 
   /** Fetches the memory of the rows that this node is about to take, in parallel. */
-  private expect(changes: readonly Sent[], from: number): void {
+  private expect(changes: readonly Proposal[], from: number): void {
     const { ahead } = this.options.owner;
     for (let i = from; i < Math.min(from + EXPECTED_ROWS, changes.length); i++) {
-      const { builtOn, route, start, row } = changes[i] as Sent;
-      if (builtOn !== undefined) ahead.expect(route.turn.bytes, row.length, nameStartOf(start));
+      const { builtOn, route, start, row } = changes[i] as Proposal;
+      if (builtOn !== undefined) ahead.expect(route.batch.bytes, row.length, nameStartOf(start));
     }
     ahead.touchExpected();
   }
 
   /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */
-  private acceptAfterPeer(sent: Sent, group: DurableGroup): boolean {
-    sent.builtOn = undefined;
-    const isTaken = this.takeHere(sent, group);
-    if (isTaken) this.options.owner.proposals.conclude(slotOfRow(sent.row));
-    else this.askHere(sent);
-    if ((sent.refused | sent.unable) === 0) return isTaken;
-    const { tally } = sent.route;
+  private acceptAfterPeer(proposal: Proposal, group: DurableGroup): boolean {
+    proposal.builtOn = undefined;
+    const isTaken = this.takeHere(proposal, group);
+    if (isTaken) this.options.owner.proposals.conclude(slotOfRow(proposal.row));
+    else this.askHere(proposal);
+    if ((proposal.refused | proposal.unable) === 0) return isTaken;
+    const { tally } = proposal.route;
     for (const member of tally.members)
-      if ((tally.bitOf(member) & (sent.refused | sent.unable)) !== 0) this.noteLack(sent, member);
+      if ((tally.bitOf(member) & (proposal.refused | proposal.unable)) !== 0) this.noteLack(proposal, member);
     return isTaken;
   }
 
   /** This node's owner cannot take it at once. It is asked under the epoch in which the owners were counted. */
-  private askHere(sent: Sent): void {
+  private askHere(proposal: Proposal): void {
     const { owner, view } = this.options;
-    this.leave(sent, this.options.nowMs());
-    owner.ask(sent, sent.route.turn.epoch, (answer) => {
-      owner.proposals.conclude(slotOfRow(sent.row));
-      if (answer.kind !== 'accepted') this.noteLack(sent, view.self);
-      this.options.tellCore(sent.attempt, view.self, answer);
+    this.leave(proposal, this.options.nowMs());
+    owner.ask(proposal, proposal.route.batch.epoch, (answer) => {
+      owner.proposals.conclude(slotOfRow(proposal.row));
+      if (answer.kind !== 'accepted') this.noteLack(proposal, view.self);
+      this.options.tellCore(proposal.attempt, view.self, answer);
     });
   }
 
-  private noteLack({ row, ballot }: Sent, target: MemberId): void {
+  private noteLack({ row, ballot }: Proposal, target: MemberId): void {
     this.options.missed.refused({ target, row, ballot, sinceMs: this.options.nowMs() });
   }
 
   /** An owner has not accepted a direct change. `answer` undefined: it may have all the same. */
-  private notTaken(sent: Sent, from: MemberId, answer: Answer | undefined): void {
+  private notTaken(proposal: Proposal, from: MemberId, answer: Answer | undefined): void {
     const { register, view } = this.options;
-    const { tally } = sent.route;
-    if (answer === undefined) sent.unable |= tally.bitOf(from);
-    else sent.refused |= tally.bitOf(from);
-    if (answer?.kind === 'conflict') register.outpromised(sent.row, answer.max);
-    const isOpen = sent.builtOn !== undefined;
-    if (!isOpen) this.noteLack(sent, from);
-    if (sent.attempt !== NO_ATTEMPT) this.options.tellCore(sent.attempt, from, answer === undefined ? REFUSED : UNSENT);
-    if (isOpen && tally.isAll(sent.refused | sent.unable | tally.bitOf(view.self))) this.withdraw(sent);
+    const { tally } = proposal.route;
+    if (answer === undefined) proposal.unable |= tally.bitOf(from);
+    else proposal.refused |= tally.bitOf(from);
+    if (answer?.kind === 'conflict') register.outpromised(proposal.row, answer.max);
+    const isOpen = proposal.builtOn !== undefined;
+    if (!isOpen) this.noteLack(proposal, from);
+    if (proposal.attempt !== NO_ATTEMPT)
+      this.options.tellCore(proposal.attempt, from, answer === undefined ? REFUSED : UNSENT);
+    if (isOpen && tally.isAll(proposal.refused | proposal.unable | tally.bitOf(view.self))) this.withdraw(proposal);
   }
 
   /** No other owner is known to have taken a direct change, and so this node does not. */
-  private withdraw(sent: Sent): void {
+  private withdraw(proposal: Proposal): void {
     const { owner, view, giveUp, counts } = this.options;
-    const { tally } = sent.route;
-    const slot = slotOfRow(sent.row);
-    const isVoid = sent.unable === 0 && sent.attempt === NO_ATTEMPT;
-    if (isVoid) this.forget(sent);
-    else this.leave(sent, this.options.nowMs());
+    const { tally } = proposal.route;
+    const slot = slotOfRow(proposal.row);
+    const isVoid = proposal.unable === 0 && proposal.attempt === NO_ATTEMPT;
+    if (isVoid) this.forget(proposal);
+    else this.leave(proposal, this.options.nowMs());
     owner.proposals.conclude(slot);
-    if (sent.unable === 0) counts.collisions++;
-    for (const member of tally.members) if ((tally.bitOf(member) & sent.unable) !== 0) giveUp(member, slot);
+    if (proposal.unable === 0) counts.collisions++;
+    for (const member of tally.members) if ((tally.bitOf(member) & proposal.unable) !== 0) giveUp(member, slot);
     if (isVoid) {
-      sent.direct?.collided();
-      sent.follower?.();
-    } else this.options.tellCore(sent.attempt, view.self, UNSENT);
+      proposal.direct?.collided();
+      proposal.follower?.();
+    } else this.options.tellCore(proposal.attempt, view.self, UNSENT);
   }
 
-  private countVote(sent: Sent, from: MemberId): void {
-    if (sent.isChosen) return;
-    if (sent.attempt !== NO_ATTEMPT) {
-      this.options.answered(from, sent, ACCEPTED);
+  private countVote(proposal: Proposal, from: MemberId): void {
+    if (proposal.isChosen) return;
+    if (proposal.attempt !== NO_ATTEMPT) {
+      this.options.answered(from, proposal, ACCEPTED);
       return;
     }
-    const { tally } = sent.route;
-    sent.yes |= tally.bitOf(from);
-    if (tally.isQuorum(sent.yes)) this.choose(sent);
-    else this.tellLearners(sent);
+    const { tally } = proposal.route;
+    proposal.yes |= tally.bitOf(from);
+    if (tally.isQuorum(proposal.yes)) this.choose(proposal);
+    else this.tellLearners(proposal);
   }
 
-  private choose(sent: Sent): void {
-    const { row, ballot, next, route } = sent;
-    sent.isChosen = true;
-    this.forget(sent);
-    if (sent.direct === undefined) {
-      const sinceMs = route.turn.dueMs - PHASE_TIMEOUT_MS;
+  private choose(proposal: Proposal): void {
+    const { row, ballot, next, route } = proposal;
+    proposal.isChosen = true;
+    this.forget(proposal);
+    if (proposal.direct === undefined) {
+      const sinceMs = route.batch.dueMs - PHASE_TIMEOUT_MS;
       this.options.ballots.put(row, { ballot: next, version: ballot, owners: route.owners, sinceMs });
     }
-    sent.change.done({ kind: 'done', reply: undefined, version: ballot });
-    sent.follower?.();
+    proposal.change.done({ kind: 'done', reply: undefined, version: ballot });
+    proposal.follower?.();
   }
 
-  private forget(sent: Sent): void {
-    this.underWay.delete(sent);
+  private forget(proposal: Proposal): void {
+    this.underWay.delete(proposal);
     this.options.register.release();
-    this.showRow(sent);
+    this.showRow(proposal);
   }
 
   /** As the core does: the node that asked for the change may be the one that is missing from a majority. */
-  private tellLearners({ change, route: { tally }, yes, refused, ballot }: Sent): void {
+  private tellLearners({ change, route: { tally }, yes, refused, ballot }: Proposal): void {
     for (const learner of learnersOf(change)) {
       const bit = tally.bitOf(learner) & ~refused;
       if (bit !== 0 && tally.isQuorum(yes | bit)) change.tellLearner?.(ballot, learner);
@@ -419,28 +420,29 @@ export class Turns implements TurnListener {
 
   /** Leaves the row to the core; false: it is not under way here. */
   handOver(row: RowName, nowMs: number): boolean {
-    const sent = this.underWay.get(row);
-    if (sent === undefined) return false;
-    this.leave(sent, nowMs);
+    const proposal = this.underWay.get(row);
+    if (proposal === undefined) return false;
+    this.leave(proposal, nowMs);
     return true;
   }
 
-  private leave(sent: Sent, nowMs: number): void {
-    if (sent.attempt !== NO_ATTEMPT) return;
-    this.underWay.delete(sent);
-    if (sent.isInSeries) sent.change = new RunOnce(sent.change, sent.direct as DirectTask, () => this.showRow(sent));
-    sent.attempt = this.options.register.adopt(sent, nowMs);
+  private leave(proposal: Proposal, nowMs: number): void {
+    if (proposal.attempt !== NO_ATTEMPT) return;
+    this.underWay.delete(proposal);
+    if (proposal.isInSeries)
+      proposal.change = new RunOnce(proposal.change, proposal.direct as DirectTask, () => this.showRow(proposal));
+    proposal.attempt = this.options.register.adopt(proposal, nowMs);
     // Whoever wants the row in the core is not done with it yet.
-    if (sent.follower !== undefined) this.options.timers.atTurnEnd(sent.follower);
+    if (proposal.follower !== undefined) this.options.timers.atTurnEnd(proposal.follower);
   }
 
   /** Leaves what is overdue to the core. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     this.wakeAtMs = Number.POSITIVE_INFINITY;
-    for (const sent of this.underWay.values()) {
-      if (sent.dueMs <= nowMs) this.leave(sent, nowMs);
-      else this.wakeAtMs = Math.min(this.wakeAtMs, sent.dueMs);
+    for (const proposal of this.underWay.values()) {
+      if (proposal.dueMs <= nowMs) this.leave(proposal, nowMs);
+      else this.wakeAtMs = Math.min(this.wakeAtMs, proposal.dueMs);
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Where transactions of several nodes on the same rows run. If each ran at its client's node, they would meet one another's
  * locks again and again, and mostly wait. So a node that has met another's lock on a row remembers which of the two has
- * the lower number; there the next transactions on the row are sent, gather (transaction-gathering.ts) and run together.
+ * the lower number; there the next transactions on the row are sent, gather (transaction-batcher.ts) and run together.
  *
  * Transactions that share rows only by way of others come together too: each goes to the lowest place of its rows, and
  * whoever finds a row busy from there learns of it. After a while a place is forgotten, since the rows may be shared no more.
@@ -23,7 +23,7 @@ interface Place {
   readonly sinceMs: number;
 }
 
-export class MeetingPlaces {
+export class RowAffinity {
   private readonly rows = new Map<RowName, Place>();
 
   /** A transaction of `self` has found the row locked by one of `holder`'s. */

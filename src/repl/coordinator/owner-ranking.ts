@@ -36,7 +36,7 @@ const MIN_RTT_MS = 0.05;
 /** Above the cost of any round trip. */
 const UNHEALTHY_COST = 1_000;
 
-export interface PaceView {
+export interface RankingView {
   readonly self: MemberId;
   isHealthy(id: MemberId): boolean;
   rttMs(id: MemberId): number;
@@ -47,15 +47,15 @@ interface Pace {
   deviationMs: number;
 }
 
-export class OwnerPace {
-  private readonly view: PaceView;
+export class OwnerRanking {
+  private readonly view: RankingView;
   private readonly clock: Clock;
   private readonly random: Random;
   private readonly paces = new Map<MemberId, Pace>();
   private readonly ranks = new Map<readonly MemberId[], readonly MemberId[]>();
   private ranksUntilUs = 0;
 
-  constructor(options: { view: PaceView; clock: Clock; random: Random }) {
+  constructor(options: { view: RankingView; clock: Clock; random: Random }) {
     this.view = options.view;
     this.clock = options.clock;
     this.random = options.random;
