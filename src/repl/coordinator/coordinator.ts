@@ -98,6 +98,8 @@ export class Coordinator {
   hasStandIn: (slot: number) => boolean = () => false;
   /** Set by the node. */
   leases: RowLeases | undefined = undefined;
+  /** Called whenever a write may have ended. The lease sets it while it waits for `isAtWork` to become false. */
+  onChangeEnded: (() => void) | undefined = undefined;
   /** Ends a transaction's lock on a row, if the transaction is over or its node has gone. Set by who runs transactions. */
   endLock: ((row: RowName, lock: RowLock) => void) | undefined = undefined;
   private readonly missed: MissedWrites;
@@ -217,6 +219,7 @@ export class Coordinator {
       answered: (from, asked, answer) => this.answeredChange(from, asked, answer),
       tellCore: (attempt, from, answer) => this.tellCore(attempt, from, answer),
       wholeOf: (row) => this.runner.wholeOf(row),
+      onChangeEnded: () => this.onChangeEnded?.(),
       nowMs: () => this.nowMs(),
     });
     this.lastPulseMs = this.nowMs();
@@ -465,6 +468,7 @@ export class Coordinator {
           break;
       }
     }
+    this.onChangeEnded?.();
     this.wakeInTime();
   }
 

@@ -80,6 +80,8 @@ export interface FastPathOptions {
   tellCore(attempt: number, from: MemberId, answer: Answer): void;
   /** Makes whole states of the row's deltas. */
   wholeOf(row: RowName): Whole;
+  /** Reports that a write has ended on the fast path. */
+  onChangeEnded(): void;
   nowMs(): number;
 }
 
@@ -405,6 +407,7 @@ export class FastPath implements BatchListener {
   private forget(proposal: Proposal): void {
     this.underWay.delete(proposal);
     this.options.register.release();
+    this.options.onChangeEnded();
     this.showRow(proposal);
   }
 
