@@ -52,13 +52,11 @@ export const busMethod = {
   PURGE: 36,
   /** Rows of a slot that change together: repl/lease/leases.ts */
   JOURNAL: 37,
-  /** Do you take direct changes, by method OWNER? Question and answer are empty: repl/coordinator/fast-path.ts */
+  /** Identifies a release that announces no capabilities. Request and answer are empty: cluster/capabilities.ts */
   TAKES_DIRECT: 38,
-  /** Do you take requests marked as eventual, by method OWNER? Question and answer are empty: repl/handoff/parked-writes.ts */
-  TAKES_EVENTUAL: 39,
   /** LIST or COUNT with the locked rows, for clients: repl/owner/client-lists.ts */
   CLIENT_LIST: 44,
-  /** What became of a forwarded write: repl/forwarding/outcomes.ts. Its greeting stands for CLIENT_LIST and LOST_WRITE too. */
+  /** What became of a forwarded write: repl/forwarding/outcomes.ts. */
   OUTCOME: 45,
   /** A write has lost to one that the asked node made during a partition: repl/eventual/lost-writes.ts */
   LOST_WRITE: 46,
@@ -66,8 +64,6 @@ export const busMethod = {
   RECALL_HELD: 48,
   /** A notice of how far a node has written: repl/recovery/write-progress.ts */
   PROGRESS: 57,
-  /** Do you keep the order of a series, by method OWNER? Question and answer are empty: repl/coordinator/fast-path.ts */
-  TAKES_SERIES: 49,
   /** The key that a cursor of SCAN stands for: run/cluster/scan-cursors.ts */
   CURSOR: 50,
   /** Fsync your log, for WAITAOF: run/cluster/synced-copies.ts */

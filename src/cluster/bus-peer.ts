@@ -5,6 +5,7 @@
  * Invariants:
  * - The core is up exactly while there is a link.
  * - `isHealthy` only with a link to a node of the same cluster that was heard within UNHEALTHY_MS of listening.
+ * - `capabilities` is set only while there is a link, and describes the process at the other end of that link.
  */
 
 import { must } from '../util/assert.ts';
@@ -24,7 +25,7 @@ import type { BusCounters } from './bus-counters.ts';
 import type { BusLink, LinkPeer } from './bus-link.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from './bus-method.ts';
 import { HEARTBEAT_MS, LATE_MS, RTT_MS, SILENCE_MS, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
-
+import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
 import { messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
 
@@ -98,6 +99,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   clusterId: string | undefined = undefined;
   rttMs = Number.POSITIVE_INFINITY;
   link: BusLink | undefined = undefined;
+  /** Undefined without a connection, and until the release of a peer that announced nothing has been identified. */
+  capabilities: CapabilitySet | undefined = undefined;
   /** Since when it is known here, in listening time. */
   readonly sinceMs: number;
   private readonly core: BusCore<Ended | Bundle>;
@@ -120,6 +123,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   /** Since when the other side may have lost this connection. */
   private doubtedMs = Number.POSITIVE_INFINITY;
   private readonly probes = new Set<Probe>();
+  private isIdentifying = false;
 
   constructor(options: { name: NodeName; address: string; owner: PeerOwner }) {
     this.name = options.name;
@@ -272,6 +276,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   met(link: BusLink, own: string | undefined): void {
     this.lost(this.link, 'another connection took its place');
     this.link = link;
+    this.capabilities = link.peer?.capabilities;
     this.hasClosed = false;
     this.wasUp = true;
     const nowMs = this.owner.listeningMs();
@@ -294,6 +299,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (link === undefined || this.link !== link) return;
     this.hasClosed = this.isHealthy && !this.isLate && this.owner.clockMs() - this.readMs < LATE_MS;
     this.link = undefined;
+    this.capabilities = undefined;
     link.close(reason);
     this.updateHealth();
     this.core.disconnected(this.owner.nowMs);
@@ -334,7 +340,18 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   updateForeign(own: string | undefined): void {
     this.isForeign = own !== undefined && this.clusterId !== undefined && own !== this.clusterId;
+    this.identifyRelease();
     this.updateHealth();
+  }
+
+  /** Finds out the capabilities of a peer that announced none. `round` calls this again until they are known. */
+  private identifyRelease(): void {
+    if (this.capabilities !== undefined || this.link === undefined || this.isForeign || this.isIdentifying) return;
+    this.isIdentifying = true;
+    this.request(control(RELEASE_PROBE, EMPTY), (outcome) => {
+      this.isIdentifying = false;
+      this.capabilities = inferCapabilities(outcome);
+    });
   }
 
   heard(): void {
@@ -381,6 +398,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     }
     if (this.heardMs > this.doubtedMs) this.doubtedMs = Number.POSITIVE_INFINITY;
     if (silentMs >= UNHEALTHY_MS) this.updateHealth();
+    this.identifyRelease();
     if (nowMs - this.pingedMs >= RTT_MS) this.ping();
     else if (nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
   }

@@ -33,6 +33,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
 import { BusPeer, type PeerOwner } from './bus-peer.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
+import { type CapabilitySet, OWN_CAPABILITIES } from './capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
@@ -58,6 +59,8 @@ export interface BusOptions {
   readonly secret: string;
   /** Everything is sent over mutual TLS; without it in the clear. */
   readonly tls?: TlsIdentity;
+  /** What this node announces in the handshake. The default is every capability of this release. */
+  readonly capabilities?: CapabilitySet;
   /** Undefined until the node belongs to a cluster. Nodes of different clusters exchange nothing but JOIN. */
   clusterId(): string | undefined;
   /** The epoch that answers carry; default 0. */
@@ -257,6 +260,11 @@ export class Bus {
     return this.peers.get(name)?.isHealthy ?? false;
   }
 
+  /** The capabilities of the process at the other end of the connection. Undefined if they are not known. */
+  capabilitiesOf(name: NodeName): CapabilitySet | undefined {
+    return this.peers.get(name)?.capabilities;
+  }
+
   /** Whether the node's last connection ended while it was healthy, as when its process ends. */
   hasJustClosed(name: NodeName): boolean {
     return this.peers.get(name)?.hasClosed ?? false;
@@ -413,8 +421,8 @@ export class Bus {
   }
 
   private hello(): HelloSelf {
-    const { identity, address, secret } = this.options;
-    return { identity, address, secret, clusterId: this.options.clusterId(), instance: this.instance };
+    const { identity, address, secret, capabilities = OWN_CAPABILITIES } = this.options;
+    return { identity, address, secret, capabilities, clusterId: this.options.clusterId(), instance: this.instance };
   }
 
   private alias(address: string, name: NodeName): void {

@@ -3,6 +3,7 @@
  * Implemented by repl/topology/topology-keeper.ts; plain look-ups, fast enough for hot paths.
  */
 
+import type { Capability } from './capabilities.ts';
 import type { MemberId } from './member.ts';
 import type { Owners } from './owners.ts';
 import type { NodeName } from './swim-message.ts';
@@ -30,10 +31,24 @@ export interface ClusterView {
   nameOf(id: MemberId): NodeName;
   /** False as soon as the bus says so, or SWIM says dead or left. This node itself is always healthy. */
   isHealthy(id: MemberId): boolean;
+  /**
+   * Whether a message that needs this capability may be sent to the member now. False while the member is not
+   * connected, because it may come back with an earlier release.
+   */
+  supports(id: MemberId, capability: Capability): boolean;
   /** Smoothed round trip in milliseconds; 0 to this node itself. */
   rttMs(id: MemberId): number;
   /** `from` knows the document of this epoch: fetches it if it is newer than this node's. */
   learn(from: MemberId, epoch: number): void;
   /** Calls the listener after a new document is durable here and in force; returns a function that stops it. */
   onTopology(listener: (next: Topology, previous: Topology | undefined) => void): () => void;
+}
+
+/**
+ * Whether all of `members` support a capability; by default, all members of the cluster. A member that is down or
+ * unreachable counts as not supporting it, whatever it announced earlier, because it may have been downgraded since.
+ */
+export function allSupport(view: ClusterView, capability: Capability, members?: readonly MemberId[]): boolean {
+  const asked = members ?? view.topology?.members.map(({ id }) => id);
+  return asked !== undefined && asked.every((id) => view.isHealthy(id) && view.supports(id, capability));
 }

@@ -13,6 +13,7 @@
  * ```
  * HELLO (1)    u16 lowest version | u16 highest version | 32 bytes nonce | 8 bytes instance
  *              | text identity | text address | text cluster id, empty: none
+ *              | u8 count | text capability, for each           absent in releases 967697f and f7e18b6
  * PROOF (2)    32 bytes HMAC-SHA256(secret, text "kvorum caller" or "kvorum called"
  *              | u32 length | HELLO of the caller | u32 length | HELLO of the called)
  * REFUSAL (3)  u8 code | text reason, for an operator
@@ -28,6 +29,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { copyOf, EMPTY } from '../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
+import type { CapabilitySet } from './capabilities.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** Versions that this node speaks after the handshake. */
@@ -85,6 +87,8 @@ export interface HelloSelf {
    */
   readonly instance: Uint8Array;
   readonly secret: string;
+  /** If absent or empty, the HELLO has no such field. */
+  readonly capabilities?: CapabilitySet;
   readonly versions?: { readonly lowest: number; readonly highest: number };
 }
 
@@ -97,6 +101,8 @@ export interface HelloPeer {
   readonly instance: string;
   /** The version that both will speak. */
   readonly version: number;
+  /** Absent if the peer announced none. */
+  readonly capabilities?: CapabilitySet;
 }
 
 export interface HelloMessage {
@@ -173,8 +179,8 @@ export class Handshake {
       const reason = `no version of the bus in common: ${hello.lowest} to ${hello.highest} and ${lowest} to ${highest}`;
       return refuse({ code: refusal.VERSION, reason });
     }
-    const { identity, address, clusterId, instance } = hello;
-    this.peer = { identity, address, clusterId, instance, version };
+    const { identity, address, clusterId, instance, capabilities } = hello;
+    this.peer = { identity, address, clusterId, instance, version, ...(capabilities && { capabilities }) };
     if (this.role === 'called') return { send: this.begin() };
     return this.decide(this.judge(this.peer));
   }
@@ -238,11 +244,15 @@ function refuse(refused: Refusal, proof: Uint8Array = EMPTY): HandshakeStep {
 function encodeHello(self: HelloSelf, nonce: Uint8Array): Uint8Array {
   const { lowest, highest } = self.versions ?? BUS_VERSION;
   const writer = new ByteWriter().u16(lowest).u16(highest).raw(nonce).raw(self.instance);
-  return writer
+  writer
     .text(self.identity)
     .text(self.address)
-    .text(self.clusterId ?? '')
-    .finish();
+    .text(self.clusterId ?? '');
+  if (self.capabilities !== undefined && self.capabilities.size > 0) {
+    writer.u8(self.capabilities.size);
+    for (const name of self.capabilities) writer.text(name);
+  }
+  return writer.finish();
 }
 
 function decodeHello(payload: Uint8Array): Hello {
@@ -255,6 +265,7 @@ function decodeHello(payload: Uint8Array): Hello {
   if (identity === '') throw new DamagedError('a node without an identity');
   const address = reader.text();
   const clusterId = reader.text();
+  const capabilities = reader.left > 0 ? new Set(Array.from({ length: reader.u8() }, () => reader.text())) : undefined;
   return {
     lowest,
     highest,
@@ -263,6 +274,7 @@ function decodeHello(payload: Uint8Array): Hello {
     clusterId: clusterId === '' ? undefined : clusterId,
     instance,
     version: highest,
+    ...(capabilities && { capabilities }),
   };
 }
 

@@ -1,7 +1,6 @@
 /** Connects the search for lost writes (repl/eventual/lost-writes.ts) to the bus. */
 
 import { copyOf } from '../util/bytes.ts';
-import type { AbleMembers } from '../cluster/able-members.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
@@ -19,11 +18,9 @@ interface LostWritesDeps {
   readonly calls: MemberCalls;
   readonly coordinator: Coordinator;
   readonly ledger: Ledger;
-  /** The members that know the method LOST_WRITE. */
-  readonly able: AbleMembers;
 }
 
-export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger, able }: LostWritesDeps): LostWrites {
+export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger }: LostWritesDeps): LostWrites {
   const method = busMethod.LOST_WRITE;
   const lost = new LostWrites({
     view: keeper,
@@ -40,10 +37,8 @@ export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger, ab
       }),
     ask: (member, payload) =>
       new Promise((resolve) => {
-        able.whenKnown(member, (isAble) => {
-          if (!isAble) resolve(undefined);
-          else calls.ask(keeper.nameOf(member), { method, payload }, (answer) => resolve(answer && copyOf(answer)));
-        });
+        if (!keeper.supports(member, 'lost-writes')) resolve(undefined);
+        else calls.ask(keeper.nameOf(member), { method, payload }, (answer) => resolve(answer && copyOf(answer)));
       }),
   });
   calls.serve(method, ({ message }, answer) => answer(lost.answer(message.payload)));

@@ -35,10 +35,5 @@ export function newOutcomes({ env, bus, keeper, calls, identity, state }: Outcom
   bus.beforeEachFlush(() => outcomes.links.flush());
   calls.serve(method, ({ message }, answer) => answer(outcomes.answer(message.payload)));
   calls.hear(method, (payload) => outcomes.hear(payload));
-  // Members are greeted ahead of time, so that the first forwarded write is tracked too.
-  bus.onHealth((name, isHealthy) => outcomes.members.met(name, isHealthy));
-  keeper.onTopology(({ members }) => {
-    for (const { id } of members) if (keeper.isHealthy(id)) outcomes.members.knows(id);
-  });
   return outcomes;
 }

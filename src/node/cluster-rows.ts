@@ -3,8 +3,7 @@
  * missed. It only puts the parts together, each in a function.
  */
 
-import { EMPTY, utf8 } from '../util/bytes.ts';
-import { AbleMembers } from '../cluster/able-members.ts';
+import { utf8 } from '../util/bytes.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
 import type { Bus } from '../cluster/bus.ts';
@@ -106,8 +105,8 @@ export class ClusterRows {
     this.hints = this.newHints();
     this.outcomes = newOutcomes(options);
     this.coordinator = this.newCoordinator();
-    const { coordinator, ledger, outcomes } = this;
-    this.lostWrites = newLostWrites({ ...options, coordinator, ledger, able: outcomes.members });
+    const { coordinator, ledger } = this;
+    this.lostWrites = newLostWrites({ ...options, coordinator, ledger });
     this.repair = this.newRepair();
     this.parked = this.newParked();
     this.endpoint = this.newEndpoint();
@@ -238,20 +237,8 @@ export class ClusterRows {
 
   // --- changes that it coordinates ---------------------------------------------------------------------------------
 
-  /** Tracks which members answer this method, which stands for a part of the protocol that earlier releases lack. */
-  private membersWith(method: number): AbleMembers {
-    const { bus, calls, keeper } = this.options;
-    const greeting = { method, payload: EMPTY };
-    const able = new AbleMembers(keeper, (to) => new Promise((told) => calls.ask(keeper.nameOf(to), greeting, told)));
-    bus.onHealth((name) => able.met(name, false));
-    calls.serve(method, (_arrival, answer) => answer(EMPTY));
-    return able;
-  }
-
   private newCoordinator(): Coordinator {
     const { bus, config, env, identity, keeper } = this.options;
-    const direct = this.membersWith(busMethod.TAKES_DIRECT);
-    const series = this.membersWith(busMethod.TAKES_SERIES);
     return new Coordinator({
       env,
       view: keeper,
@@ -259,8 +246,9 @@ export class ClusterRows {
       owner: this.owner,
       hlc: identity.hlc,
       actor: identity.actor,
-      takesDirect: (member) => config.get('cluster-direct-changes') && direct.knows(member),
-      takesSeries: (member) => series.knows(member),
+      takesDirect: (member) =>
+        config.get('cluster-direct-changes') && keeper.isHealthy(member) && keeper.supports(member, 'fast-path'),
+      takesSeries: (member) => keeper.supports(member, 'series'),
       links: this.outcomes.links,
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),
@@ -292,13 +280,11 @@ export class ClusterRows {
   private newEventualDelivery(): Deliver {
     const { coordinator, parked } = this;
     const { keeper } = this.options;
-    const able = this.membersWith(busMethod.TAKES_EVENTUAL);
     return (to, request, answered) => {
       if (to === keeper.self && parked.concerns(request)) parked.ask(request, keeper.epoch, answered);
       else {
-        able.whenKnown(to, (isAble) => {
-          coordinator.deliver(to, isAble ? request : { ...request, isEventual: false }, priority.CLIENT, answered);
-        });
+        const sent = keeper.supports(to, 'eventual-requests') ? request : { ...request, isEventual: false };
+        coordinator.deliver(to, sent, priority.CLIENT, answered);
       }
     };
   }

@@ -401,6 +401,8 @@ export class NodeCluster {
   private listenTo({ forwardServer, systemRows }: ClusterRun): void {
     const { bus } = this;
     this.topology.serve(bus);
+    // Release f7e18b6 asks this before it sends fast-path writes.
+    this.calls.serve(busMethod.TAKES_DIRECT, (_arrival, answer) => answer(EMPTY));
     bus.onNotice(busMethod.SWIM, this.membership.onNotice);
     this.calls.serve(busMethod.FORWARD, forwardServer.serve);
     bus.onBatch(busMethod.FORWARD, (arrival, batch) => {

@@ -163,6 +163,7 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
       ['version', version],
       ['epoch', epoch],
       ['round-trip-ms', new DoubleReply(Number.isFinite(rttMs) ? rttMs : -1)],
+      ['capabilities', cluster.capabilitiesOf(id).join(',')],
     ]);
   });
 }

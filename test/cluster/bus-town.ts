@@ -16,6 +16,8 @@ export interface TownNodeOptions {
   readonly clusterId?: string;
   /** Where it is, if not at the address of its name. */
   readonly host?: string;
+  /** What it announces; empty for a release that announces nothing. */
+  readonly capabilities?: readonly string[];
 }
 
 export class TownNode {
@@ -52,6 +54,7 @@ export class TownNode {
       identity: name,
       address: `${host}:${PORT}`,
       secret: options.secret ?? '',
+      ...(options.capabilities && { capabilities: new Set(options.capabilities) }),
       onDuplicate: (duplicate) => this.duplicates.push(duplicate),
       clusterId: () => this.clusterId,
       epoch: () => 7,

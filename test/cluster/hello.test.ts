@@ -26,6 +26,7 @@ interface SideOptions {
   readonly versions?: { lowest: number; highest: number };
   readonly judge?: (peer: HelloPeer) => Judgement;
   readonly nonce?: number;
+  readonly capabilities?: ReadonlySet<string>;
 }
 
 function side(role: HandshakeRole, options: SideOptions = {}): Handshake {
@@ -36,6 +37,7 @@ function side(role: HandshakeRole, options: SideOptions = {}): Handshake {
     clusterId: options.clusterId,
     instance: new Uint8Array(INSTANCE_BYTES).fill(name.charCodeAt(0)),
     secret: options.secret ?? 'secret',
+    ...(options.capabilities && { capabilities: options.capabilities }),
     ...(options.versions === undefined ? {} : { versions: options.versions }),
   };
   const nonce = new Uint8Array(NONCE_BYTES).fill(options.nonce ?? name.charCodeAt(0));
@@ -214,7 +216,8 @@ void test('what a later version writes behind a HELLO is no hindrance', () => {
   const longer = (message: HelloMessage, index: number): HelloMessage =>
     index > 1 ? message : { method: message.method, payload: Uint8Array.of(...message.payload, 1, 2, 3) };
   // Both sides must have the same bytes to prove: here each sees the other's longer HELLO and its own short one.
-  assert.equal(outcome(meet(side('caller'), side('called'), longer).called), `refused ${refusal.SECRET}`);
-  const step = side('called').take(longer(side('caller').begin(), 0));
+  const own = { capabilities: new Set(['leases']) };
+  assert.equal(outcome(meet(side('caller', own), side('called', own), longer).called), `refused ${refusal.SECRET}`);
+  const step = side('called').take(longer(side('caller', own).begin(), 0));
   assert.equal(step.send?.method, helloStep.HELLO);
 });

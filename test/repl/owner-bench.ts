@@ -85,6 +85,9 @@ export class BenchView implements ClusterView {
   nameOf(id: MemberId): string {
     return memberOf(id).identity;
   }
+  supports(): boolean {
+    return true;
+  }
   isHealthy(_id: MemberId): boolean {
     return true;
   }

@@ -297,6 +297,10 @@ export class FakeView implements ClusterView {
     return id === this.self || !this.cluster.unhealthy.has(id);
   }
 
+  supports(): boolean {
+    return true;
+  }
+
   rttMs(): number {
     return 2 * DELAY_MS;
   }

@@ -9,7 +9,6 @@
  * Messages of method OUTCOME, big-endian. A notice has links (link-log.ts); a request is one of:
  *
  * ```
- * greeting   empty                                           answer: empty
  * query      u8 1 | as in link-log.ts                        answer: links
  * announce   u8 2 | u64 id | 24 bytes lock | the answer      answer: u8 1 go ahead, 0 do not commit
  * ```
@@ -17,7 +16,6 @@
 
 import { must } from '../../util/assert.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import { AbleMembers } from '../../cluster/able-members.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -81,7 +79,6 @@ export interface OutcomesDeps {
 
 export class Outcomes {
   readonly links: LinkRecorder;
-  readonly members: AbleMembers;
   /** Set by the layer that can forward. */
   registers: OutcomeRegisters | undefined = undefined;
   private readonly deps: OutcomesDeps;
@@ -98,7 +95,6 @@ export class Outcomes {
     const { env, view, hlc } = deps;
     this.deps = deps;
     this.spans = new WideSpans(view);
-    this.members = new AbleMembers(view, (to) => deps.ask(to, EMPTY, QUERY_TIMEOUT_MS));
     const nowMs = (): number => this.nowMs();
     const send = (to: MemberId, links: Uint8Array): void => {
       if (this.isAble(to)) deps.tell(to, links);
@@ -233,7 +229,6 @@ export class Outcomes {
 
   /** Throws `DamagedError`. */
   answer(payload: Uint8Array): Uint8Array {
-    if (payload.length === 0) return EMPTY;
     const reader = new ByteReader(payload);
     const kind = reader.u8();
     if (kind === requestKind.QUERY) return this.linksFor(readQuery(reader));
@@ -258,7 +253,7 @@ export class Outcomes {
   }
 
   private isAble(member: MemberId): boolean {
-    return this.deps.view.isHealthy(member) && this.members.knows(member);
+    return this.deps.view.isHealthy(member) && this.deps.view.supports(member, 'write-outcomes');
   }
 
   /** Returns undefined while other nodes would refuse this node's stamps, or the disk does not take the clock's ceiling. */

@@ -17,8 +17,7 @@
  * or never was, and then closes it.
  */
 
-import { AbleMembers } from '../../cluster/able-members.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { allSupport, type ClusterView } from '../../cluster/cluster-view.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
@@ -60,8 +59,6 @@ const PASS_ON_MS = 1;
 
 /** How long a node that stops waits for others to close their journals. */
 const FINISH_MS = 200;
-
-const GREETING: LeaseMessage = { kind: kind.SAME, slot: 0, version: ZERO_VERSION };
 
 const PHASE_MS = 2_000;
 const TIMEOUT_MS = 500;
@@ -105,8 +102,6 @@ interface Kept {
 
 export class Leases implements RowLeases {
   private readonly options: LeasesOptions;
-  /** A node of an earlier release would take a journal's register for any other. */
-  private readonly members: AbleMembers;
   private readonly closer: LeaseRevoker;
   private readonly spans: WideSpans;
   private readonly same: SameRows;
@@ -126,7 +121,6 @@ export class Leases implements RowLeases {
     this.options = options;
     const { env, view, owner, coordinator } = options;
     this.spans = owner.journals.spans;
-    this.members = new AbleMembers(view, (to) => this.ask(to, GREETING));
     this.same = new SameRows({
       ...options,
       spans: this.spans,
@@ -185,7 +179,8 @@ export class Leases implements RowLeases {
   }
 
   knows(member: MemberId): boolean {
-    return this.members.knows(member);
+    const { view } = this.options;
+    return view.isHealthy(member) && view.supports(member, 'leases');
   }
 
   /**
@@ -194,7 +189,6 @@ export class Leases implements RowLeases {
    */
   met(name: string, isThere: boolean): void {
     if (this.isClosed) return;
-    this.members.met(name, isThere);
     const { view } = this.options;
     if (isThere) this.closeWhere(({ owners }) => distinctOwners(owners).some((member) => view.nameOf(member) === name));
   }
@@ -309,7 +303,7 @@ export class Leases implements RowLeases {
     const { view } = this.options;
     const owners = view.owners(span.home);
     if (this.kept.size >= MAX_JOURNALS || !this.mayOpen(span, owners)) return;
-    if (!(await this.members.allKnow(owners)) || !(await this.same.know(span))) return;
+    if (!allSupport(view, 'leases', distinctOwners(owners)) || !(await this.same.know(span))) return;
     if (span.isWide) await this.clear(span);
     const kept = this.mayOpen(span, owners) ? this.keep(span, owners, { isHold: false, isBorrowed }) : undefined;
     if (kept === undefined) return;
@@ -574,9 +568,7 @@ export class Leases implements RowLeases {
 
   /** Changes a journal's register. */
   private async change(home: number, change: JournalChange): Promise<ChangeOutcome<undefined>> {
-    const { view, coordinator } = this.options;
-    // Only those that know journals are asked.
-    await this.members.allKnow(view.owners(home));
+    const { coordinator } = this.options;
     return await new Promise((done) => {
       const task = { elements: 'here', nextState: change, done } as const;
       coordinator.submit(journalRowOf(home), task, this.nowMs() + PHASE_MS);

@@ -85,8 +85,6 @@ type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; re
 
 /** What lists need to include committed transactions. */
 export interface ListedLocks {
-  /** Whether the member knows the method CLIENT_LIST. */
-  tellsLocks(member: MemberId): Promise<boolean>;
   /** Ends the lock, unless its transaction is still undecided. */
   resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
 }
@@ -326,7 +324,10 @@ export class RowLists {
   }
 
   private async askWithLocks(to: MemberId, request: AskRequest): Promise<ClientList | undefined> {
-    if ((await this.locks?.tellsLocks(to)) !== true) {
+    // An unreachable member is sent CLIENT_LIST too. If it answers after all, a plain list could miss a committed
+    // transaction, whereas an earlier release merely fails the request.
+    const isEarlierRelease = this.view.isHealthy(to) && !this.view.supports(to, 'client-lists');
+    if (this.locks === undefined || isEarlierRelease) {
       const payload = await this.askOne(to, request);
       return payload && { payload, locks: NO_LOCKS, digests: [] };
     }

@@ -6,9 +6,9 @@
  *   1 prepare   version ballot | version have
  *   2 accept    version ballot | version next | u8 has a state | state
  *   3 read      u8: 0 whole, 1 digest, 2 by reference
- *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (method TAKES_DIRECT)
- *   An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind, for nodes that know that (method TAKES_EVENTUAL).
- *   A direct change or a read in a batch may add 0x20, for nodes that know that (method TAKES_SERIES): it is refused unless the request
+ *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (capability `fast-path`)
+ *   An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind, for nodes that know that (capability `eventual-requests`).
+ *   A direct change or a read in a batch may add 0x20, for nodes that know that (capability `series`): it is refused unless the request
  *   before it was accepted, or answered with a version, at once.
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted

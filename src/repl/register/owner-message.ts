@@ -6,7 +6,7 @@
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** What requests at levels other than `quorum` say in addition. Only members that answer TAKES_EVENTUAL are sent this. */
+/** What requests at levels other than `quorum` say in addition. Only members with the capability `eventual-requests` are sent this. */
 interface LevelRequest {
   /** The request is no part of a register's protocol, so it may park a write or see one (handoff/parked-writes.ts). */
   readonly isEventual?: boolean;

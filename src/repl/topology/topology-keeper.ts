@@ -21,6 +21,7 @@ import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { type Capability, type CapabilitySet, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
@@ -57,7 +58,7 @@ export interface KeeperOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly identity: NodeName;
   readonly values: DurableValues;
-  readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs'>;
+  readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'>;
   /** SWIM says that the node is dead or has left. */
   isGone(name: NodeName): boolean;
 }
@@ -138,6 +139,15 @@ export class TopologyKeeper implements ClusterView {
     if (id === this.self) return true;
     const member = this.members.get(id);
     return member !== undefined && this.bus.isHealthy(member.identity) && !this.isGone(member.identity);
+  }
+
+  /** Undefined while the member is not connected, or its release has not been identified. */
+  capabilitiesOf(id: MemberId): CapabilitySet | undefined {
+    return id === this.self ? OWN_CAPABILITIES : this.bus.capabilitiesOf(this.nameOf(id));
+  }
+
+  supports(id: MemberId, capability: Capability): boolean {
+    return this.capabilitiesOf(id)?.has(capability) === true;
   }
 
   rttMs(id: MemberId): number {

@@ -208,12 +208,6 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   // --- ListedLocks -------------------------------------------------------------------------------------------------
 
-  /** The methods CLIENT_LIST and OUTCOME came with the same release, so one greeting serves for both. */
-  tellsLocks(member: MemberId): Promise<boolean> {
-    const { outcomes } = this;
-    return new Promise((told) => (outcomes === undefined ? told(false) : outcomes.members.whenKnown(member, told)));
-  }
-
   resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     return this.protocol.resolveLock(row, lock, deadlineMs);
   }

@@ -218,12 +218,13 @@ export class TopologyNet {
 
   busOf(
     from: TopologyNode,
-  ): Pick<Bus, 'request' | 'requestAt' | 'whyMissed' | 'know' | 'forget' | 'isHealthy' | 'rttMs'> {
+  ): Pick<Bus, 'request' | 'requestAt' | 'whyMissed' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> {
     return {
       whyMissed: () => undefined,
       know: () => {},
       forget: () => {},
       rttMs: () => 1,
+      capabilitiesOf: () => undefined,
       isHealthy: (name) => {
         const to = this.nodes.find((node) => node.entry.identity === name);
         return to !== undefined && !this.isCut(from, to);

@@ -115,6 +115,11 @@ export class ClusterFacade {
     return aboutOf(this.membership.get(this.keeper.nameOf(id))?.about ?? '').isRecovering === true;
   }
 
+  /** The names of the member's capabilities, sorted. Empty while it is not connected. */
+  capabilitiesOf(id: MemberId): string[] {
+    return [...(this.keeper.capabilitiesOf(id) ?? [])].sort();
+  }
+
   rttMs(id: MemberId): number {
     return this.keeper.rttMs(id);
   }

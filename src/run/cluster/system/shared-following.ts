@@ -5,7 +5,7 @@
  * One register names the member that follows. Each node keeps a durable copy, so it knows from its start.
  *
  * ```
- * REPLICAOF   every member answers a greeting ─▶ the register is set ─▶ every member reads it, stores it, and answers
+ * REPLICAOF   every member supports it ─▶ the register is set ─▶ every member reads it, stores it, and answers
  * meanwhile   the follower tells all members to read it, every second; a member whose copy is set reads it every second
  * NO ONE      the register is cleared ─▶ the reachable members read it
  * ```
@@ -17,7 +17,7 @@
  */
 
 import { EMPTY, utf8 } from '../../../util/bytes.ts';
-import type { ClusterView } from '../../../cluster/cluster-view.ts';
+import { allSupport, type ClusterView } from '../../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../../cluster/durable-values.ts';
 import { formatHostPort } from '../../../config/cluster-options.ts';
 import { sleep, type Timer } from '../../../env/env.ts';
@@ -74,7 +74,7 @@ export class SharedFollowing implements FollowClaims {
   }
 
   async claim(needsAll: boolean): Promise<void> {
-    if (needsAll) await this.askAll(GREETING);
+    if (needsAll) this.requireAllMembers();
     const before = await this.change((member) => (this.isBusy(member) ? member : this.own(member?.isPartial === true)));
     if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
     try {
@@ -152,8 +152,14 @@ export class SharedFollowing implements FollowClaims {
   /** Rejects unless every other member has done what the request asks. */
   private async askAll(payload: Uint8Array): Promise<void> {
     const silent = await this.askOthers(payload, true);
-    if (silent.length === 0) return;
-    throw new Error(`REPLICAOF needs every member, but ${silent.join(', ')} is down or runs an earlier release`);
+    if (silent.length > 0) throw missingMembers(silent);
+  }
+
+  /** Throws unless every member is reachable and has the capability `following`. */
+  private requireAllMembers(): void {
+    const { view } = this.options;
+    const missing = (view.topology?.members ?? []).filter(({ id }) => !allSupport(view, 'following', [id]));
+    if (missing.length > 0) throw missingMembers(missing.map((member) => formatHostPort(member)));
   }
 
   /** Returns the addresses of the members that have not done what the request asks. */
@@ -236,4 +242,8 @@ function decodeMember(bytes: Uint8Array | undefined): FollowingMember | undefine
 
 function memberOfState(state: Uint8Array | undefined): FollowingMember | undefined {
   return state === undefined ? undefined : decodeMember(decodeRowState(state).value);
+}
+
+function missingMembers(addresses: readonly string[]): Error {
+  return new Error(`REPLICAOF needs every member, but ${addresses.join(', ')} is down or runs an earlier release`);
 }

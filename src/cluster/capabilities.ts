@@ -1,0 +1,60 @@
+/**
+ * Capabilities: the named parts of the protocol that some release lacks, as in riak_core. A process announces its set
+ * in the bus handshake (hello.ts), so a set is valid for one connection and never outlives the process that sent it.
+ * See docs/design/capabilities.md.
+ */
+
+import { textOf } from '../util/bytes.ts';
+import type { BusOutcome } from './bus-core.ts';
+import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
+
+/** The releases, oldest first. `next` is the one being built. */
+const RELEASES = ['967697f', 'f7e18b6', 'next'] as const;
+type Release = (typeof RELEASES)[number];
+
+/** Each capability, with the first release that has it. The names are sent to peers, so they never change. */
+const FIRST_RELEASE = {
+  /** Accepts fast-path writes: repl/coordinator/turns.ts. */
+  'fast-path': 'f7e18b6',
+  /** Takes part in leases, and does not mistake a journal for an ordinary row: repl/lease/. */
+  leases: 'f7e18b6',
+  /** Understands the flags on requests at levels below quorum: repl/handoff/parked-writes.ts. */
+  'eventual-requests': 'next',
+  /** Serves the requests of a series in order, which keeps the order of a pipeline: repl/register/owner-codec.ts. */
+  series: 'next',
+  /** Records links and answers OUTCOME: repl/forwarding/outcomes.ts. */
+  'write-outcomes': 'next',
+  /** Answers CLIENT_LIST: repl/owner/client-lists.ts. */
+  'client-lists': 'next',
+  /** Answers LOST_WRITE: repl/eventual/lost-writes.ts. */
+  'lost-writes': 'next',
+  /** Refuses writes and stops expiring keys while another member follows a Redis server (REPLICAOF). */
+  following: 'next',
+} as const satisfies Record<string, Release>;
+
+export type Capability = keyof typeof FIRST_RELEASE;
+
+/** A peer's set may contain names that only a later release knows. */
+export type CapabilitySet = ReadonlySet<string>;
+
+function capabilitiesOf(release: Release): CapabilitySet {
+  const included = RELEASES.slice(0, RELEASES.indexOf(release) + 1);
+  return new Set(Object.entries(FIRST_RELEASE).flatMap(([name, first]) => (included.includes(first) ? [name] : [])));
+}
+
+export const OWN_CAPABILITIES = capabilitiesOf('next');
+
+/** Releases 967697f and f7e18b6 announce nothing. Only the second knows this method, which tells them apart. */
+export const RELEASE_PROBE = busMethod.TAKES_DIRECT;
+
+/**
+ * Infers the set of a peer that announced none, from the outcome of RELEASE_PROBE. Returns undefined if the outcome
+ * proves nothing, for example because the peer was busy or still belonged to another cluster.
+ */
+export function inferCapabilities(outcome: BusOutcome): CapabilitySet | undefined {
+  if (outcome.kind !== 'answered') return undefined;
+  const { method, payload } = outcome.message;
+  if (method === METHOD_ANSWERED) return capabilitiesOf('f7e18b6');
+  const isUnknownMethod = method === METHOD_FAILED && textOf(payload) === `this node knows no method ${RELEASE_PROBE}`;
+  return isUnknownMethod ? capabilitiesOf('967697f') : undefined;
+}
