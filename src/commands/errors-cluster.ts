@@ -1,15 +1,21 @@
-/** Errors of commands that need other nodes, all in one place. */
+/**
+ * Errors of commands that need other nodes, all in one place.
+ *
+ * The texts of NOT_JOINED, NO_QUORUM, UNREAD, UNCERTAIN, OVERLOADED, DAMAGED_ROW, TOO_LARGE, TOO_LARGE_TO_READ and
+ * OTHER_ROWS must not change. A node compares the reply to a forwarded command with them, and the two nodes may run
+ * different releases.
+ */
 
 export const NOT_JOINED = 'CLUSTERDOWN this node has not joined its cluster yet';
 /** For CLUSTER SLOTS, SHARDS and NODES; it lasts two seconds at most. */
-export const NOT_MET = 'CLUSTERDOWN this node has just started and has not heard from all others yet';
+export const NOT_MET = 'CLUSTERDOWN this node has just started and has not heard from all other nodes yet';
 export const NO_QUORUM = 'NOQUORUM too few owners of this key could be reached in time; nothing was changed';
 export const UNREAD = 'NOQUORUM too few owners of the key could be reached in time to read it';
 /** For DBSIZE, SCAN and similar commands. */
-export const UNLISTED = 'NOQUORUM too few owners of some slots could be reached in time to tell which keys they have';
+export const UNLISTED = 'NOQUORUM too few replicas of some slots could be reached in time to list their keys';
 export const FLUSHED_IN_PART =
-  'UNCERTAIN too few owners of some slots could be reached in time; keys of others may have been removed';
-export const WRITTEN_IN_PART = 'UNCERTAIN not all keys could be written; the others may have been';
+  'UNCERTAIN too few replicas of some slots could be reached in time; the keys of other slots may have been removed';
+export const WRITTEN_IN_PART = 'UNCERTAIN not all keys could be written; some of them may have been written';
 export const UNCERTAIN = 'UNCERTAIN too few owners answered in time; the change may have been made, or may yet be made';
 export const OVERLOADED = 'ERR too many requests are under way at this node; nothing was changed';
 
@@ -22,7 +28,7 @@ export const TOO_LARGE_TO_READ =
   'ERR a collection is larger than 31 MiB, which nodes of a cluster do not send one another whole; nothing was changed';
 
 export const TOO_LONG_TO_SEND =
-  'ERR the reply is larger than 32 MiB, which nodes of a cluster do not send one another; ask a node that has the key';
+  'ERR the reply is larger than 32 MiB, the limit for replies sent between nodes; ask a node that has the key';
 
 /** Sent between nodes: the command needs more rows than the one it was given. */
 export const OTHER_ROWS = 'ERR the command needs rows that its words do not name';
@@ -36,11 +42,11 @@ export const TOO_MANY_COMMANDS =
   'ERR a transaction in a cluster may have at most 65,535 commands on keys; nothing was changed';
 
 export const TOO_MANY_ROUNDS =
-  'ERR the keys of this command depend on too many values that it reads; name them as its keys; nothing was changed';
+  'ERR the keys of this command depend on too many values that it reads; declare them as keys; nothing was changed';
 
 /** For a command that cannot run on shared rows: it has no handler for single rows, or takes too long. */
 export function notAtomic(command: string): string {
-  return `ERR '${command}' cannot be run as one change of rows in a cluster`;
+  return `ERR '${command}' cannot be run atomically in a cluster`;
 }
 
 /** As in Redis Cluster: each node has its own map of databases, and they cannot all change it at the same moment. */
@@ -48,24 +54,28 @@ export const NO_SWAP = 'ERR SWAPDB is not allowed in cluster mode';
 
 /** For a change that would happen at this node only. */
 export function localOnly(command: string): string {
-  return `ERR '${command}' would change rows at this node alone, which shares them with others; nothing was changed`;
+  return `ERR '${command}' would change replicated keys on this node only; nothing was changed`;
 }
 
 export const FLUSH_AT_MAJORITY =
-  'ERR FLUSHALL and FLUSHDB are confirmed by a majority of the owners, and this level asks for more; nothing was changed';
+  'ERR FLUSHALL and FLUSHDB are confirmed by a majority of the replicas, and this level asks for more; ' +
+  'nothing was changed';
 
 /** All queued commands are one change, and so have one level. */
 export function levelOfExec(level: string): string {
-  return `ERR the level of a transaction is that of EXEC: say KV.WITH ${level} EXEC`;
+  return `ERR the consistency level of a transaction is set on EXEC: use KV.WITH ${level} EXEC`;
 }
 
 export function tooManyOwners(level: string, owners: number): string {
-  return `ERR level '${level}' asks for more owners than the ${owners} that the key has; nothing was done`;
+  return `ERR level '${level}' asks for more replicas than the ${owners} that the key has; nothing was done`;
 }
 
 /** The change was made, but is not known to have reached as many owners as the level asks for. */
 export function notEverywhere(level: string): string {
-  return `NOQUORUM the change was made at a majority; fewer owners than level '${level}' asks for have it yet`;
+  return (
+    'NOQUORUM the write was applied on a majority, ' +
+    `but has not yet reached as many replicas as level '${level}' asks for`
+  );
 }
 
 const NOT_UPGRADED =

@@ -67,7 +67,7 @@ class Reader {
 
   all(): readonly Argument[] {
     const found = this.sequence();
-    assert(this.at === this.pieces.length, 'a line of syntax that ends early');
+    assert(this.at === this.pieces.length, 'a command syntax must not end unexpectedly');
     return joinWords(found);
   }
 
@@ -102,7 +102,7 @@ class Reader {
     do alternatives.push(oneOf(this.sequence()));
     while (this.pieces[this.at++] === '|');
     const [first] = alternatives;
-    assert(first !== undefined, 'a group has something in it');
+    assert(first !== undefined, 'a group in a command syntax must not be empty');
     const argument = alternatives.length === 1 ? first : newArgument('oneof', { inner: alternatives });
     // The whole group is optional, or the argument was already.
     argument.isOptional ||= isOptional;
@@ -155,7 +155,7 @@ function joinWords(found: readonly Argument[]): readonly Argument[] {
 /** One alternative: a single argument, or a block of several. */
 function oneOf(found: readonly Argument[]): Argument {
   const [first, ...rest] = found;
-  assert(first !== undefined, 'an alternative has something in it');
+  assert(first !== undefined, 'an alternative in a command syntax must not be empty');
   const required = rest.filter(({ isOptional }) => !isOptional);
   const hasWord = first.type === 'pure-token' && !first.isOptional && rest.length > 0;
   // Several arguments after one word, or a word with options of its own.

@@ -98,7 +98,7 @@ export class CommandTable<C> {
   }
 
   private add(given: Command<C>): Command<C> {
-    assert(!this.byName.has(given.name), `only one row is named ${given.name}`);
+    assert(!this.byName.has(given.name), `the command ${given.name} must be defined only once`);
     const inner = given.subcommands && new CommandTable(given.subcommands, given.name);
     const row = { ...EVERY_FIELD, ...given, subcommands: inner?.rows } as Command<C>;
     this.byName.set(row.name, row);
@@ -115,14 +115,14 @@ export class CommandTable<C> {
 /** What a row must say is missed at the start, not when a client asks for it. */
 function checkRow(row: CommandRow & { readonly subcommands?: unknown }, container: string | undefined): void {
   const { name, arity, access, flags, keys, events, runs, syntax, subcommands } = row;
-  assert(name === name.toLowerCase(), `the name ${name} is in lower case`);
+  assert(name === name.toLowerCase(), `the command name ${name} must be in lower case`);
   // What runs other commands writes if they do; MIGRATE deletes rows without a view of them.
   const viewsKeys = keys !== undefined && runs === undefined && access !== 'none';
-  assert(!viewsKeys || flags.includes('write') === isWrite(row), `${name} has the flag write if its access writes`);
+  assert(!viewsKeys || flags.includes('write') === isWrite(row), `${name} must have the write flag if it writes keys`);
   const writesKeys = flags.includes('write') && keys !== undefined;
-  assert(!writesKeys || events !== undefined, `${name} writes keys, so its row says which events it has`);
+  assert(!writesKeys || events !== undefined, `${name} writes keys, so it must declare its keyspace events`);
   const takesWords = arity !== (container === undefined ? 1 : 2) && subcommands === undefined;
-  assert(!takesWords || syntax !== undefined, `${name} takes words, so its row says their syntax`);
+  assert(!takesWords || syntax !== undefined, `${name} takes arguments, so it must declare their syntax`);
 }
 
 /** Indexes of the words that are keys. */

@@ -15,12 +15,14 @@ export function cautionsOf(config: Options, isSet: (name: OptionName) => boolean
   // Redis serves every address if the file names none.
   if (!isSet('bind') && (hasPassword || !get('protected-mode') || get('cluster-enabled'))) {
     cautions.push(
-      'only this machine is served, since there is no bind: "bind * -::*" serves all, as Redis does without it',
+      'listening on loopback only, since bind is not set: "bind * -::*" listens on all addresses, ' +
+        'as Redis does by default',
     );
   }
   if (isOpen && isSet('bind') && !get('bind').every(isLoopback)) {
     cautions.push(
-      'protected-mode no without a password: whoever reaches the port reads and changes all data; see requirepass',
+      'protected-mode no without a password: any client that reaches the port can read and change all data; ' +
+        'set requirepass',
     );
   }
   return cautions;

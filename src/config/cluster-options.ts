@@ -54,10 +54,10 @@ export interface Seed extends HostPort {
 function parseSeed(word: string): Seed {
   const [, address = '', bus] = /^([^@]*)(?:@(\d{1,5}))?$/.exec(word) ?? [];
   const at = parseHostPort(address);
-  if (at === undefined) throw new OptionError(`'${word}' is no host:port of a node of the cluster`);
+  if (at === undefined) throw new OptionError(`'${word}' is not a valid host:port`);
   const busPort = bus === undefined ? at.port + BUS_PORT_OFFSET : Number(bus);
   if (busPort < 1 || busPort > 65_535) {
-    throw new OptionError(`'${word}': ${busPort} is no port of a bus; say host:port@busport`);
+    throw new OptionError(`'${word}': ${busPort} is not a valid cluster bus port; use host:port@busport`);
   }
   return { ...at, busPort };
 }
@@ -71,7 +71,7 @@ function parseSeeds(given: readonly string[]): readonly Seed[] {
     .flatMap((word) => word.split(/[\s,]+/))
     .filter((word) => word !== '')
     .map(parseSeed);
-  if (seeds.length > MAX_SEEDS) throw new OptionError(`at most ${MAX_SEEDS} addresses`);
+  if (seeds.length > MAX_SEEDS) throw new OptionError(`at most ${MAX_SEEDS} addresses are allowed`);
   return seeds;
 }
 
@@ -81,13 +81,13 @@ function parseMaster([host = '', port = '', ...more]: readonly string[]): '' {
   if (host === '' || (host.toLowerCase() === 'no' && port.toLowerCase() === 'one')) return '';
   const seed = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
   throw new OptionError(
-    `no node copies a master here: write "join ${seed}" to become a member of its cluster, which needs ` +
-      '"cluster-enabled yes" there; without either line this node has data of its own',
+    `replicaof is not supported in the configuration: write "join ${seed}" to join that node's cluster, ` +
+      'which needs "cluster-enabled yes" there, or remove the line to run standalone',
   );
 }
 
 function shortText(word: string): void {
-  if (Buffer.byteLength(word) > MAX_TEXT_BYTES) throw new OptionError(`at most ${MAX_TEXT_BYTES} bytes`);
+  if (Buffer.byteLength(word) > MAX_TEXT_BYTES) throw new OptionError(`at most ${MAX_TEXT_BYTES} bytes are allowed`);
 }
 
 function parseWeight(word: string): number {
@@ -117,14 +117,14 @@ export const clusterOptions = {
   'cluster-enabled': yesNo({
     initial: false,
     change: 'start',
-    summary: 'open the bus to other nodes; without join and without a cluster in dir: found one',
+    summary: 'open the cluster bus; creates a new cluster unless join is set or dir already belongs to one',
   }),
   join: words<readonly Seed[]>({
     initial: [],
     change: 'start',
     summary:
-      'host:port,... of nodes of the cluster to become a member of, host:port@busport where cluster-port is set; ' +
-      'implies cluster-enabled',
+      'seed nodes of the cluster to join, as host:port,... ' +
+      '(host:port@busport if their cluster-port is set); implies cluster-enabled',
     parse: parseSeeds,
     format: (seeds) => seeds.map(formatSeed).join(','),
     lines: (seeds) => [[seeds.map(formatSeed).join(',')]],
@@ -134,49 +134,53 @@ export const clusterOptions = {
     min: 0,
     max: 65_535,
     change: 'start',
-    summary: 'TCP port of the bus; 0: port + 10000',
+    summary: 'TCP port of the cluster bus; 0: port + 10000',
   }),
   'cluster-announce-ip': text({
     initial: '',
     change: 'restart',
     check: shortText,
-    summary: 'host that others reach this node at; empty: the first of bind, or of the machine',
+    summary: "address advertised to other nodes and clients; empty: the first bind address, or the machine's",
   }),
-  'cluster-announce-port': announced('port that clients reach it at; 0: port'),
-  'cluster-announce-tls-port': announced('port that clients with TLS reach it at; 0: tls-port'),
-  'cluster-announce-bus-port': announced('port that nodes reach it at; 0: cluster-port'),
-  'cluster-shard-port': shardPort('port for clients of Redis Cluster; auto: port + 5000; 0: they use port'),
-  'cluster-shard-tls-port': shardPort('the same with TLS; auto: tls-port + 5000; 0: they use tls-port'),
-  'cluster-announce-shard-port': announced(
-    'port that they reach it at; 0: cluster-shard-port, or none if that is auto and cluster-announce-port is set',
+  'cluster-announce-port': announced('client port to advertise; 0: port'),
+  'cluster-announce-tls-port': announced('TLS client port to advertise; 0: tls-port'),
+  'cluster-announce-bus-port': announced('cluster bus port to advertise; 0: cluster-port'),
+  'cluster-shard-port': shardPort('port for Redis Cluster clients; auto: port + 5000; 0: they use port'),
+  'cluster-shard-tls-port': shardPort(
+    'TLS port for Redis Cluster clients; auto: tls-port + 5000; 0: they use tls-port',
   ),
-  'cluster-announce-shard-tls-port': announced('the same with TLS'),
+  'cluster-announce-shard-port': announced(
+    'shard port to advertise; 0: cluster-shard-port, or none if that is auto and cluster-announce-port is set',
+  ),
+  'cluster-announce-shard-tls-port': announced(
+    'TLS shard port to advertise; 0: like cluster-announce-shard-port, from the TLS ports',
+  ),
   'cluster-secret': text({
     initial: '',
     change: 'start',
-    summary: 'what nodes prove to one another; needed beyond loopback; empty: masterauth',
+    summary: 'shared secret with which nodes authenticate each other; required beyond loopback; empty: masterauth',
   }),
   'sentinel-port': integer({
     initial: 0,
     min: 0,
     max: 65_535,
     change: 'start',
-    summary: 'another port for clients that ask a Sentinel for their master, usually 26379; 0: they ask at port',
+    summary: 'extra port for Sentinel clients, usually 26379; 0: they use port',
   }),
-  'sentinel-master-name': text({ initial: 'mymaster', summary: 'the name that they ask for' }),
+  'sentinel-master-name': text({ initial: 'mymaster', summary: 'master name that Sentinel clients ask for' }),
   masterauth: text({
     initial: '',
     change: 'restart',
-    summary: 'password at the source of REPLICAOF; in a cluster also cluster-secret, if that is empty',
+    summary: 'password for the source of REPLICAOF; also used as cluster-secret if that is empty',
   }),
-  masteruser: text({ initial: '', summary: 'user at the source of REPLICAOF; empty: default' }),
+  masteruser: text({ initial: '', summary: 'user name for the source of REPLICAOF; empty: default' }),
   'repl-timeout': {
     ...integer({
       initial: 60,
       min: 1,
       max: 2 ** 31 - 1,
       change: 'live',
-      summary: 'seconds of silence after which the source of REPLICAOF counts as down',
+      summary: 'seconds of silence after which the source of REPLICAOF is considered down',
     }),
     ignoresBadValue: true,
   },
@@ -184,52 +188,57 @@ export const clusterOptions = {
   'cluster-copy-threshold': memory({
     initial: 1024 * 1024,
     change: 'live',
-    summary: 'collections of more bytes are copied between nodes in parts; others are sent in one message',
+    summary: 'collections larger than this many bytes are copied between nodes in parts, not in one message',
   }),
   'cluster-direct-changes': yesNo({
     initial: true,
     change: 'live',
-    summary: 'this node makes short changes of its keys itself; no: it sends all to the coordinator of the key',
+    summary: "use the one-round fast path for small writes; no: send every write to the key's coordinator",
   }),
   'cluster-journals': choice({
     initial: 'all',
     choices: ['no', 'slot', 'all'],
     change: 'live',
     summary:
-      'the journals that this node opens to speed up frequent transactions: none, those of one slot, or all kinds',
+      'leases that this node may take to speed up frequent transactions: no (none), ' +
+      'slot (on single slots) or all (also on many slots)',
   }),
   'cluster-pipeline-order': choice({
     initial: 'all',
     choices: ['all', 'slot'],
-    summary:
-      'which pipelined commands of a connection take effect in order: all, or those of one slot, which is faster',
+    summary: 'order of pipelined commands: all (in order per connection) or slot (in order per slot, which is faster)',
   }),
   replicas: integer({
     initial: 3,
     min: 1,
     max: MAX_REPLICAS,
     change: 'start',
-    summary: 'copies of the data (N) in a cluster that is founded here',
+    summary: 'replication factor (N) of a cluster that this node creates',
   }),
-  rack: text({ initial: '', change: 'start', check: shortText, summary: 'what fails together: a rack, a machine' }),
+  rack: text({
+    initial: '',
+    change: 'start',
+    check: shortText,
+    summary: 'failure domain of this node, such as a rack or a machine; replicas are spread across racks',
+  }),
   'data-centre': text({ initial: '', change: 'start', check: shortText, summary: 'the data centre of this node' }),
   weight: single<number>({
     initial: 1,
     change: 'start',
-    summary: 'its share of the data in proportion to the others; 0: none',
+    summary: "this node's share of the data, relative to the other nodes; 0: none",
     parse: parseWeight,
     format: String,
   }),
   'default-level': choice({
     initial: 'quorum',
     choices: LEVEL_NAMES,
-    summary: 'consistency of reads and overwrites that name no level',
+    summary: 'default consistency level of reads and overwrites',
   }),
   'request-timeout': integer({
     initial: 5_000,
     min: 1,
     max: 3_600_000,
-    summary: 'milliseconds until a command without a quorum is an error',
+    summary: 'milliseconds after which a command that has not reached a quorum fails',
   }),
 } as const satisfies Readonly<Record<string, Option<unknown>>>;
 

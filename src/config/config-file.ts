@@ -159,7 +159,7 @@ function readBytes(disk: Disk, path: string, place: string): Buffer {
     }
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    const from = path.startsWith('/') ? '' : ' (a relative path begins where the server was started)';
+    const from = path.startsWith('/') ? '' : ' (relative paths start at the directory in which the server was started)';
     throw new ConfigError([{ place, message: `cannot read '${path}'${from}: ${error.message}` }]);
   }
 }
@@ -185,7 +185,7 @@ export interface ConfigText {
 export function readLines(disk: Disk, path: string, place: string): ConfigText {
   const text = readBytes(disk, path, place).toString('latin1');
   if (text.includes('\0')) {
-    throw new ConfigError([{ place, message: `'${path}' is no text, or is UTF-16: save it as UTF-8` }]);
+    throw new ConfigError([{ place, message: `'${path}' is not a text file, or is UTF-16: save it as UTF-8` }]);
   }
   const mark = text.startsWith(BYTE_ORDER_MARK) ? BYTE_ORDER_MARK : '';
   const separator = text.includes('\r') && !text.includes('\n') ? '\r' : '\n';
@@ -225,13 +225,16 @@ export function included(
     return [];
   }
   if (depth + 1 > INCLUDE_MAX_DEPTH) {
-    problems.push({ place: at, message: `more than ${INCLUDE_MAX_DEPTH} files include each other` });
+    problems.push({ place: at, message: `includes are nested more than ${INCLUDE_MAX_DEPTH} levels deep` });
     return [];
   }
   return matchingPaths(disk, pattern).flatMap((file) => {
     if (disk.exists(file)) return readNested(disk, file, at, problems, depth + 1);
     // It may have the password.
-    problems.push({ place: at, message: `cannot read '${file}': there is no such file; make it, or delete this line` });
+    problems.push({
+      place: at,
+      message: `cannot read '${file}': there is no such file; create it, or delete this line`,
+    });
     return [];
   });
 }
@@ -246,7 +249,7 @@ export function directivesOfArguments(args: readonly string[], problems: ConfigP
     if (match !== null) {
       const name = (match[1] as string).toLowerCase();
       directives.push({ place: `--${name}`, name, words: match[2] === undefined ? [] : [match[2]] });
-    } else if (last === undefined) problems.push({ place: 'command line', message: `'${arg}' is no --directive` });
+    } else if (last === undefined) problems.push({ place: 'command line', message: `'${arg}' is not a --directive` });
     else last.words.push(arg);
   }
   return directives;

@@ -86,7 +86,7 @@ export class Config {
     const cautions = path === undefined ? [] : cautionsOf(this, (name) => reading.seen.has(name));
     if (reading.commented.length > 0) {
       reading.warnings.push(
-        `${places(reading.commented)}: what follows a # is taken for a comment, which Redis refuses here`,
+        `${places(reading.commented)}: the text after # is treated as a comment; Redis would reject this line`,
       );
     }
     this.warnings = [...reading.warnings, ...cautions, ...noEffectWarnings(reading.noEffect)];
@@ -170,7 +170,7 @@ export class Config {
       const option = ALL.get(name) as Option<unknown>;
       const { instead } = option;
       if (option.change === 'restart')
-        return [`CONFIG SET ${name}: counts from the next start on, if CONFIG REWRITE keeps it`];
+        return [`CONFIG SET ${name}: takes effect at the next start, if you save it with CONFIG REWRITE`];
       const holds = option.initialHolds === true && this.shown(name) === option.format(option.initial);
       return instead === undefined || holds ? [] : [`CONFIG SET ${name}: no effect here, since ${instead}`];
     });

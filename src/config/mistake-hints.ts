@@ -11,10 +11,10 @@ export function oddCharacter(words: readonly string[]): string | undefined {
   const unseen = UNSEEN.exec(words.join(' '))?.[0];
   if (unseen !== undefined) {
     const code = unseen.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
-    return `the line has a character that cannot be seen (U+${code}): type it again`;
+    return `the line contains an invisible character (U+${code}): retype it`;
   }
   const quote = words.map((word) => TYPOGRAPHIC_QUOTE.exec(word)?.[0]).find((found) => found !== undefined);
-  return quote === undefined ? undefined : `${quote} is a part of the value: quotes are written as "`;
+  return quote === undefined ? undefined : `${quote} is treated as part of the value: use " for quotes`;
 }
 
 /** Why there is no directive with this name. */
@@ -24,7 +24,7 @@ export function unknownDirective(name: string, known: readonly string[]): string
   if (odd !== undefined) return `${unknown}; ${odd}`;
   const [, before, after] = /^([a-z][a-z0-9_-]*)[=:](.*)$/.exec(name) ?? [];
   if (before !== undefined && known.includes(before)) {
-    return `${unknown}: a blank separates name and value, as in "${before} ${after === '' ? 'value' : after}"`;
+    return `${unknown}: separate name and value with a space, as in "${before} ${after === '' ? 'value' : after}"`;
   }
   if (/^(?:;|\/\/|--)/.test(name)) return `${unknown}: a comment begins with #`;
   const near = nearestName(name, known);

@@ -32,8 +32,8 @@ export function noEffectWarnings(directives: readonly NoEffect[]): readonly stri
   const files = [...new Set(defaults.map(({ place }) => fileOf(place)))].join(', ');
   return [
     ...warnings,
-    `${files}: ${names.length} directives with the default value of Redis have no effect here, ` +
-      `docs/configuration.md says what happens instead: ${names.join(', ')}`,
+    `${files}: ${names.length} directives that have Redis's default value have no effect here (see ` +
+      `docs/configuration.md): ${names.join(', ')}`,
   ];
 }
 

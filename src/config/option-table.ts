@@ -164,7 +164,7 @@ const MAX_HZ = 500;
 export const options = {
   bind: words<readonly string[]>({
     initial: ['127.0.0.1', '-::1'],
-    summary: 'addresses to listen on; "-" before one: no error if it is not there; "*": all',
+    summary: 'addresses to listen on; a leading "-" makes an address optional; "*": all',
     parse(given) {
       const addresses = given.flatMap((word) => word.split(' ')).filter((word) => word !== '');
       if (addresses.length > MAX_BIND_ADDRESSES) throw new OptionError('Too many bind addresses specified.');
@@ -174,13 +174,13 @@ export const options = {
     format: (addresses) => addresses.join(' '),
     lines: (addresses) => [addresses.length === 0 ? [''] : addresses],
   }),
-  port: integer({ initial: 6379, min: 0, max: 65_535, summary: 'TCP port of the clients; 0: none' }),
+  port: integer({ initial: 6379, min: 0, max: 65_535, summary: 'TCP port for clients; 0: none' }),
   'tcp-backlog': integer({
     initial: 511,
     min: 0,
     max: INT_MAX,
     change: 'start',
-    summary: 'queue of unaccepted connections',
+    summary: 'length of the queue of connections waiting to be accepted',
   }),
   timeout: integer({
     initial: 0,
@@ -188,18 +188,18 @@ export const options = {
     max: INT_MAX,
     summary: 'seconds after which an idle client is closed; 0: never',
   }),
-  maxclients: integer({ initial: 10_000, min: 1, max: 2 ** 32 - 1, summary: 'connections served at once' }),
-  'protected-mode': yesNo({ initial: true, summary: 'without a password only loopback clients are served' }),
+  maxclients: integer({ initial: 10_000, min: 1, max: 2 ** 32 - 1, summary: 'maximum number of client connections' }),
+  'protected-mode': yesNo({ initial: true, summary: 'serve only loopback clients while no password is set' }),
   requirepass: text({ initial: '', summary: 'password of the user "default"' }),
-  'proto-max-bulk-len': memory({ initial: 512 * MIB, min: MIB, summary: 'longest word of a command' }),
-  'client-query-buffer-limit': memory({ initial: GIB, min: MIB, summary: 'unread input kept for one client' }),
+  'proto-max-bulk-len': memory({ initial: 512 * MIB, min: MIB, summary: 'maximum size of one argument of a command' }),
+  'client-query-buffer-limit': memory({ initial: GIB, min: MIB, summary: 'maximum unprocessed input of one client' }),
   'client-output-buffer-limit': words<OutputBufferLimits>({
     initial: {
       normal: { hardBytes: 0, softBytes: 0, softSeconds: 0 },
       replica: { hardBytes: 256 * MIB, softBytes: 64 * MIB, softSeconds: 60 },
       pubsub: { hardBytes: 32 * MIB, softBytes: 8 * MIB, softSeconds: 60 },
     },
-    summary: '<class> <hard> <soft> <seconds>: unsent output kept for one client',
+    summary: '<class> <hard> <soft> <seconds>: limits on the unsent output of one client',
     parse: parseOutputLimits,
     format: (limits) => outputLimitLines(limits).join(' '),
     lines: (limits) => outputLimitLines(limits).map((line) => line.split(' ')),
@@ -207,22 +207,26 @@ export const options = {
   aclfile: text({
     initial: '',
     change: 'start',
-    summary: 'file of users, taken over while none are kept with the data, and for ACL LOAD and SAVE',
+    summary: 'ACL file: imported at startup if no users are stored yet, and used by ACL LOAD and ACL SAVE',
   }),
-  unixsocket: text({ initial: '', change: 'start', summary: 'socket file for clients on this machine; empty: none' }),
-  unixsocketperm: octal({ initial: 0, change: 'start', summary: 'its rights, as in chmod 770' }),
+  unixsocket: text({ initial: '', change: 'start', summary: 'path of a Unix socket for local clients; empty: none' }),
+  unixsocketperm: octal({
+    initial: 0,
+    change: 'start',
+    summary: 'permissions of the Unix socket, in octal, such as 770',
+  }),
   'tcp-keepalive': integer({
     initial: 300,
     min: 0,
     max: INT_MAX,
-    summary: 'seconds of silence after which a client is asked whether it is there; 0: never',
+    summary: 'seconds of silence before TCP keepalive probes are sent to a client; 0: never',
   }),
   dir: single<string>({
     initial: './data',
     change: 'start',
-    summary: 'directory of the data',
+    summary: 'data directory',
     parse(word) {
-      if (word === '') throw new OptionError('the directory of the data has a name');
+      if (word === '') throw new OptionError('the data directory must not be an empty string');
       return word;
     },
     format: (path) => resolve(path),
@@ -233,7 +237,7 @@ export const options = {
       min: 1,
       max: INT_MAX,
       change: 'start',
-      summary: 'databases that SELECT knows, at most 255',
+      summary: 'number of databases, at most 255',
     }),
     1,
     MAX_DATABASES,
@@ -247,44 +251,45 @@ export const options = {
     initial: 1,
     min: 0,
     max: 1000,
-    summary: 'newest checkpoints that are kept; 0: SAVE and BGSAVE take none',
+    summary: 'number of checkpoints to keep; 0: SAVE and BGSAVE take none',
   }),
   appendonly: yesNo({
     initial: true,
     instead: ALWAYS_LOGGED,
     initialHolds: true,
-    summary: 'accepted and without effect: every write goes to the log',
+    summary: 'accepted but ignored: every write goes to the write-ahead log',
   }),
   appenddirname: text({
     initial: 'appendonlydir',
     change: 'start',
-    summary: 'append-only files of Redis in dir that the first start takes over',
+    summary: 'directory in dir with Redis append-only files to import at the first start',
   }),
   appendfilename: text({
     initial: 'appendonly.aof',
     change: 'start',
-    summary: 'the same for Redis before 7',
+    summary: 'append-only file of Redis 6 or older, in dir, to import at the first start',
   }),
   dbfilename: text({
     initial: 'dump.rdb',
-    summary: 'RDB file in dir: the first start takes it over, SAVE and BGSAVE write it',
+    summary: 'RDB file in dir: imported at the first start, written by SAVE and BGSAVE',
   }),
   'dump-format': choice({
     initial: 'auto',
     choices: ['auto', 'redis7', 'redis8', 'valkey'],
-    summary: 'for whom DUMP, SAVE and BGSAVE write; auto: everybody, but fields that expire only for redis8',
+    summary:
+      'format of DUMP, SAVE and BGSAVE; auto: readable by every server, but redis8 if hash fields have an expiry',
   }),
   'stream-idmp-duration': integer({
     initial: 100,
     min: 1,
     max: 86_400,
-    summary: 'seconds for which a stream remembers a message of XADD IDMP',
+    summary: 'seconds for which a stream remembers an idempotent id of XADD IDMP',
   }),
   'stream-idmp-maxsize': integer({
     initial: 100,
     min: 1,
     max: 10_000,
-    summary: 'messages of XADD IDMP that a stream remembers for each producer',
+    summary: 'number of idempotent ids of XADD IDMP that a stream remembers per producer',
   }),
   'save-rdb': yesNo({
     initial: true,
@@ -293,12 +298,12 @@ export const options = {
   appendfsync: choice({
     initial: 'everysec',
     choices: ['everysec', 'always', 'no'],
-    summary: 'when a write is on the disk for sure: before its reply, within a second, or whenever',
+    summary: 'when to fsync the write-ahead log: always (before each reply), everysec, or no (left to the OS)',
   }),
   save: words<readonly SavePoint[]>({
     initial: INITIAL_SAVE,
     instead: ALWAYS_LOGGED,
-    summary: 'accepted and without effect: data is always persistent',
+    summary: 'accepted but ignored: data is always persistent',
     parse: parseSave,
     format: (points) => points.map((point) => `${point.seconds} ${point.changes}`).join(' '),
     lines: (points) =>
@@ -308,7 +313,7 @@ export const options = {
     initial: 0,
     instead: NEVER_EVICTED,
     initialHolds: true,
-    summary: 'accepted and without effect: see memtable-size and block-cache-size',
+    summary: 'accepted but ignored: see memtable-size and block-cache-size',
   }),
   'maxmemory-policy': choice({
     initial: 'noeviction',
@@ -316,40 +321,49 @@ export const options = {
     newer: ['allkeys-lrm', 'volatile-lrm'],
     instead: NEVER_EVICTED,
     initialHolds: true,
-    summary: 'accepted and without effect: nothing is evicted',
+    summary: 'accepted but ignored: keys are never evicted',
   }),
   hz: bounded(
-    integer({ initial: 10, min: 0, max: INT_MAX, summary: 'turns a second of the background work, at most 500' }),
+    integer({ initial: 10, min: 0, max: INT_MAX, summary: 'how often background tasks run per second, at most 500' }),
     MIN_HZ,
     MAX_HZ,
   ),
-  'acllog-max-len': integer({ initial: 128, min: 0, summary: 'entries of ACL LOG' }),
+  'acllog-max-len': integer({ initial: 128, min: 0, summary: 'maximum number of entries in ACL LOG' }),
   'busy-reply-threshold': integer({
     initial: 5000,
     min: 0,
-    summary: 'ms a script runs before others are told BUSY and it may be killed; 0: for ever',
+    summary: 'milliseconds a script may run before other clients get BUSY and it can be killed; 0: no limit',
   }),
-  'slowlog-log-slower-than': integer({ initial: 10_000, min: -1, summary: 'microseconds; 0: every command, -1: none' }),
-  'slowlog-max-len': integer({ initial: 128, min: 0, summary: 'entries that SLOWLOG keeps' }),
+  'slowlog-log-slower-than': integer({
+    initial: 10_000,
+    min: -1,
+    summary: 'log commands slower than this many microseconds; 0: every command, -1: none',
+  }),
+  'slowlog-max-len': integer({ initial: 128, min: 0, summary: 'maximum number of entries in SLOWLOG' }),
   'hotkeys-top-k': integer({
     initial: 0,
     min: 0,
     max: 1_000,
-    summary: 'keys that HOTKEYS GET shows as in Valkey; 0: none',
+    summary: 'number of keys that HOTKEYS GET shows, as in Valkey; 0: off',
   }),
   'hotkeys-sampling-percentage': integer({
     initial: 1,
     min: 1,
     max: 100,
-    summary: 'share of the commands counted for it',
+    summary: 'percentage of commands sampled for hotkeys-top-k',
   }),
-  'hotkeys-window-seconds': integer({ initial: 1, min: 1, max: 300, summary: 'time that it covers' }),
+  'hotkeys-window-seconds': integer({
+    initial: 1,
+    min: 1,
+    max: 300,
+    summary: 'length of the sampling window for hotkeys-top-k',
+  }),
   'latency-monitor-threshold': integer({
     initial: 0,
     min: 0,
-    summary: 'milliseconds from which LATENCY keeps events; 0: none',
+    summary: 'LATENCY records events that take at least this many milliseconds; 0: off',
   }),
-  'latency-tracking': yesNo({ initial: true, summary: 'keep histograms of the time of each command' }),
+  'latency-tracking': yesNo({ initial: true, summary: 'keep a latency histogram for each command' }),
   'latency-tracking-info-percentiles': words<readonly number[]>({
     initial: [50, 99, 99.9],
     summary: 'percentiles that INFO latencystats shows',
@@ -361,7 +375,7 @@ export const options = {
     initial: 'no',
     choices: ['no', 'yes', 'local'],
     change: 'start',
-    summary: 'who may send DEBUG: no (nobody), yes (everybody) or local',
+    summary: 'which clients may run DEBUG: no (none), yes (all) or local',
   }),
   'enable-protected-configs': choice({
     initial: 'no',
@@ -374,7 +388,7 @@ export const options = {
     initial: 1_000_000,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
-    summary: 'keys that clients with CLIENT TRACKING have read and are told of; 0: no limit',
+    summary: 'maximum number of keys remembered for CLIENT TRACKING; 0: no limit',
   }),
   'notify-keyspace-events': single<string>({ initial: '', parse: parseEvents, format: formatEvents }),
   'acl-pubsub-default': choice({ initial: 'resetchannels', choices: ['allchannels', 'resetchannels'] }),
@@ -383,24 +397,24 @@ export const options = {
     min: MIB,
     max: GIB,
     change: 'start',
-    summary: 'bytes that collect in memory before they become a table',
+    summary: 'bytes of writes buffered in memory before they are flushed to an SSTable',
   }),
   'block-cache-size': memory({
     initial: 128 * MIB,
     min: MIB,
     change: 'start',
-    summary: 'bytes of table blocks kept in memory',
+    summary: 'bytes of SSTable blocks cached in memory',
   }),
   'compaction-rate-limit': memory({
     initial: 0,
     change: 'start',
-    summary: 'bytes a second that compaction writes at most; 0: no limit',
+    summary: 'maximum bytes per second that compaction writes; 0: no limit',
   }),
   compression: choice({
     initial: 'none',
     choices: ['none', 'lz4'],
     change: 'start',
-    summary: 'of table blocks: none or lz4',
+    summary: 'compression of SSTable blocks: none or lz4',
   }),
   ...serviceOptions,
   ...clusterOptions,
@@ -453,7 +467,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
   ],
   'Cluster:': clusterOptionNames,
   'TLS:': tlsOptionNames,
-  'Watching it:': [
+  'Monitoring:': [
     ...serviceOptionNames,
     'hz',
     'slowlog-log-slower-than',

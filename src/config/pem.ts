@@ -15,6 +15,6 @@ export function readPem(disk: Disk, path: string, place: string, kind: PemKind):
   const refused = (why: string): ConfigError => new ConfigError([{ place, message: `'${path}' ${why}` }]);
   if (!text.includes(`${kind}-----`)) throw refused(`has no ${kind.toLowerCase()} in PEM format`);
   const count = (line: RegExp): number => text.match(line)?.length ?? 0;
-  if (count(/-----BEGIN /g) > count(/-----END .*-----/g)) throw refused('breaks off before an END line');
+  if (count(/-----BEGIN /g) > count(/-----END .*-----/g)) throw refused('is truncated: its END line is missing');
   return text;
 }

@@ -59,7 +59,7 @@ const shutdownKinds = words<string>({
 
 /** Also of `save` and `appendonly`. */
 export const ALWAYS_LOGGED =
-  'every write goes to a log in dir at once and outlives a restart; appendfsync says when it is on the disk for sure';
+  'every write goes to the write-ahead log in dir and survives a restart; appendfsync sets when the log is fsynced';
 
 const files = withoutEffect(ALWAYS_LOGGED, {
   'aof-disable-auto-gc': no,
@@ -111,55 +111,61 @@ const eviction = withoutEffect(NEVER_EVICTED, {
   'maxmemory-samples': whole(5, 1, INT_MAX),
 });
 
-const encodings = withoutEffect('values have one form on disk; only OBJECT ENCODING answers by these limits', {
-  'array-slice-size': whole(4096, 256, 65_536),
-  'array-sparse-kmax': whole(10, 0, 256),
-  'array-sparse-kmin': whole(5, 0, 256),
-  'hash-max-listpack-entries': whole(512),
-  'hash-max-listpack-value': size(64),
-  'hll-sparse-max-bytes': size(3000),
-  'list-compress-depth': whole(0, 0, INT_MAX),
-  'list-max-listpack-size': whole(-2, INT_MIN, INT_MAX),
-  'set-max-intset-entries': whole(512),
-  'set-max-listpack-entries': whole(128),
-  'set-max-listpack-value': size(64),
-  'stream-node-max-bytes': size(4096),
-  'stream-node-max-entries': whole(100),
-  'zset-max-listpack-entries': whole(128),
-  'zset-max-listpack-value': size(64),
-});
+const encodings = withoutEffect(
+  'values have one encoding on disk; these limits only affect the reply of OBJECT ENCODING',
+  {
+    'array-slice-size': whole(4096, 256, 65_536),
+    'array-sparse-kmax': whole(10, 0, 256),
+    'array-sparse-kmin': whole(5, 0, 256),
+    'hash-max-listpack-entries': whole(512),
+    'hash-max-listpack-value': size(64),
+    'hll-sparse-max-bytes': size(3000),
+    'list-compress-depth': whole(0, 0, INT_MAX),
+    'list-max-listpack-size': whole(-2, INT_MIN, INT_MAX),
+    'set-max-intset-entries': whole(512),
+    'set-max-listpack-entries': whole(128),
+    'set-max-listpack-value': size(64),
+    'stream-node-max-bytes': size(4096),
+    'stream-node-max-entries': whole(100),
+    'zset-max-listpack-entries': whole(128),
+    'zset-max-listpack-value': size(64),
+  },
+);
 
-const replication = withoutEffect('copies are kept by the nodes of a cluster, which join makes, and not by replicas', {
-  'dual-channel-replication-enabled': no,
-  'min-replicas-max-lag': whole(10, 0, INT_MAX),
-  'min-replicas-to-write': whole(0, 0, INT_MAX),
-  'propagation-error-behavior': choice({ initial: 'ignore', choices: ['ignore', 'panic', 'panic-on-replicas'] }),
-  'repl-backlog-size': size(MIB, 1),
-  'repl-backlog-ttl': whole(3600),
-  'repl-disable-tcp-nodelay': no,
-  'repl-diskless-load': choice({
-    initial: 'disabled',
-    choices: ['disabled', 'on-empty-db', 'swapdb'],
-    newer: ['flushdb', 'flush-before-load'],
-  }),
-  'repl-diskless-sync': yes,
-  'repl-diskless-sync-delay': whole(5, 0, INT_MAX),
-  'repl-diskless-sync-max-replicas': whole(0, 0, INT_MAX),
-  'repl-mptcp': fixedNo,
-  'repl-ping-replica-period': whole(10, 1, INT_MAX),
-  'replica-announce-ip': text({ initial: '' }),
-  'replica-announce-port': whole(0, 0, PORT_MAX),
-  'replica-announced': yes,
-  'replica-full-sync-buffer-limit': size(0),
-  'replica-ignore-disk-write-errors': no,
-  'replica-ignore-maxmemory': yes,
-  'replica-lazy-flush': no,
-  'replica-priority': whole(100, 0, INT_MAX),
-  'replica-read-only': yes,
-  'replica-serve-stale-data': yes,
-});
+const replication = withoutEffect(
+  'data is replicated between the nodes of a cluster (see join), not from a master to replicas',
+  {
+    'dual-channel-replication-enabled': no,
+    'min-replicas-max-lag': whole(10, 0, INT_MAX),
+    'min-replicas-to-write': whole(0, 0, INT_MAX),
+    'propagation-error-behavior': choice({ initial: 'ignore', choices: ['ignore', 'panic', 'panic-on-replicas'] }),
+    'repl-backlog-size': size(MIB, 1),
+    'repl-backlog-ttl': whole(3600),
+    'repl-disable-tcp-nodelay': no,
+    'repl-diskless-load': choice({
+      initial: 'disabled',
+      choices: ['disabled', 'on-empty-db', 'swapdb'],
+      newer: ['flushdb', 'flush-before-load'],
+    }),
+    'repl-diskless-sync': yes,
+    'repl-diskless-sync-delay': whole(5, 0, INT_MAX),
+    'repl-diskless-sync-max-replicas': whole(0, 0, INT_MAX),
+    'repl-mptcp': fixedNo,
+    'repl-ping-replica-period': whole(10, 1, INT_MAX),
+    'replica-announce-ip': text({ initial: '' }),
+    'replica-announce-port': whole(0, 0, PORT_MAX),
+    'replica-announced': yes,
+    'replica-full-sync-buffer-limit': size(0),
+    'replica-ignore-disk-write-errors': no,
+    'replica-ignore-maxmemory': yes,
+    'replica-lazy-flush': no,
+    'replica-priority': whole(100, 0, INT_MAX),
+    'replica-read-only': yes,
+    'replica-serve-stale-data': yes,
+  },
+);
 
-const redisCluster = withoutEffect('nodes agree among themselves who owns what and who is down', {
+const redisCluster = withoutEffect('nodes assign slots and detect failures automatically', {
   'cluster-allow-pubsubshard-when-down': yes,
   'cluster-allow-reads-when-down': no,
   'cluster-allow-replica-migration': yes,
@@ -189,30 +195,33 @@ const redisCluster = withoutEffect('nodes agree among themselves who owns what a
   'slot-migration-max-failover-repl-bytes': size(0),
 });
 
-const machine = withoutEffect('the process uses a thread for clients and some for the disk, with the usual priority', {
-  'always-show-logo': fixedNo,
-  'aof-rewrite-cpulist': fixedText,
-  'bgsave-cpulist': fixedText,
-  'bio-cpulist': fixedText,
-  'crash-log-enabled': yes,
-  'crash-memcheck-enabled': yes,
-  'disable-thp': fixedYes,
-  'dynamic-hz': yes,
-  'hide-user-data-from-log': no,
-  'ignore-warnings': text({ initial: '' }),
-  'io-threads': integer({ initial: 1, min: 1, max: 256, change: 'start' }),
-  'io-threads-do-reads': fixedNo,
-  lookahead: whole(16, 1, INT_MAX),
-  'oom-score-adj': choice({ initial: 'no', choices: ['no', 'yes', 'relative', 'absolute'] }),
-  'oom-score-adj-values': words<string>({ initial: '0 200 800', parse: oomScores, format: (values) => values }),
-  'prefetch-batch-max-size': whole(16, 0, 128),
-  'proc-title-template': text({ initial: '{title} {listen-addr} {server-mode}' }),
-  'server-cpulist': fixedText,
-  'set-proc-title': fixedYes,
-  'vset-force-single-threaded-execution': no,
-});
+const machine = withoutEffect(
+  'the process uses one thread for clients and a few for the disk, at the default priority',
+  {
+    'always-show-logo': fixedNo,
+    'aof-rewrite-cpulist': fixedText,
+    'bgsave-cpulist': fixedText,
+    'bio-cpulist': fixedText,
+    'crash-log-enabled': yes,
+    'crash-memcheck-enabled': yes,
+    'disable-thp': fixedYes,
+    'dynamic-hz': yes,
+    'hide-user-data-from-log': no,
+    'ignore-warnings': text({ initial: '' }),
+    'io-threads': integer({ initial: 1, min: 1, max: 256, change: 'start' }),
+    'io-threads-do-reads': fixedNo,
+    lookahead: whole(16, 1, INT_MAX),
+    'oom-score-adj': choice({ initial: 'no', choices: ['no', 'yes', 'relative', 'absolute'] }),
+    'oom-score-adj-values': words<string>({ initial: '0 200 800', parse: oomScores, format: (values) => values }),
+    'prefetch-batch-max-size': whole(16, 0, 128),
+    'proc-title-template': text({ initial: '{title} {listen-addr} {server-mode}' }),
+    'server-cpulist': fixedText,
+    'set-proc-title': fixedYes,
+    'vset-force-single-threaded-execution': no,
+  },
+);
 
-const network = withoutEffect('connections are made and kept as the operating system does by default', {
+const network = withoutEffect('connections use the defaults of the operating system', {
   'bind-source-addr': text({ initial: '' }),
   'max-new-connections-per-cycle': whole(10, 1, 1000),
   'max-new-tls-connections-per-cycle': whole(1, 1, 1000),
@@ -225,7 +234,7 @@ const network = withoutEffect('connections are made and kept as the operating sy
   unixsocketgroup: fixedText,
 });
 
-const watching = withoutEffect('SLOWLOG and the log of the server have one form', {
+const watching = withoutEffect('SLOWLOG and the server log have a fixed format', {
   'availability-zone': text({ initial: '' }),
   'commandlog-large-reply-max-len': whole(128),
   'commandlog-large-request-max-len': whole(128),
@@ -236,7 +245,7 @@ const watching = withoutEffect('SLOWLOG and the log of the server have one form'
   'slowlog-entry-max-string-len': whole(128, 1),
 });
 
-const modules = withoutEffect('there are no modules of Redis here', {
+const modules = withoutEffect('Redis modules are not supported', {
   'enable-module-command': choice({ initial: 'no', choices: ['no', 'yes', 'local'], change: 'start' }),
   'extended-redis-compatibility': no,
   'hash-seed': fixedText,
@@ -245,7 +254,7 @@ const modules = withoutEffect('there are no modules of Redis here', {
 
 const sorting = withoutEffect('SORT ALPHA compares bytes', { 'locale-collate': text({ initial: '' }) });
 
-const payloads = withoutEffect('payloads of RESTORE are always checked', {
+const payloads = withoutEffect('RESTORE payloads are always validated', {
   'sanitize-dump-payload': choice({ initial: 'no', choices: ['no', 'yes', 'clients'] }),
 });
 
@@ -274,7 +283,7 @@ const retired = withoutEffect('Redis has dropped this directive', {
 });
 
 /** Settings with which Redis and Valkey test themselves. */
-const testing = withoutEffect('it is for the tests of Redis itself', {
+const testing = withoutEffect("it only serves Redis's own tests", {
   'cluster-message-gossip-perc': whole(10, 0, 100),
   'cluster-ping-interval': whole(0),
   'cluster-slot-migration-max-archived-tasks': whole(32),

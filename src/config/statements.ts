@@ -13,7 +13,7 @@ export interface UserLine {
   readonly rules: readonly string[];
 }
 
-const NO_MODULES = 'there are no modules of Redis here: their commands are unknown';
+const NO_MODULES = 'Redis modules are not supported: their commands are unavailable';
 
 /** Options of the modules that come with Redis 8, and those of others, `module.option`. */
 const MODULE_OPTION = /^(?:bf|cf|search|ts)-[a-z0-9_-]+$|^[a-z0-9_-]+\.[a-z0-9._-]+$/;
@@ -29,7 +29,7 @@ export class Statements {
     if (name === 'rename-command') this.rename(words[2]?.startsWith('#') === true ? words.slice(0, 2) : words);
     else if (name === 'user') this.users.push(userOf(place, words));
     else if (name === 'sentinel') {
-      throw new OptionError('this is the file of a Redis Sentinel; a cluster of Kvorum needs none');
+      throw new OptionError('this is a Redis Sentinel configuration; a Kvorum cluster needs no Sentinel');
     } else return insteadOf(name) !== undefined;
     return true;
   }
@@ -37,16 +37,16 @@ export class Statements {
   private rename(words: readonly string[]): void {
     const [command, to] = words;
     if (command === undefined || to === undefined || words.length !== 2) {
-      throw new OptionError('write: rename-command COMMAND newname, or "" to switch it off');
+      throw new OptionError('usage: rename-command COMMAND newname, or "" to disable the command');
     }
-    if (to !== '' && !/^[\x21-\x7e]+$/.test(to)) throw new OptionError('the new name is one word in ASCII');
+    if (to !== '' && !/^[\x21-\x7e]+$/.test(to)) throw new OptionError('the new name must be one ASCII word');
     this.renamed.set(command.toLowerCase(), to.toLowerCase());
   }
 }
 
 function userOf(place: string, words: readonly string[]): UserLine {
   const [name, ...rules] = words;
-  if (name === undefined || name === '') throw new OptionError('write: user NAME RULES, as in ACL SETUSER');
+  if (name === undefined || name === '') throw new OptionError('usage: user NAME RULES, as in ACL SETUSER');
   return { place, name, rules };
 }
 

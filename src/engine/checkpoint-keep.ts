@@ -72,7 +72,10 @@ export class CheckpointKeep {
     try {
       for (const old of this.numbers().slice(0, -keep)) await this.#remove(this.path(old));
     } catch (error) {
-      log.warn('an old checkpoint cannot be removed; the next one tries again', { directory, reason: String(error) });
+      log.warn('failed to remove an old checkpoint; will retry after the next checkpoint', {
+        directory,
+        reason: String(error),
+      });
     }
     return path;
   }
@@ -103,7 +106,10 @@ export class CheckpointKeep {
       if (disk.exists(path)) await this.#remove(path);
       else if (disk.exists(path + HALF_DONE)) await this.#empty(path + HALF_DONE);
     } catch (error) {
-      log.warn('a half-done checkpoint cannot be removed; the next one tries again', { path, reason: String(error) });
+      log.warn('failed to remove an incomplete checkpoint; will retry with the next checkpoint', {
+        path,
+        reason: String(error),
+      });
     }
   }
 

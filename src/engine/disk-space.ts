@@ -85,7 +85,7 @@ export class DiskSpace {
     try {
       free = disk.freeBytes(directory);
     } catch (error) {
-      log.warn('free space cannot be told', { cause: String(error) });
+      log.warn('failed to determine the free disk space', { cause: String(error) });
       return;
     }
     const isFull = free < this.neededBytes || this.#isQuotaUsed();
@@ -95,8 +95,8 @@ export class DiskSpace {
     this.#reserveUsed = 0;
     if (isFull) {
       const needed = this.neededBytes;
-      log.warn('the disk is full: writes are refused until as much is free as is needed', { free, needed });
-    } else log.warn('the disk has space again', { free });
+      log.warn('the disk is full: writes are refused until the needed space is free', { free, needed });
+    } else log.warn('the disk has space again: writes are accepted', { free });
     this.#options.onChange(isFull);
   }
 
@@ -126,7 +126,9 @@ export class DiskSpace {
   #flushWhatFrees(): void {
     this.#freesAwaitFlush = false;
     this.#options.flush().catch((error: unknown) => {
-      this.#options.log.warn('deletions wait for space to be written out', { cause: String(error) });
+      this.#options.log.warn('failed to flush deletions; their disk space is not reclaimed yet', {
+        cause: String(error),
+      });
     });
   }
 }

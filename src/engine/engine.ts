@@ -65,7 +65,7 @@ const PRESENT = Number.MAX_SAFE_INTEGER;
 
 const CLOSING: Refusal = { code: 'closing', message: 'the store is closing' };
 const DISK_FULL: Refusal = { code: 'disk-full', message: 'the disk is full' };
-const OVERLOADED: Refusal = { code: 'overloaded', message: 'the disk does not keep up with the writes' };
+const OVERLOADED: Refusal = { code: 'overloaded', message: 'the disk cannot keep up with the writes' };
 const LATE: Refusal = { code: 'overloaded', message: 'the disk has not finished an fsync for two seconds' };
 
 export class Engine implements Store {
@@ -163,7 +163,7 @@ export class Engine implements Store {
       onFull,
     });
     this.#frozen = this.#flusher.queue;
-    const active = must(generations.at(-1), 'an active memtable');
+    const active = must(generations.at(-1), 'the engine must have an active memtable');
     this.#memtable = active.memtable;
     this.#walFile = active.walFile;
     this.#ahead = new MemoryAhead((job) => this.#tree.touch(job));
@@ -265,7 +265,7 @@ export class Engine implements Store {
   write(batch: Batch, frees = false): number {
     const { refusal } = this;
     if (refusal !== undefined && !(frees && this.#frees(refusal, batch.byteLength))) this.#refuse(refusal);
-    assert(batch instanceof WriteBatch, 'a batch made by newBatch');
+    assert(batch instanceof WriteBatch, 'the batch must come from newBatch()');
     if (batch.count === 0) return this.lastSequence;
     if (!this.#memtable.hasRoom(batch.byteLength, batch.count)) this.#makeRoom(batch);
     const memtable = this.#memtable;
@@ -574,7 +574,9 @@ export class Engine implements Store {
       if (this.#memtable.arena.end > this.#options.closeFlushBytes) await this.flush();
       else await this.#flusher.drained();
     } catch (error) {
-      this.#env.log.warn('a memtable stays in the WAL', { cause: String(error) });
+      this.#env.log.warn('failed to flush a memtable at shutdown; the next start recovers it from the WAL', {
+        cause: String(error),
+      });
     }
   }
 

@@ -61,13 +61,13 @@ export async function openStore(env: EngineOpen, options: EngineOptions): Promis
 async function beginManifest({ disk, directory }: EngineOpen, manifest: ManifestStore): Promise<void> {
   const names = disk.list(directory);
   if (names.includes(UNFINISHED_COPY)) {
-    const what = `a copy into ${directory} was cut short`;
+    const what = `a copy into ${directory} was interrupted`;
     throw new EngineError('corruption', `${what}: empty the directory and make the copy again`);
   }
   const left = names.find((name) => isWalName(name) || tableNumber(name) !== undefined);
   if (left !== undefined) {
-    const what = `${directory}/${left} is there, but the manifest is missing or empty`;
-    throw new EngineError('corruption', `${what}: \`kvorum repair\` makes a new one`);
+    const what = `${directory}/${left} exists, but the manifest is missing or empty`;
+    throw new EngineError('corruption', `${what}: run \`kvorum repair\` to rebuild it`);
   }
   await manifest.commit({ added: [], removed: [], oldestWal: FIRST_WAL });
 }
@@ -118,7 +118,7 @@ function removeOrphans({ disk, directory, log }: EngineOpen, state: ManifestStat
   for (const name of disk.list(directory)) {
     const number = tableNumber(name);
     if (!name.endsWith('.sst.tmp') && (number === undefined || named.has(number))) continue;
-    log.info('an orphan is removed', { path: `${directory}/${name}` });
+    log.info('removing an SSTable that is not in the manifest', { path: `${directory}/${name}` });
     disk.unlink(`${directory}/${name}`);
   }
 }

@@ -17,7 +17,7 @@ export class Pins {
   }
 
   remove(sequence: number): void {
-    const left = must(this.#counts.get(sequence), 'a pinned sequence') - 1;
+    const left = must(this.#counts.get(sequence), 'the sequence number must be pinned') - 1;
     if (left > 0) {
       this.#counts.set(sequence, left);
       return;

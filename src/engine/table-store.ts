@@ -14,7 +14,7 @@ import { TableCache } from './table/cache.ts';
 /** As a limit of sequences: the present. */
 const PRESENT = Number.MAX_SAFE_INTEGER;
 
-const READ_ONLY: Refusal = { code: 'closing', message: 'this store is only read' };
+const READ_ONLY: Refusal = { code: 'closing', message: 'this store is read-only' };
 
 export interface TableStoreOptions {
   readonly disk: Disk;

@@ -47,7 +47,7 @@ export class VarintReader {
     let value = 0;
     let unit = 1;
     for (let i = 0; i < MAX_VARINT_BYTES; i++) {
-      assert(this.at < this.end, 'varint within its bytes');
+      assert(this.at < this.end, 'a varint must end within its buffer');
       const byte = this.bytes[this.at++] as number;
       value += (byte & 0x7f) * unit;
       if (byte < 0x80) return value;
@@ -59,7 +59,7 @@ export class VarintReader {
   /** A byte string with its length before it; a copy. */
   string(): Uint8Array {
     const length = this.number();
-    assert(this.at + length <= this.end, 'byte string within its bytes');
+    assert(this.at + length <= this.end, 'a byte string must end within its buffer');
     const copy = copyOf(this.bytes.subarray(this.at, this.at + length));
     this.at += length;
     return copy;
@@ -72,7 +72,7 @@ export class VarintWriter {
   length = 0;
 
   number(value: number): this {
-    assert(Number.isSafeInteger(value) && value >= 0, 'a safe integer');
+    assert(Number.isSafeInteger(value) && value >= 0, 'a varint must be a safe integer');
     this.#reserve(MAX_VARINT_BYTES);
     this.length = writeVarint(this.bytes, this.length, value);
     return this;

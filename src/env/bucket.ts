@@ -248,8 +248,8 @@ async function bodyOf(response: Response): Promise<Uint8Array> {
 /** Rejects for anything but a whole listing, such as the page of a proxy, which would look like an empty bucket. */
 async function listingOf(response: Response): Promise<string> {
   const text = new TextDecoder().decode(await bodyOf(response));
-  if (!text.includes('<ListBucketResult')) throw new Refused('the reply to a listing is not a listing of S3');
-  if (!/<\/ListBucketResult>|<ListBucketResult[^>]*\/>/.test(text)) throw new Error('a listing was cut off');
+  if (!text.includes('<ListBucketResult')) throw new Refused('the reply is not an S3 listing');
+  if (!/<\/ListBucketResult>|<ListBucketResult[^>]*\/>/.test(text)) throw new Error('a listing is truncated');
   return text;
 }
 

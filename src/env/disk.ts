@@ -82,7 +82,7 @@ function systemCode(error: unknown): string {
 /** `verb`: what could not be done to `path`. */
 export function diskError(error: unknown, path: string, verb: string): DiskError {
   const code = systemCode(error);
-  const reason = code === 'EDQUOT' ? 'the quota is used up' : messageOf(error);
+  const reason = code === 'EDQUOT' ? 'the disk quota is exceeded' : messageOf(error);
   return new DiskError(codes[code] ?? 'OTHER', path, `cannot ${verb} ${path}: ${reason}`);
 }
 
@@ -131,7 +131,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   readSync(target: Uint8Array, position: number): number {
-    assert(!this.#closed, 'file is open');
+    assert(!this.#closed, 'the file must be open');
     let done = 0;
     try {
       while (done < target.length) {
@@ -170,7 +170,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   writeSync(bytes: Uint8Array, position: number): void {
-    assert(!this.#closed, 'file is open');
+    assert(!this.#closed, 'the file must be open');
     let done = 0;
     try {
       while (done < bytes.length) {
@@ -193,17 +193,17 @@ class NodeDiskFile implements DiskFile {
   }
 
   syncSync(): void {
-    assert(!this.#closed, 'file is open');
+    assert(!this.#closed, 'the file must be open');
     guarded(this.path, 'sync', () => fdatasyncSync(this.#descriptor));
   }
 
   size(): number {
-    assert(!this.#closed, 'file is open');
+    assert(!this.#closed, 'the file must be open');
     return guarded(this.path, 'stat', () => fstatSync(this.#descriptor).size);
   }
 
   truncate(length: number): void {
-    assert(!this.#closed, 'file is open');
+    assert(!this.#closed, 'the file must be open');
     guarded(this.path, 'truncate', () => ftruncateSync(this.#descriptor, length));
   }
 
@@ -214,7 +214,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   #begin(): void {
-    assert(!this.#closed, 'file is open');
+    assert(!this.#closed, 'the file must be open');
     this.#running++;
   }
 
@@ -279,7 +279,7 @@ export class NodeDisk implements Disk {
   }
 
   freeBytes(path: string): number {
-    return guarded(path, 'ask the free space of', () => {
+    return guarded(path, 'get the free space of', () => {
       const state = statfsSync(path);
       return state.bavail * state.bsize;
     });

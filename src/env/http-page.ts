@@ -19,7 +19,7 @@ export function servePage(host: string, port: number, page: HttpPage): Promise<v
   const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
     const [path] = (request.url ?? '').split('?');
     if (path !== page.path) {
-      response.writeHead(404, { 'content-type': 'text/plain' }).end(`there is only ${page.path}\n`);
+      response.writeHead(404, { 'content-type': 'text/plain' }).end(`not found; the only page is ${page.path}\n`);
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
       response.writeHead(405, { allow: 'GET, HEAD' }).end();
     } else response.writeHead(200, { 'content-type': page.contentType }).end(page.text());

@@ -59,7 +59,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock | 
   } finally {
     if (descriptor >= 0) closeSync(descriptor);
   }
-  throw new DirectoryInUse(`${directory} is being taken by other processes at the same time`);
+  throw new DirectoryInUse(`other processes are trying to lock ${directory} at the same time`);
 }
 
 export function isWritable(directory: string): boolean {
@@ -84,7 +84,9 @@ export async function refuseIfUsed(directory: string): Promise<void> {
   } catch (error) {
     // To ask the server behind it takes the right to write; on a read-only mount it does not.
     if (!isReadOnlyMount(error)) {
-      throw new DirectoryInUse(`${directory} may be in use: only its owner can tell, so run this as that user`);
+      throw new DirectoryInUse(
+        `${directory} may be in use: only the user who owns it can check its lock, so run this as that user`,
+      );
     }
   }
   await refuseIfAlive(path, directory);

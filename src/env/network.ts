@@ -192,9 +192,9 @@ function bindReason(error: unknown, host: string, port: number): string {
     case 'EADDRINUSE':
       return `port ${port} on ${host} is in use: another server (perhaps redis-server) listens there; stop it or choose another port`;
     case 'EACCES':
-      return `port ${port} on ${host} may not be bound: ports below 1024 need rights that this user does not have`;
+      return `permission denied for port ${port} on ${host}: ports below 1024 need privileges that this user does not have`;
     case 'EADDRNOTAVAIL':
-      return `${host} is not an address of this machine: give one of its own addresses to bind`;
+      return `${host} is not an address of this machine: set bind to one of its addresses`;
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
       return `the name ${host} cannot be resolved to an address to bind`;
@@ -326,7 +326,7 @@ export class NodeNetwork implements Network {
     const connection = new NodeConnection(socket);
     opened.connection = connection;
     connection.open(events, file);
-    assert(socket.listenerCount('close') > 0, 'the end of a connection is noticed');
+    assert(socket.listenerCount('close') > 0, 'a connection must have a close listener');
   }
 
   #acceptFailed(error: Error): void {

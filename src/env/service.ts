@@ -46,11 +46,11 @@ export function notifySupervisor(supervisor: Supervisor, state: 'ready' | 'stopp
   const words = state === 'ready' ? ['--ready', '--status=Ready to accept connections'] : ['STOPPING=1'];
   const child = spawn('systemd-notify', words, { stdio: 'ignore' });
   const failed = (reason: string): void => {
-    if (state === 'ready') log.warn('systemd was not told of the start: use Type=exec in the unit', { reason });
+    if (state === 'ready') log.warn('failed to notify systemd of the start: use Type=exec in the unit', { reason });
   };
   child.on('error', (error) => failed(error.message));
   child.on('exit', (code) => {
-    if (code !== 0) failed(`systemd-notify ended with exit code ${code}`);
+    if (code !== 0) failed(`systemd-notify exited with code ${code}`);
   });
   child.unref();
 }
@@ -90,7 +90,7 @@ export class Syslog {
       this.#onFail(reason);
     };
     child.on('error', (error) => ended(error.message));
-    child.on('exit', (code, signal) => ended(`logger ended: ${signal ?? `exit code ${code}`}`));
+    child.on('exit', (code, signal) => ended(`logger exited: ${signal ?? `exit code ${code}`}`));
     child.stdin.on('error', () => {});
     child.unref();
     this.#child = child;

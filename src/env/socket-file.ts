@@ -17,8 +17,9 @@ export async function makeWayForSocket(path: string): Promise<void> {
   }
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) return;
-  if (!found.isSocket()) throw new Error(`${path} is there and is no socket: name another file in unixsocket`);
-  if (await isServed(path)) throw new Error(`another server listens on ${path}: stop it or name another file`);
+  if (!found.isSocket()) throw new Error(`${path} exists and is not a socket: set unixsocket to another path`);
+  if (await isServed(path))
+    throw new Error(`another server listens on ${path}: stop it, or set unixsocket to another path`);
   unlinkSync(path);
 }
 

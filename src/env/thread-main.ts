@@ -17,7 +17,7 @@ interface JobModule {
 /** Leaves such a thread a quarter of a processor that the event loop wants too: with less, writers would soon wait for compaction. */
 const NICER = 5;
 
-const port = must(parentPort, 'this module runs in a thread');
+const port = must(parentPort, 'this module must run in a worker thread');
 const start = workerData as ThreadStart;
 const flag = new Int32Array(start.stopped);
 const disk = new NodeDisk();

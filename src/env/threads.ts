@@ -117,8 +117,8 @@ class NodeThread<Job, Result> implements Thread<Job, Result> {
   }
 
   #settle(outcome: Outcome): void {
-    assert(this.#waiting.length > 0, 'an outcome belongs to a job');
-    const waiting = must(this.#waiting.shift(), 'an outcome belongs to a job');
+    assert(this.#waiting.length > 0, 'a result from a thread must belong to a pending job');
+    const waiting = must(this.#waiting.shift(), 'a result from a thread must belong to a pending job');
     if ('result' in outcome) waiting.resolve(outcome.result as Result);
     else waiting.reject(reviveThrown(outcome.thrown));
   }

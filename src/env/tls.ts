@@ -105,13 +105,14 @@ export function checkedContextOf(tls: TlsIdentity): SecureContextOptions {
     createSecureContext(contextOf(outgoing));
   }
   const damaged = (tls.ca.match(CERTIFICATE) ?? []).findIndex((authority) => parsed(authority) === undefined);
-  if (damaged >= 0) throw new Error(`certificate ${damaged + 1} of the authorities is damaged`);
+  if (damaged >= 0) throw new Error(`CA certificate ${damaged + 1} is damaged`);
   return contextOf(tls);
 }
 
 function checkKey({ cert, key, passphrase }: TlsIdentity): void {
   const own = createPrivateKey({ key, ...(passphrase === undefined ? {} : { passphrase }) });
-  if (!new X509Certificate(cert).checkPrivateKey(own)) throw new Error('the key does not belong to the certificate');
+  if (!new X509Certificate(cert).checkPrivateKey(own))
+    throw new Error('the private key does not match the certificate');
 }
 
 function parsed(certificate: string): X509Certificate | undefined {

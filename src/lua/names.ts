@@ -29,7 +29,7 @@ export class Names {
   }
 
   private get present(): { readonly body: FunctionBody; locals: number } {
-    return must(this.around.at(-1), 'a function around every name');
+    return must(this.around.at(-1), 'every name must be inside a function');
   }
 
   /** The function around the present place. */
@@ -68,7 +68,7 @@ export class Names {
   }
 
   close(): void {
-    const { names, hidden, parent } = must(this.scope, 'an open scope');
+    const { names, hidden, parent } = must(this.scope, 'a scope must be open');
     this.present.locals -= names.size + hidden;
     this.scope = parent;
   }
@@ -90,7 +90,7 @@ export class Names {
   }
 
   declare(variable: Variable): void {
-    const scope = must(this.scope, 'an open scope');
+    const scope = must(this.scope, 'a scope must be open');
     if (++this.present.locals > MAX_LOCALS) this.tooMany(MAX_LOCALS, 'local variables');
     // A second variable of the same name needs a key of its own, since the first still counts.
     if (scope.names.has(variable.name)) scope.names.set(`${variable.name} ${variable.id}`, variable);

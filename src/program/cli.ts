@@ -43,15 +43,15 @@ export function parseCommandLine(argv: readonly string[]): CommandLine {
 
 const USAGE = `$0 [kvorum.conf] [--directive value ...]
 
-A Redis server whose data lives on disk, with the names of redis.conf;
-flags stand above the file. Without either it serves 127.0.0.1:6379, data in ./data.
+A Redis server whose data lives on disk, configured with the directives of redis.conf.
+Flags override the file. By default it serves 127.0.0.1:6379, with its data in ./data.
 
-$0 ${toolNames.join('|')} DIR  looks at or mends the data of a server that is not running.
+$0 ${toolNames.join('|')} DIR  inspects or repairs the data of a stopped server.
 $0 backup ... TARGET, $0 restore SOURCE --dir DIR: see $0 backup --help.
 $0 status [host:port]  shows a running cluster, what is wrong with it, and what to do.
-$0 import dump.rdb  brings in the data of Redis or Valkey: see $0 import --help.
-$0 compare SOURCE TARGET, $0 cutover SOURCE TARGET  check and end a migration; each has --help.
-$0 demo --nodes 3  starts a cluster on this machine and says what to try.`;
+$0 import dump.rdb  imports the data of Redis or Valkey: see $0 import --help.
+$0 compare SOURCE TARGET, $0 cutover SOURCE TARGET  verify and complete a migration; each has --help.
+$0 demo --nodes 3  starts a cluster on this machine and suggests commands to try.`;
 
 /** The text of `--help`, up to `columns` wide. */
 export async function helpText(columns: number): Promise<string> {
@@ -62,10 +62,10 @@ export async function helpText(columns: number): Promise<string> {
     .usage(USAGE)
     .help(false)
     .version(false)
-    .option('help', { alias: 'h', type: 'boolean', describe: 'this text' })
-    .option('version', { alias: 'v', type: 'boolean', describe: 'the version' })
-    .example('$0 --port 7000 --appendfsync always', 'a write is on the disk before it is answered')
-    .example('$0 /etc/kvorum.conf --loglevel debug', 'the file, with one directive replaced')
+    .option('help', { alias: 'h', type: 'boolean', describe: 'show this help' })
+    .option('version', { alias: 'v', type: 'boolean', describe: 'show the version' })
+    .example('$0 --port 7000 --appendfsync always', 'fsync every write before replying')
+    .example('$0 /etc/kvorum.conf --loglevel debug', 'use the file, and override one directive')
     .wrap(columns);
   for (const [group, names] of Object.entries(optionGroups)) {
     for (const name of names) {

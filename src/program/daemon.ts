@@ -27,7 +27,7 @@ export function startInBackground(program: string, argv: readonly string[]): Pro
       resolve(1);
     };
     child.on('error', (error) => failed(`the background process could not start: ${error.message}`));
-    child.on('exit', (code, signal) => failed(`the background process has ended (${signal ?? `exit code ${code}`})`));
+    child.on('exit', (code, signal) => failed(`the background process has exited (${signal ?? `exit code ${code}`})`));
     child.on('message', (message: Message) => {
       child.removeAllListeners();
       if (message.failure === undefined) resolve(0);

@@ -186,12 +186,15 @@ class Demo {
     const untilUs = this.env.clock.monotonicUs() + FORM_TIMEOUT_MS * 1000;
     while (!this.isStopping) {
       const gone = this.running.find((node) => node.how !== undefined);
-      if (gone !== undefined) return `node ${gone.number} has ended (${gone.how}):\n${this.lastWords(gone)}`;
+      if (gone !== undefined) return `node ${gone.number} has exited (${gone.how}):\n${this.lastWords(gone)}`;
       const asked = Promise.all(this.running.map((node) => this.infoOf(node)));
       const said = await Promise.race([asked, ...this.running.map((node) => node.ended.then(() => undefined))]);
       if (said?.every((info) => info !== undefined && isFormed(info, this.nodes.length)) === true) return undefined;
       if (this.env.clock.monotonicUs() > untilUs) {
-        return `no cluster after ${FORM_TIMEOUT_MS / 1000} s; see ${this.nodes.map((node) => node.logfile).join(', ')}`;
+        return (
+          `the cluster did not form within ${FORM_TIMEOUT_MS / 1000} s; ` +
+          `see ${this.nodes.map((node) => node.logfile).join(', ')}`
+        );
       }
       await this.pause(POLL_MS);
     }

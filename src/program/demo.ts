@@ -10,13 +10,13 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
 export const demoHelp = `kvorum demo [--nodes N] [--port PORT] [--dir DIR] [-- --directive value ...]
-    Starts N nodes (3) as processes of their own on this machine, from PORT (7001) upwards, as one cluster; prints what to
-    try; Ctrl-C stops them all.
+    Starts N nodes (3) as separate processes on this machine, on ports from PORT (7001) upwards, joins them into one
+    cluster and prints commands to try. Ctrl-C stops them all.
 
 --nodes N    1 to 9
---port PORT  of the first node; the others follow. The nodes talk to one another 10000 above
---dir DIR    where their data is, and stays; without it, in a directory that is removed at the end
---           what follows goes to every node: -- --appendfsync always
+--port PORT  port of the first node; the others follow. The cluster bus uses each port + 10000
+--dir DIR    keeps the data in DIR; by default it is in a temporary directory that is removed on exit
+--           passes the remaining arguments to every node: -- --appendfsync always
 
 Exit codes: 0 stopped by Ctrl-C, 1 the cluster did not come up, 2 wrong command line.`;
 
@@ -74,14 +74,15 @@ export function parseDemo(argv: readonly string[]): DemoLine {
   }
   const nodes = numberOf('--nodes', values.nodes, DEFAULT_NODES, MAX_DEMO_NODES);
   const port = numberOf('--port', values.port, DEFAULT_PORT, 65_535 - BUS_PORT_OFFSET - nodes + 1);
-  if (values.dir === '') throw new DemoMistake('--dir: the name of a directory');
+  if (values.dir === '') throw new DemoMistake('--dir needs the name of a directory');
   return { help: values.help === true, nodes, port, dir: values.dir, extra };
 }
 
 function numberOf(name: string, word: string | undefined, initial: number, max: number): number {
   if (word === undefined) return initial;
   const value = Number(word);
-  if (!/^\d{1,5}$/.test(word) || value < 1 || value > max) throw new DemoMistake(`${name}: a number from 1 to ${max}`);
+  if (!/^\d{1,5}$/.test(word) || value < 1 || value > max)
+    throw new DemoMistake(`${name} must be a number from 1 to ${max}`);
   return value;
 }
 
@@ -125,22 +126,23 @@ export function readyText(
     (node) => `  node ${node.number}   port ${node.port}   process ${node.processId}   log ${node.logfile}`,
   );
   const tries: readonly (readonly [string, string])[] = [
-    [`redis-cli -p ${first.port} set greeting hello`, 'write at one node'],
-    [`redis-cli -p ${third.port} get greeting`, 'read at another: any node takes any command'],
-    [`redis-cli -p ${second.port} incr visits`, 'a majority of the copies decides'],
-    [`redis-cli -c -p ${first.port}`, 'clients of Redis Cluster go straight to the owners'],
-    [`redis-cli -p ${first.port} kv.members`, 'who is there, and what each owns'],
+    [`redis-cli -p ${first.port} set greeting hello`, 'write through one node'],
+    [`redis-cli -p ${third.port} get greeting`, 'read through another: any node accepts any command'],
+    [`redis-cli -p ${second.port} incr visits`, 'a majority of the replicas must agree'],
+    [`redis-cli -c -p ${first.port}`, 'Redis Cluster clients connect directly to the replicas'],
+    [`redis-cli -p ${first.port} kv.members`, 'list the nodes and their slots'],
     ...(nodes.length < 3
       ? []
       : ([
-          [`kill -9 ${second.processId}`, 'one node less: reads and writes go on'],
+          [`kill -9 ${second.processId}`, 'kill one node: reads and writes continue'],
           [`redis-cli -p ${first.port} get greeting`, 'see'],
         ] as const)),
     [`redis-benchmark -p ${first.port} -t set,get -n 100000 -q`, ''],
   ];
   const width = maxOf(tries.map(([command]) => command.length)) + 3;
   return [
-    `${nodes.length === 1 ? 'one node is' : `${nodes.length} nodes are`} one cluster after ${seconds.toFixed(1)} s; each key is kept ${copies === 1 ? 'once' : `${copies} times`}:`,
+    `${nodes.length === 1 ? 'one node is' : `${nodes.length} nodes are`} one cluster after ` +
+      `${seconds.toFixed(1)} s; each key is stored ${copies === 1 ? 'once' : `${copies} times`}:`,
     '',
     ...lines,
     '',
@@ -148,13 +150,14 @@ export function readyText(
     '',
     ...tries.map(([command, what]) => `  ${command.padEnd(what === '' ? 0 : width)}${what}`),
     '',
-    `Ctrl-C stops them all${isKept ? '; the data stays, and the same command goes on with it' : ' and removes their data'}.`,
+    'Ctrl-C stops them ' +
+      `all${isKept ? '; the data is kept, and the same command resumes with it' : ' and removes their data'}.`,
   ].join('\n');
 }
 
 /** The text printed when a node has ended while the others go on. */
 export function goneText(node: DemoNode, how: string, program: string): string {
-  return [`node ${node.number} has ended (${how}). To bring it back:`, `  ${program} ${node.args.join(' ')} &`].join(
+  return [`node ${node.number} has exited (${how}). To restart it:`, `  ${program} ${node.args.join(' ')} &`].join(
     '\n',
   );
 }

@@ -34,7 +34,7 @@ export async function createLog(options: {
 }): Promise<NodeLog> {
   const { format, copy } = options;
   const file = new LogFile(options.file, ({ lines, reason }) => {
-    log.warn('older lines are missing: the log could not be written', { lines, reason });
+    log.warn('earlier log lines were dropped because the log could not be written', { lines, reason });
   });
   const isForPeople = format === 'auto' && options.file === '' && options.isTerminal;
   const toText = isForPeople

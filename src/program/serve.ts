@@ -70,12 +70,12 @@ async function serveHere(config: Config, version: string): Promise<number> {
   for (const signal of ['SIGHUP', 'SIGUSR1'] as const) {
     process.on(signal, () => {
       log.reopen();
-      log.info(`${signal}: the log file is opened anew`);
+      log.info(`${signal}: reopened the log file`);
     });
   }
   for (const warning of config.warnings) log.warn(warning);
   process.on('uncaughtException', (error) => {
-    log.error('a bug: the process ends; what was acknowledged is in the log of the data', { stack: error.stack });
+    log.error('exiting because of an internal error; acknowledged writes are in the WAL', { stack: error.stack });
     process.exit(1);
   });
   try {
@@ -93,7 +93,7 @@ async function openLog(config: Config): Promise<NodeLog> {
   const facility = config.get('syslog-facility');
   const code = facility === 'user' ? 1 : LOCAL_0 + Number(facility.slice('local'.length));
   const syslog = new Syslog(config.get('syslog-ident'), (reason) => {
-    log.warn('the log does not reach syslog: that needs the program logger of util-linux', { reason });
+    log.warn('cannot log to syslog: this needs the logger program from util-linux', { reason });
   });
   const copy = (json: string): void => {
     const { severity, text } = syslogEntry(json);
@@ -124,7 +124,7 @@ class Service {
     const { supervisor, missing } = supervisorOf(config.get('supervised'));
     this.supervisor = supervisor;
     if (missing === undefined) return;
-    log.warn(`supervised ${config.get('supervised')}: nobody waits for this process, ${missing} is not set`);
+    log.warn(`supervised ${config.get('supervised')}: no supervisor to notify, since ${missing} is not set`);
   }
 
   async start(version: string): Promise<void> {
@@ -137,7 +137,10 @@ class Service {
     await boundClients(config, readFileLimit(), log);
     this.lock = await lockDirectory(config.get('dir'));
     if (this.lock === undefined)
-      log.warn('this file system has no sockets: nothing keeps a second process off the data');
+      log.warn(
+        'cannot lock the data directory, since its file system does not support sockets: ' +
+          'a second process could open it',
+      );
     let node: Node;
     const machine = readMachine(this.supervisor);
     heapGuard.watch(machine);
@@ -151,7 +154,7 @@ class Service {
         machine,
         openManifest,
         onFatal(error) {
-          log.error('the disk failed; nothing more is acknowledged, the process ends', { reason: error.message });
+          log.error('the disk failed; exiting without acknowledging further writes', { reason: error.message });
           process.exit(1);
         },
         onShutdown: (failed) => this.finish(failed ? 1 : 0),
@@ -177,9 +180,11 @@ class Service {
     const page = { path: '/metrics', contentType: CONTENT_TYPE, text: () => node.metrics(loopDelay()) };
     try {
       await servePage(host, port, page);
-      log.info('metrics for Prometheus', { page: `http://${host}:${port}${page.path}` });
+      log.info('serving metrics for Prometheus', { page: `http://${host}:${port}${page.path}` });
     } catch (error) {
-      log.warn('there are no metrics for Prometheus: see metrics-port and metrics-bind', { reason: messageOf(error) });
+      log.warn('failed to serve metrics for Prometheus: check metrics-port and metrics-bind', {
+        reason: messageOf(error),
+      });
     }
   }
 
@@ -196,7 +201,7 @@ class Service {
     const end = (signal: NodeJS.Signals): void => {
       if (isEnding) process.exit(1);
       isEnding = true;
-      this.log.info(`${signal}: shutting down; a second signal ends at once`);
+      this.log.info(`${signal}: shutting down; a second signal exits immediately`);
       notifySupervisor(this.supervisor, 'stopping', this.log);
       node.close().then(
         () => this.finish(0),

@@ -15,7 +15,7 @@ export async function boundClients(config: Config, fileLimit: number, log: Log):
   const wanted = config.get('maxclients');
   if (wanted > most) {
     await config.set([['maxclients', String(most)]]);
-    log.warn('maxclients is lowered, since the process may open too few files: raise ulimit -n', {
+    log.warn('lowered maxclients to fit the limit on open files: raise ulimit -n', {
       wanted,
       most,
       fileLimit,
@@ -43,7 +43,7 @@ export function announce(log: Log, node: Node, config: Config, version: string):
   });
   const [address] = node.addresses;
   if (address === undefined) {
-    log.info('port 0: no client is served');
+    log.info('port is 0: not listening for clients');
     return;
   }
   const password = config.get('requirepass') === '' ? '' : ' -a <requirepass>';

@@ -27,7 +27,7 @@ export async function runToolHere(argv: readonly string[]): Promise<number> {
   if (directory === undefined || !disk.exists(directory)) return runTool(words, parts, clock.wallMs());
   const mayWrite = isWritable(directory);
   if (!mayWrite && words[0] === 'repair') {
-    console.log(`${directory} cannot be written: this is only what kvorum check finds`);
+    console.log(`${directory} is not writable: running kvorum check instead of a repair`);
     words[0] = 'check';
   }
   try {

@@ -45,34 +45,34 @@ import { oneLine } from '../util/one-line.ts';
 const exitCode = { FINE: 0, PROBLEMS: 1, MISTAKE: 2 } as const;
 
 const importHelp = `kvorum import SOURCE [--dir DIR | --to HOST:PORT | --dry-run] [options]
-    Brings the data of Redis (from 2.6 on) or Valkey into Kvorum. SOURCE is dump.rdb, an append-only file, its
-    directory (appendonlydir), or a directory that has one of them. Nothing is changed in it.
+    Imports the data of Redis (2.6 or later) or Valkey into Kvorum. SOURCE is dump.rdb, an append-only file, its
+    directory (appendonlydir), or a directory that contains one of them. SOURCE is only read.
 
---dir DIR           into the data directory of a server that does not run; default: ./data
+--dir DIR           into the data directory of a stopped server; default: ./data
 --to HOST:PORT      into a running server, or through any of its nodes into a cluster
---user NAME, --pass WORD     who you are there; the password may also stand in the environment variable KVORUM_AUTH
+--user NAME, --pass WORD     login for --to; the password may also be in the environment variable KVORUM_AUTH
 --db N[,N...]       only these databases
 --match PATTERN     only keys that match, as in KEYS
---replace           keys that exist get the new value; otherwise they stay as they are
---dry-run           reads everything and says what is in it, and what could not be taken
+--replace           overwrites existing keys, which are otherwise kept
+--dry-run           reads everything and reports what it contains and what could not be imported
 
 ${tlsHelp}
 
-What cannot be taken over is listed, key by key. Exit codes: 0 all was taken over, 1 something was not, 2 wrong command
-line.`;
+Every key that cannot be imported is listed.
+Exit codes: 0 everything was imported, 1 something was not, 2 wrong command line.`;
 
 const exportHelp = `kvorum export FILE [--dir DIR | --from HOST:PORT] [options]
-    Writes the data of Kvorum into the RDB file FILE, for Redis or Valkey to start with as their dump.rdb.
+    Writes the data of Kvorum into the RDB file FILE, which Redis or Valkey can load as dump.rdb.
 
---dir DIR           the data of a server that does not run, a checkpoint or a backup; default: ./data
---from HOST:PORT    of a running server, or of a whole cluster by any of its nodes, key by key. What is written meanwhile
-                    may be in it or not; BGSAVE and redis-cli --rdb make a file of one moment
+--dir DIR           reads the data of a stopped server, a checkpoint or a backup; default: ./data
+--from HOST:PORT    reads a running server, or a whole cluster through any node, key by key. Concurrent writes may or
+                    may not be included; BGSAVE and redis-cli --rdb make a point-in-time snapshot
 --for SERVER        redis7, redis8 or valkey (9); default: redis7, unless fields of hashes expire, which needs redis8
 --functions         only the functions
---replace           FILE may exist
+--replace           overwrites FILE if it exists
 --user, --pass, --tls, --cacert, --cert, --key, --sni     for the server, as in kvorum import
 
-Exit codes: 0 all was written, 1 something was not, 2 wrong command line.`;
+Exit codes: 0 everything was written, 1 something was not, 2 wrong command line.`;
 
 const exportFlags = {
   ...serverFlags,
@@ -86,8 +86,8 @@ const exportFlags = {
 
 const compareHelp = `kvorum compare SOURCE TARGET [options]
     Compares two running servers, each HOST:PORT, of Kvorum, Redis or Valkey: numbers of keys, each key's type, content
-    and deadline, and the functions. Any node of a cluster stands for the whole cluster. A key that differs is read again,
-    since it may just be written.
+    and expiry, and the functions. Any node of a cluster stands for the whole cluster. A key that differs is read again,
+    since it may have been written during the comparison.
 
 --db N[,N...], --match PATTERN     only these keys
 --sample N                         only N keys of each database
@@ -96,7 +96,7 @@ const compareHelp = `kvorum compare SOURCE TARGET [options]
 ${tlsHelp}
 ${sourceHelp}
 
-Exit codes: 0 no difference, 1 there are some, or not all keys could be compared, 2 wrong command line.`;
+Exit codes: 0 no difference, 1 differences were found, or not all keys could be compared, 2 wrong command line.`;
 
 const compareFlags = {
   ...serverFlags,
@@ -147,9 +147,9 @@ async function runImport(args: readonly string[], env: Env): Promise<number> {
   }
   const [path, ...more] = positionals;
   if (path === undefined || more.length > 0)
-    throw new LineMistake('name one source: dump.rdb, appendonly.aof or appendonlydir');
+    throw new LineMistake('specify one source: dump.rdb, appendonly.aof or appendonlydir');
   const targets = [values.dir, values.to, values['dry-run']].filter((each) => each !== undefined);
-  if (targets.length > 1) throw new LineMistake('--dir, --to and --dry-run exclude one another');
+  if (targets.length > 1) throw new LineMistake('--dir, --to and --dry-run are mutually exclusive');
   const source = findSource(env.disk, resolve(path));
   const request: ImportRequest = {
     source,
@@ -188,12 +188,12 @@ async function runExport(args: readonly string[], env: Env): Promise<number> {
     return exitCode.FINE;
   }
   const [file, ...more] = positionals;
-  if (file === undefined || more.length > 0) throw new LineMistake('name one file to write');
+  if (file === undefined || more.length > 0) throw new LineMistake('specify one file to write');
   if (values.dir !== undefined && values.from !== undefined)
-    throw new LineMistake('--dir and --from exclude one another');
+    throw new LineMistake('--dir and --from are mutually exclusive');
   const format = values.for === undefined ? undefined : formatsByName[values.for];
   if (values.for !== undefined && format === undefined) {
-    throw new LineMistake(`--for ${values.for}: say ${Object.keys(formatsByName).join(', ')}`);
+    throw new LineMistake(`--for ${values.for}: use one of ${Object.keys(formatsByName).join(', ')}`);
   }
   const path = resolve(file);
   if (env.disk.exists(path) && values.replace !== true) throw new Error(`${path} exists: see --replace`);
@@ -239,7 +239,7 @@ async function exportLocked(
   options: Omit<ExportOptions, 'disk'>,
 ): Promise<Exported> {
   const { disk } = parts.env;
-  if (stateOfFolder(disk, directory) !== 'data') throw new Error(`${directory} has no data of Kvorum`);
+  if (stateOfFolder(disk, directory) !== 'data') throw new Error(`${directory} contains no Kvorum data`);
   const lock = disk.exists(`${directory}/kvorum.lock`) ? await lockDirectory(directory) : undefined;
   try {
     return await exportFolder(parts, directory, options);
@@ -276,7 +276,7 @@ async function runCompare(args: readonly string[], env: Env): Promise<number> {
   }
   const [from, to, ...more] = positionals;
   if (from === undefined || to === undefined || more.length > 0)
-    throw new LineMistake('name two servers: SOURCE TARGET');
+    throw new LineMistake('specify two servers: SOURCE TARGET');
   const asked = { sample: positiveInteger('--sample', values.sample), filter: filterOf(values) ?? EVERYTHING };
   const context = { disk: env.disk, password: process.env['KVORUM_AUTH'] };
   const addresses = [serverAt(from, sourceValues(values), context), serverAt(to, values, context)];
@@ -323,7 +323,7 @@ async function intoLocked(parts: FolderParts, directory: string, request: Import
     lock = await lockDirectory(directory);
   } catch (error) {
     if (!(error instanceof DirectoryInUse)) throw error;
-    throw new Error(`${error.message}; to bring data into a running server say --to HOST:PORT`, { cause: error });
+    throw new Error(`${error.message}; to import into a running server, use --to HOST:PORT`, { cause: error });
   }
   try {
     return await importIntoFolder(parts, directory, request);
@@ -337,12 +337,12 @@ function report({ counts, seconds, commands, refused }: Imported, what: string):
   const { written, kept, expired, leftOut, libraries, highestDatabase } = counts;
   const rate = seconds > 1 ? ` in ${seconds.toFixed(1)} s` : '';
   console.log(`${written.toLocaleString('en')} keys ${what}${rate}`);
-  if (libraries > 0) console.log(`${libraries} libraries of functions`);
+  if (libraries > 0) console.log(`${libraries} function libraries`);
   if (commands > 0)
     console.log(`${commands.toLocaleString('en')} commands of the append-only file, of which ${refused} were refused`);
   if (expired > 0) console.log(`${expired.toLocaleString('en')} keys had expired`);
-  if (kept > 0) console.log(`${kept.toLocaleString('en')} keys existed and stay as they are: see --replace`);
-  if (leftOut > 0) console.log(`${leftOut.toLocaleString('en')} things were not taken over, or not wholly: see above`);
+  if (kept > 0) console.log(`${kept.toLocaleString('en')} keys already existed and were kept: see --replace`);
+  if (leftOut > 0) console.log(`${leftOut.toLocaleString('en')} items were not imported, or only in part: see above`);
   if (highestDatabase >= USUAL_DATABASES) {
     console.log(`database ${highestDatabase} has keys: the server needs databases ${highestDatabase + 1} to show them`);
   }

@@ -139,6 +139,6 @@ export class AofReader {
   private damage(): Error {
     const { from, position } = this.window;
     const shown = JSON.stringify(latin1(from.bytes, from.at, Math.min(from.at + 20, from.end)));
-    return new Error(`no command where one must begin or go on (byte ${position} of the file: ${shown})`);
+    return new Error(`malformed command in the append-only file (byte ${position} of the file: ${shown})`);
   }
 }

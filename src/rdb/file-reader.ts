@@ -102,8 +102,7 @@ export class RdbFileReader {
         if (!(thrown instanceof DamagedError)) throw thrown;
         from.at = start;
         if (!(thrown instanceof CutError)) throw this.located(thrown.message);
-        if (window.isEnded)
-          throw this.located('the file ends here in the middle: it was cut, or is still being written');
+        if (window.isEnded) throw this.located('unexpected end of file: it is truncated, or is still being written');
         if (this.parts !== undefined || !this.openLarge()) {
           // What it is a view of will be overwritten.
           this.key = this.key?.slice();
@@ -123,12 +122,12 @@ export class RdbFileReader {
     const { from } = this.window;
     const text = latin1(from.raw(MAGIC_BYTES));
     const format = formatOfMagic(text);
-    if (format === undefined) throw new DamagedError('this is no RDB file: it begins with neither REDIS nor VALKEY');
+    if (format === undefined) throw new DamagedError('not an RDB file: it begins with neither REDIS nor VALKEY');
     const { dialect, version } = format;
     const known = formatOf(version);
     if (known?.dialect !== dialect) {
       const newest = `Redis up to ${NEWEST.redis} and Valkey ${NEWEST.valkey}`;
-      throw new DamagedError(`${text} is no version that is known here (${newest}, and what both had before)`);
+      throw new DamagedError(`${text} is not a supported RDB version (supported: ${newest}, and older ones)`);
     }
     this.format = format;
   }
@@ -221,23 +220,28 @@ export class RdbFileReader {
         if (this.dialect === 'redis') {
           from.at--;
           skipKeyMeta(from);
-          return { kind: 'left-out', what: 'what a module has attached to a key' };
+          return { kind: 'left-out', what: 'module metadata attached to a key' };
         }
         from.string();
         for (let left = from.count(); left > 0; left--) {
           from.length();
           from.length();
         }
-        return { kind: 'left-out', what: 'slots that another node was sending: import its file, too' };
+        return {
+          kind: 'left-out',
+          what: "slots that were being migrated from another node: import that node's file too",
+        };
       case opcode.MODULE_AUX: {
         const name = moduleName(from.length64());
         skipModuleParts(from);
-        return { kind: 'left-out', what: `data of the module ${name} besides its keys` };
+        return { kind: 'left-out', what: `auxiliary data of the module ${name}` };
       }
       case opcode.FUNCTION_BEFORE_7_0:
-        throw new DamagedError('functions as a release candidate of Redis 7.0 wrote them: save again with a newer one');
+        throw new DamagedError(
+          'functions in the format of a Redis 7.0 release candidate: save the file again with a newer Redis',
+        );
       default:
-        throw new DamagedError(`an unknown opcode, ${code}`);
+        throw new DamagedError(`unknown opcode ${code}`);
     }
   }
 
@@ -246,11 +250,11 @@ export class RdbFileReader {
     const { from } = window;
     if ((this.format as Format).version >= FIRST_WITH_CHECKSUM) {
       // Once all of it is there.
-      if (window.held < CHECKSUM_BYTES) throw new CutError('the checksum is cut');
+      if (window.held < CHECKSUM_BYTES) throw new CutError('the checksum is truncated');
       const expected = window.checksum();
       const found = from.raw(CHECKSUM_BYTES);
       if (!equalBytes(found, NO_CHECKSUM) && !equalBytes(found, expected)) {
-        throw new DamagedError('the checksum is wrong: somewhere before this the file was changed');
+        throw new DamagedError('the checksum is wrong: the file is damaged before this point');
       }
     }
     this.isDone = true;

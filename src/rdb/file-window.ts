@@ -47,7 +47,7 @@ export class FileWindow {
     let { bytes } = from;
     this.sum();
     if (held === bytes.length) {
-      if (bytes.length >= MAX_BYTES) throw new Error('a value is longer than any of Redis: the file is damaged');
+      if (bytes.length >= MAX_BYTES) throw new Error('a value is longer than Redis allows: the file is damaged');
       bytes = new Uint8Array(Math.min(2 * bytes.length, MAX_BYTES));
       bytes.set(from.bytes);
     } else if (from.at > 0) bytes.copyWithin(0, from.at, from.end);

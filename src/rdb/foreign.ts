@@ -24,7 +24,7 @@ const ARRAY = 28;
 /** What names a value of this form; undefined: it is not known. Throws `DamagedError`. */
 export function skipForeign(form: number, from: RdbReader, dialect: Dialect): string | undefined {
   if (form === MODULE_BEFORE_4_0) {
-    throw new DamagedError('a value of a module as Redis 4.0 RC wrote it, whose length nobody else knows');
+    throw new DamagedError('a module value in the format of Redis 4.0 RC, which cannot be skipped');
   }
   if (form === MODULE) {
     const name = moduleName(from.length64());
@@ -33,7 +33,7 @@ export function skipForeign(form: number, from: RdbReader, dialect: Dialect): st
   }
   if (form !== ARRAY || dialect === 'valkey') return undefined;
   skipArray(from);
-  return 'an array of Redis 8.8';
+  return 'a Redis 8.8 array';
 }
 
 /** The type that a module gave its values. */
@@ -53,7 +53,7 @@ export function skipModuleParts(from: RdbReader): void {
     else if (part === 3) from.skip(4);
     else if (part === 4) from.skip(8);
     else if (part === 5) from.string();
-    else throw new DamagedError('a value of a module with an unknown part');
+    else throw new DamagedError('a module value has an unknown opcode');
   }
 }
 
@@ -65,6 +65,6 @@ function skipArray(from: RdbReader): void {
     const kind = from.length();
     if (kind === 0 || kind === 3) from.string();
     else if (kind === 1 || kind === 2) from.skip(8);
-    else throw new DamagedError('an array with an unknown element');
+    else throw new DamagedError('an array has an element of unknown type');
   }
 }

@@ -35,7 +35,7 @@ const INT_64 = 0xf4;
 
 /** The text of an integer of `size` bytes, little-endian. */
 function integerText(bytes: Uint8Array, at: number, size: number): Uint8Array {
-  if (at + size > bytes.length) throw new DamagedError('an integer that is cut');
+  if (at + size > bytes.length) throw new DamagedError('truncated integer');
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return textOf(size === 8 ? buffer.readBigInt64LE(at) : buffer.readIntLE(at, size));
 }
@@ -45,12 +45,12 @@ function textOf(value: number | bigint): Uint8Array {
 }
 
 function part(bytes: Uint8Array, at: number, length: number): Uint8Array {
-  if (at + length > bytes.length) throw new DamagedError('a string that is cut');
+  if (at + length > bytes.length) throw new DamagedError('truncated string');
   return bytes.subarray(at, at + length);
 }
 
 function viewOf(bytes: Uint8Array, least: number): DataView {
-  if (bytes.length < least) throw new DamagedError('a packed collection that is cut');
+  if (bytes.length < least) throw new DamagedError('truncated packed collection');
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
@@ -65,18 +65,18 @@ function trailerBytes(length: number): number {
 /** The elements of a listpack; integers as text. Throws `DamagedError`. */
 export function readListpack(bytes: Uint8Array): Uint8Array[] {
   const view = viewOf(bytes, HEADER_BYTES + 1);
-  if (view.getUint32(0, true) !== bytes.length) throw new DamagedError('a listpack of another length');
+  if (view.getUint32(0, true) !== bytes.length) throw new DamagedError('a listpack has the wrong length');
   const count = view.getUint16(4, true);
   const elements: Uint8Array[] = [];
   let at = HEADER_BYTES;
   while (bytes[at] !== END) {
-    if (at >= bytes.length) throw new DamagedError('a listpack without an end');
+    if (at >= bytes.length) throw new DamagedError('a listpack has no end marker');
     const [value, length] = listpackElement(bytes, at);
     elements.push(value);
     at += length + trailerBytes(length);
   }
   if (at !== bytes.length - 1 || (count !== UNKNOWN_COUNT && count !== elements.length)) {
-    throw new DamagedError('a listpack with another number of elements');
+    throw new DamagedError('a listpack has the wrong number of elements');
   }
   return elements;
 }
@@ -99,7 +99,7 @@ function listpackElement(bytes: Uint8Array, at: number): readonly [value: Uint8A
     return [part(bytes, at + 5, length), 5 + length];
   }
   const size = { [INT_16]: 2, [INT_24]: 3, [INT_32]: 4, [INT_64]: 8 }[first];
-  if (size === undefined) throw new DamagedError('an element of an unknown form');
+  if (size === undefined) throw new DamagedError('a listpack element has an unknown encoding');
   return [integerText(bytes, at + 1, size), 1 + size];
 }
 
@@ -136,7 +136,7 @@ function writeInteger(bytes: Uint8Array, view: DataView, at: number, value: numb
     view.setUint16(at, 0xc000 | (Number(value) & 0x1fff));
     return at + 2;
   }
-  if (value < INT64_MIN || value > INT64_MAX) throw new DamagedError('an integer beyond 64 bits');
+  if (value < INT64_MIN || value > INT64_MAX) throw new DamagedError('an integer exceeds 64 bits');
   if (value < -0x8000_0000 || value >= 0x8000_0000) {
     bytes[at] = INT_64;
     view.setBigInt64(at + 1, BigInt(value), true);
@@ -178,19 +178,19 @@ function writeTrailer(bytes: Uint8Array, at: number, length: number): number {
 /** The entries of a ziplist; integers as text. Throws `DamagedError`. */
 export function readZiplist(bytes: Uint8Array): Uint8Array[] {
   const view = viewOf(bytes, 11);
-  if (view.getUint32(0, true) !== bytes.length) throw new DamagedError('a ziplist of another length');
+  if (view.getUint32(0, true) !== bytes.length) throw new DamagedError('a ziplist has the wrong length');
   const count = view.getUint16(8, true);
   const entries: Uint8Array[] = [];
   let at = 10;
   while (bytes[at] !== END) {
-    if (at >= bytes.length) throw new DamagedError('a ziplist without an end');
+    if (at >= bytes.length) throw new DamagedError('a ziplist has no end marker');
     at += bytes[at] === 0xfe ? 5 : 1;
     const [value, length] = ziplistEntry(bytes, at, view);
     entries.push(value);
     at += length;
   }
   if (at !== bytes.length - 1 || (count !== UNKNOWN_COUNT && count !== entries.length)) {
-    throw new DamagedError('a ziplist with another number of entries');
+    throw new DamagedError('a ziplist has the wrong number of entries');
   }
   return entries;
 }
@@ -209,7 +209,7 @@ function ziplistEntry(bytes: Uint8Array, at: number, view: DataView): readonly [
   }
   if (first > 0xf0 && first < 0xfe) return [textOf((first & 0x0f) - 1), 1];
   const size = { 0xc0: 2, 0xd0: 4, 0xe0: 8, 0xf0: 3, 0xfe: 1 }[first];
-  if (size === undefined) throw new DamagedError('an entry of an unknown form');
+  if (size === undefined) throw new DamagedError('a ziplist entry has an unknown encoding');
   return [integerText(bytes, at + 1, size), 1 + size];
 }
 
@@ -219,7 +219,7 @@ export function readIntset(bytes: Uint8Array): Uint8Array[] {
   const size = view.getUint32(0, true);
   const count = view.getUint32(4, true);
   if ((size !== 2 && size !== 4 && size !== 8) || bytes.length !== 8 + size * count) {
-    throw new DamagedError('an intset of another length');
+    throw new DamagedError('an intset has the wrong length');
   }
   return Array.from({ length: count }, (_, i) => integerText(bytes, 8 + i * size, size));
 }
@@ -235,7 +235,7 @@ export function readZipmap(bytes: Uint8Array): Uint8Array[] {
   const length = (): number => {
     const first = bytes[at++] ?? END;
     if (first < 0xfe) return first;
-    if (first === END) throw new DamagedError('a zipmap that is cut');
+    if (first === END) throw new DamagedError('truncated zipmap');
     viewOf(bytes, at + 4);
     at += 4;
     return view.getUint32(at - 4, true);
@@ -249,6 +249,6 @@ export function readZipmap(bytes: Uint8Array): Uint8Array[] {
     words.push(part(bytes, at, valueLength));
     at += valueLength + free;
   }
-  if (at !== bytes.length - 1) throw new DamagedError('a zipmap of another length');
+  if (at !== bytes.length - 1) throw new DamagedError('a zipmap has the wrong length');
   return words;
 }

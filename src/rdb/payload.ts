@@ -65,7 +65,7 @@ export function restoreFunctions(payload: Uint8Array): Uint8Array[] {
   const reader = new RdbReader(payload.subarray(0, payload.length - FOOTER_BYTES));
   const codes: Uint8Array[] = [];
   while (!reader.isAtEnd) {
-    if (reader.u8() !== FUNCTION_OPCODE) throw new DamagedError('no library of functions');
+    if (reader.u8() !== FUNCTION_OPCODE) throw new DamagedError('the payload is not a function library');
     codes.push(reader.string());
   }
   return codes;

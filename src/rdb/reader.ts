@@ -15,7 +15,7 @@ const INTEGER_BYTES: Readonly<Record<number, number>> = { [INT8]: 1, [INT16]: 2,
 /** Redis's own limit, `proto-max-bulk-len`; a longer string is damage. */
 const MAX_STRING_BYTES = 2 ** 29;
 
-const CUT = 'it is cut';
+const CUT = 'the data is truncated';
 
 export class RdbReader {
   bytes: Uint8Array;
@@ -62,7 +62,7 @@ export class RdbReader {
     if (first < 0x80) return (first & 0x3f) * 256 + this.u8();
     if (first === LENGTH_32) return this.view.getUint32(this.skip(4));
     if (first === LENGTH_64) return Number(this.view.getBigUint64(this.skip(8)));
-    throw new DamagedError('a length of an unknown form');
+    throw new DamagedError('a length has an unknown encoding');
   }
 
   /** A 64-bit number encoded as a length: 8 bytes, big-endian. */
@@ -79,7 +79,7 @@ export class RdbReader {
   /** The number of items that follow, checked against one byte for each. */
   count(): number {
     const count = this.length();
-    if (count > this.end - this.at) throw new CutError('more items announced than there are bytes');
+    if (count > this.end - this.at) throw new CutError('an item count exceeds the remaining bytes');
     return count;
   }
 
@@ -126,13 +126,13 @@ export class RdbReader {
     const length = this.length();
     checkString(length);
     const whole = decompressLzf(this.raw(streamLength), length);
-    if (whole === undefined) throw new DamagedError('a compressed string that is damaged');
+    if (whole === undefined) throw new DamagedError('a compressed string is damaged');
     return whole;
   }
 
   private integer(encoding: number): Uint8Array {
     const size = INTEGER_BYTES[encoding];
-    if (size === undefined) throw new DamagedError('a string of an unknown form');
+    if (size === undefined) throw new DamagedError('a string has an unknown encoding');
     this.at++;
     const at = this.skip(size);
     const { view } = this;
@@ -146,5 +146,5 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
 }
 
 function checkString(length: number): void {
-  if (length > MAX_STRING_BYTES) throw new DamagedError(`a string of ${length} bytes, more than Redis can have`);
+  if (length > MAX_STRING_BYTES) throw new DamagedError(`a string has ${length} bytes, more than Redis allows`);
 }

@@ -305,7 +305,7 @@ export function readStream(from: RdbReader, form: number): StreamImage {
 /** What follows the nodes of a stream with so many entries. Throws `DamagedError`. */
 export function readStreamEnd(from: RdbReader, form: number, length: number): Omit<StreamImage, 'entries'> {
   const isCounted = form !== streamForm.PLAIN;
-  if (from.length() !== length) throw new DamagedError('a stream with another number of entries');
+  if (from.length() !== length) throw new DamagedError('a stream has the wrong number of entries');
   const lastId = readId(from);
   if (isCounted) readId(from);
   const maxDeletedId = isCounted ? readId(from) : LEAST_ID;
@@ -328,12 +328,12 @@ function readIdempotency(from: RdbReader): IdempotencyImage | undefined {
   const durationS = from.length();
   const maxSize = from.length();
   if (durationS < 1 || durationS > MAX_IDMP_DURATION_S || maxSize < 1 || maxSize > MAX_IDMP_SIZE) {
-    throw new DamagedError('a stream whose limits for idempotent producers are out of range');
+    throw new DamagedError("a stream's limits for idempotent producers are out of range");
   }
   const producers: ProducerImage[] = [];
   for (let left = from.count(); left > 0; left--) {
     const name = from.string();
-    if (name.length === 0) throw new DamagedError('an idempotent producer without a name');
+    if (name.length === 0) throw new DamagedError('an idempotent producer has no name');
     const messages = Array.from({ length: from.count() }, () => ({ iid: from.string(), id: readId(from) }));
     producers.push({ name, messages });
   }
@@ -347,17 +347,17 @@ function readIdempotency(from: RdbReader): IdempotencyImage | undefined {
 /** The entries of the next node. Throws `DamagedError`. */
 export function readNode(from: RdbReader): EntryImage[] {
   const master = from.string();
-  if (master.length !== ID_BYTES) throw new DamagedError('a node without an id');
+  if (master.length !== ID_BYTES) throw new DamagedError('a stream node has no id');
   return unpackNode(master, readListpack(from.string()));
 }
 
 function checkOrder(entries: readonly EntryImage[], lastId: StreamId): void {
   let before: StreamId = LEAST_ID;
   for (const { id } of entries) {
-    if (compareBytes(id, before) <= 0) throw new DamagedError('entries that do not rise');
+    if (compareBytes(id, before) <= 0) throw new DamagedError('stream entry ids are not ascending');
     before = id;
   }
-  if (compareBytes(before, lastId) > 0) throw new DamagedError('an entry beyond the last id');
+  if (compareBytes(before, lastId) > 0) throw new DamagedError("a stream entry is beyond the stream's last id");
 }
 
 function readId(from: RdbReader): StreamId {
@@ -377,7 +377,7 @@ function readGroup(from: RdbReader, form: number): GroupImage {
   for (let left = from.count(); left > 0; left--) consumers.push(readConsumer(from, known, form >= streamForm.ACTIVE));
   const nacked = form >= streamForm.RELEASED ? readPending(from, known) : [];
   const assigned = consumers.reduce((sum, { pending }) => sum + pending.length, nacked.length);
-  if (assigned !== known.size) throw new DamagedError('a pending entry without a consumer');
+  if (assigned !== known.size) throw new DamagedError('a pending entry has no consumer');
   const entriesRead = equalBytes(read, UNKNOWN) ? undefined : Number(new DataView(copyOf(read).buffer).getBigUint64(0));
   return { name, lastId, entriesRead, consumers, nacked };
 }
@@ -403,7 +403,7 @@ function readPending(from: RdbReader, known: ReadonlyMap<string, PendingImage>):
   const pending: PendingImage[] = [];
   for (let left = from.count(); left > 0; left--) {
     const entry = known.get(hex(from.raw(ID_BYTES)));
-    if (entry === undefined) throw new DamagedError('a consumer with an entry that is not pending');
+    if (entry === undefined) throw new DamagedError('a consumer has an entry that is not pending');
     pending.push(entry);
   }
   return pending;
@@ -428,20 +428,20 @@ class Elements {
 
   word(): Uint8Array {
     const item = this.items[this.at++];
-    if (item === undefined) throw new DamagedError('a node that is cut');
+    if (item === undefined) throw new DamagedError('truncated stream node');
     return item;
   }
 
   integer(): number | bigint {
     const item = this.word();
     const value = parseInt64(item, 0, item.length);
-    if (value === undefined) throw new DamagedError('a node without a number where one must be');
+    if (value === undefined) throw new DamagedError('a stream node lacks an expected number');
     return value;
   }
 
   count(): number {
     const count = clampToSafe(this.integer());
-    if (count < 0 || count > this.items.length) throw new DamagedError('a node with too large a number');
+    if (count < 0 || count > this.items.length) throw new DamagedError('a number in a stream node is too large');
     return count;
   }
 }
@@ -464,6 +464,7 @@ function unpackNode(master: Uint8Array, items: readonly Uint8Array[]): EntryImag
     elements.integer();
     if ((flags & DELETED) === 0) entries.push({ id, words });
   }
-  if (!elements.isAtEnd || entries.length !== live) throw new DamagedError('a node with another number of entries');
+  if (!elements.isAtEnd || entries.length !== live)
+    throw new DamagedError('a stream node has the wrong number of entries');
   return entries;
 }

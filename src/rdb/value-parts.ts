@@ -121,7 +121,7 @@ export class ValueParts {
     const read: ReadNext = (from) => {
       for (const entry of readNode(from)) {
         if (this.lastId !== undefined && compareBytes(entry.id, this.lastId) <= 0) {
-          throw new DamagedError('entries that do not rise');
+          throw new DamagedError('stream entry ids are not ascending');
         }
         this.lastId = entry.id.slice();
         this.entries++;
@@ -136,7 +136,7 @@ export class ValueParts {
   private endOfStream(from: RdbReader): RdbValue {
     const end = readStreamEnd(from, this.row.form, this.entries);
     if (this.lastId !== undefined && compareBytes(this.lastId, end.lastId) > 0) {
-      throw new DamagedError('an entry beyond the last id');
+      throw new DamagedError("a stream entry is beyond the stream's last id");
     }
     return { kind: 'stream', stream: { entries: [], ...end } };
   }

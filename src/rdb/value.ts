@@ -213,7 +213,7 @@ function readDeadlines(form: number, from: RdbReader, dialect: Dialect): RdbValu
 
 function foreignValue(form: number, from: RdbReader, dialect: Dialect): RdbValue {
   const what = skipForeign(form, from, dialect);
-  if (what === undefined) throw new DamagedError(`a value of the unknown form ${form}`);
+  if (what === undefined) throw new DamagedError(`unknown value type ${form}`);
   return { kind: 'foreign', what };
 }
 
@@ -232,13 +232,13 @@ export function listNode(from: RdbReader): Uint8Array[] {
   const container = from.length();
   const bytes = from.string();
   if (container === PLAIN_NODE) return [bytes];
-  if (container !== PACKED_NODE) throw new DamagedError('a node of an unknown form');
+  if (container !== PACKED_NODE) throw new DamagedError('a list node has an unknown encoding');
   // Redis skips a node without elements.
   return readListpack(bytes);
 }
 
 function hash(words: readonly Uint8Array[], deadlines: readonly number[] = []): RdbValue {
-  if (words.length % 2 !== 0) throw new DamagedError('a field without a value');
+  if (words.length % 2 !== 0) throw new DamagedError('a hash field has no value');
   return { kind: 'hash', words, deadlines };
 }
 
@@ -271,10 +271,10 @@ function hashWithDeadlines(from: RdbReader, read: FieldReader): RdbValue {
 
 function packedHashWithDeadlines(from: RdbReader): RdbValue {
   const items = readListpack(from.string());
-  if (items.length % 3 !== 0) throw new DamagedError('a field without a deadline');
+  if (items.length % 3 !== 0) throw new DamagedError('a hash field lacks its expiry');
   const deadlines = items.filter((_, i) => i % 3 === 2).map((item) => Number(latin1(item)));
   if (!deadlines.every((deadline) => Number.isSafeInteger(deadline) && deadline >= 0)) {
-    throw new DamagedError('a deadline that is no number');
+    throw new DamagedError('an expiry is not a number');
   }
   return hash(
     items.filter((_, i) => i % 3 !== 2),
@@ -283,7 +283,7 @@ function packedHashWithDeadlines(from: RdbReader): RdbValue {
 }
 
 function sortedSet(items: readonly Uint8Array[]): RdbValue {
-  if (items.length % 2 !== 0) throw new DamagedError('a member without a score');
+  if (items.length % 2 !== 0) throw new DamagedError('a sorted set member has no score');
   const members: Scored[] = [];
   for (let i = 0; i < items.length; i += 2)
     members.push(scored(items[i] as Uint8Array, numberOf(items[i + 1] as Uint8Array)));
@@ -296,7 +296,7 @@ export function readScored(from: RdbReader, form: number): Scored {
 }
 
 function scored(member: Uint8Array, score: number): Scored {
-  if (Number.isNaN(score)) throw new DamagedError('a score that is no number');
+  if (Number.isNaN(score)) throw new DamagedError('a score is not a number');
   return { member, score };
 }
 

@@ -55,7 +55,7 @@ export class RdbWriter {
   }
 
   length(value: number): this {
-    assert(Number.isSafeInteger(value) && value >= 0, 'a length is a safe integer');
+    assert(Number.isSafeInteger(value) && value >= 0, 'a length must be a safe integer');
     if (value < 0x40) return this.u8(value);
     if (value < 0x4000) return this.u8(0x40 | (value >> 8)).u8(value & 0xff);
     this.room(9);

@@ -26,7 +26,7 @@ export class BufferPool {
   take(minBytes: number): Buffer {
     if (minBytes > POOL_LARGEST_BYTES) return Buffer.allocUnsafeSlow(minBytes);
     const place = placeOf(minBytes);
-    const pooled = must(this.free[place], 'a size of the pool').pop();
+    const pooled = must(this.free[place], "the buffer must have one of the pool's sizes").pop();
     if (pooled === undefined) return Buffer.allocUnsafeSlow(POOL_SMALLEST_BYTES << place);
     this.heldBytes -= pooled.length;
     return pooled;
@@ -38,7 +38,7 @@ export class BufferPool {
     if (size < POOL_SMALLEST_BYTES || size > POOL_LARGEST_BYTES || (size & (size - 1)) !== 0) return;
     if (this.heldBytes + size > this.maxBytes) return;
     this.heldBytes += size;
-    must(this.free[placeOf(size)], 'a size of the pool').push(buffer);
+    must(this.free[placeOf(size)], "the buffer must have one of the pool's sizes").push(buffer);
   }
 }
 

@@ -99,7 +99,7 @@ function writeOther(out: Output, reply: OtherReply, protocol: Protocol): void {
   else if (reply instanceof RawReply) writeRaw(out, reply.bytes);
   else if (reply instanceof VerbatimReply) writeVerbatim(out, reply, isResp3);
   else if (reply instanceof BigNumberReply) writeBigNumber(out, reply.digits, isResp3);
-  else assert(reply instanceof NoReply, 'a reply is one of the kinds that reply.ts lists');
+  else assert(reply instanceof NoReply, 'a reply must be one of the kinds in reply.ts');
 }
 
 /** `Array.isArray` that narrows read-only arrays too. */

@@ -103,7 +103,7 @@ export class RequestParser {
   /** Adds bytes[0, end), which the caller may reuse after the next `keep`. */
   feed(bytes: Uint8Array, end: number): void {
     if (this.own === undefined) {
-      assert(this.at === this.end && this.wordsLeft === 0, 'what was fed before has been parsed or kept');
+      assert(this.at === this.end && this.wordsLeft === 0, 'earlier input must have been parsed or saved');
       this.bytes = plainView(bytes);
       this.at = 0;
       this.end = end;

@@ -121,7 +121,11 @@ export class RespServer<Client> implements SessionHost {
 
   closedByLimit(session: AnySession, reason: string): void {
     this.stats.closedByLimit++;
-    this.env.log.warn('client closed by a limit', { client: session.peer, reason, ...session.counters() });
+    this.env.log.warn('closed a client connection that exceeded a limit', {
+      client: session.peer,
+      reason,
+      ...session.counters(),
+    });
   }
 
   brokenProtocol(session: AnySession, error: string): void {

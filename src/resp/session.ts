@@ -312,7 +312,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       return;
     }
     if ((this.halted & halt.THROTTLED) !== 0 && nowSeconds - this.lastProgressSeconds > OUTPUT_STALL_SECONDS) {
-      this.closeByLimit('takes no output while too much of it waits');
+      this.closeByLimit('the client does not read its pending output');
       return;
     }
     const timeout = this.host.limits.idleTimeoutSeconds;
@@ -395,7 +395,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   private defer(args: Args): void {
-    assert(this.underWay.length > 0, 'a command waits for replies under way');
+    assert(this.underWay.length > 0, 'a command may be deferred only while replies are pending');
     this.deferred = args.copy();
     this.halted |= halt.AWAITING;
   }

@@ -50,7 +50,9 @@ export class CountCache {
     const words = Args.of('pfdebug', CACHE_COUNT, key);
     const written = Promise.resolve()
       .then(() => this.write(client, database, words))
-      .catch((error: unknown) => env.log.debug('the count of a HyperLogLog was not stored', { reason: String(error) }));
+      .catch((error: unknown) =>
+        env.log.debug('failed to store the cached cardinality of a HyperLogLog', { reason: String(error) }),
+      );
     client.afterRead = Promise.race([written, sleep(env.timers, MAX_DELAY_MS)]).then(() => {
       client.afterRead = undefined;
     });

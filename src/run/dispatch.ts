@@ -363,7 +363,7 @@ export class Dispatcher {
       long?.end();
       if (busy.slowView === slow) busy.slowView = undefined;
     }
-    throw new Error(`${command.name} found no rest in ${MAX_ROUNDS} rounds`);
+    throw new Error(`${command.name} did not complete after ${MAX_ROUNDS} restarts`);
   }
 
   /** Throws `Miss`, `Resting`. */
@@ -402,7 +402,7 @@ export class Dispatcher {
         if (!isAnew) busy.begin(resting, { view, args, startUs });
         if (!isLong && busy.isTold(env.clock.monotonicUs())) {
           isLong = true;
-          env.log.warn('a script runs for longer than busy-reply-threshold', { script: cause.run.name });
+          env.log.warn('a script has been running for longer than busy-reply-threshold', { script: cause.run.name });
           busy.wake();
         }
         const notes = notify.take();
@@ -436,7 +436,7 @@ export class Dispatcher {
         }
         await load;
         if (resting.isKilled) return { reply: resting.killedReply, sequence: 0 };
-        if (++rounds > MAX_ROUNDS) throw new Error(`${command.name} found no rest in ${MAX_ROUNDS} rounds`);
+        if (++rounds > MAX_ROUNDS) throw new Error(`${command.name} did not complete after ${MAX_ROUNDS} restarts`);
       }
     } finally {
       keyspace.paused = undefined;

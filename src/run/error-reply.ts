@@ -11,7 +11,7 @@ export function errorReplyOf(thrown: unknown, log: Log): ErrorReply {
     return new ErrorReply(refusedWrites(thrown.message));
   }
   if (thrown instanceof EngineError || thrown instanceof DiskError) {
-    log.error('a command failed at the disk', { code: thrown.code, cause: thrown.message });
+    log.error('a command failed with a disk error', { code: thrown.code, cause: thrown.message });
     return new ErrorReply(`ERR the data cannot be read or written: ${thrown.message}`);
   }
   throw thrown;

@@ -89,7 +89,7 @@ export class Refusals {
 }
 
 export function refusedWrites(reason: string): string {
-  return `MISCONF Kvorum takes no writes at the moment: ${reason}`;
+  return `MISCONF Kvorum is currently refusing writes: ${reason}`;
 }
 
 /** Whether the command is one that Redis allows when memory is short (DEL, FLUSHALL, …). */

@@ -20,7 +20,7 @@ export class RenamedCommands {
       if (!this.owner.has(command)) this.owner.set(command, undefined);
       if (name === '') continue;
       const isFree = this.owner.has(name) ? this.owner.get(name) === undefined : !isCommand(name);
-      if (!isFree) throw new Error(`rename-command ${command} ${name}: there is a command ${name}`);
+      if (!isFree) throw new Error(`rename-command ${command} ${name}: the command ${name} already exists`);
       this.owner.set(name, command);
     }
   }

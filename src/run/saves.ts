@@ -17,7 +17,7 @@ import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 const HALF_FILE = /^(?:temp-[0-9a-f]{8}|sync-[0-9a-f]{12})\.rdb$/;
 const HALF_COPY = /^export-[0-9a-f]{8}$/;
 
-const PARTIAL = 'this node has only a part of the keys of its cluster';
+const PARTIAL = "this node holds only a part of the cluster's keys";
 
 /** Digits of the node's name in the names of its checkpoints. */
 const OWNER_DIGITS = 8;
@@ -96,12 +96,12 @@ export class Saves {
     try {
       this.removeHalfFiles();
     } catch (error) {
-      this.env.log.warn('a half-written RDB file of an earlier run cannot be removed', { reason: String(error) });
+      this.env.log.warn('failed to remove an incomplete RDB file of an earlier run', { reason: String(error) });
     }
     try {
       await this.checkpoints.removeHalfDone();
     } catch (error) {
-      this.env.log.warn('a half-done checkpoint of an earlier run cannot be removed', { reason: String(error) });
+      this.env.log.warn('failed to remove an incomplete checkpoint of an earlier run', { reason: String(error) });
     }
   }
 
@@ -136,10 +136,10 @@ export class Saves {
   /** An RDB file of a moment now, for somebody who asks for it; whoever gets it deletes it. */
   async makeRdb(what: 'everything' | 'functions'): Promise<string> {
     const { runTool } = this.machine;
-    if (runTool === undefined) throw new Error('this server cannot start the process that writes it');
+    if (runTool === undefined) throw new Error('this server cannot start the process that writes the RDB file');
     if (!this.hasAll()) throw new Error(`${PARTIAL}: use kvorum export --from`);
     const keep = this.config.get('checkpoint-keep');
-    if (keep === 0) throw new Error('it is made of a checkpoint, and checkpoint-keep is 0');
+    if (keep === 0) throw new Error('the RDB file is made from a checkpoint, but checkpoint-keep is 0');
     const path = join(
       resolve(this.config.get('dir')),
       `sync-${Buffer.from(this.env.random.bytes(6)).toString('hex')}.rdb`,
@@ -178,7 +178,7 @@ export class Saves {
     if (!disk.exists(path)) return;
     disk.rename(path, `${path}.old`);
     const reason = !isWanted ? 'save-rdb is no' : checkpoint === undefined ? 'checkpoint-keep is 0' : PARTIAL;
-    log.warn('an RDB file that is not current gets another name, so that nobody takes it for the data', {
+    log.warn('renamed an outdated RDB file so that it is not mistaken for current data', {
       file: `${path}.old`,
       reason,
     });

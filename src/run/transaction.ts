@@ -78,7 +78,7 @@ export function transactionCommands(server: Server, runQueued: RunQueued): reado
       flags: ['noscript', 'loading', 'stale', 'skip_slowlog'],
       access: 'transaction',
       categories: ['transaction'],
-      doc: doc('Runs the queued commands as one.', '1.2.0', 'That of the queued commands'),
+      doc: doc('Runs the queued commands atomically.', '1.2.0', 'Depends on the queued commands.'),
       run: (view, _args, context) => exec(view, context, runQueued),
     },
     {
@@ -88,7 +88,7 @@ export function transactionCommands(server: Server, runQueued: RunQueued): reado
       flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
       access: 'none',
       categories: ['transaction'],
-      doc: doc('Forgets the queued commands.', '2.0.0', 'O(N) for N queued commands'),
+      doc: doc('Discards the queued commands.', '2.0.0', 'O(N) for N queued commands'),
       run: discard,
     },
     {
@@ -103,7 +103,7 @@ export function transactionCommands(server: Server, runQueued: RunQueued): reado
       keys: { first: 1, last: -1, step: 1 },
       access: 'read',
       categories: ['transaction'],
-      doc: doc('Makes the next EXEC depend on these keys being unchanged.', '2.2.0', 'O(1) for each key'),
+      doc: doc('Makes the next EXEC fail if one of these keys changes.', '2.2.0', 'O(1) for each key'),
       run: (view, args, { client }) => watch(server, view, args, client),
     },
     {
@@ -112,7 +112,7 @@ export function transactionCommands(server: Server, runQueued: RunQueued): reado
       flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
       access: 'none',
       categories: ['transaction'],
-      doc: doc('Forgets the watched keys.', '2.2.0', 'O(1)'),
+      doc: doc('Stops watching all keys.', '2.2.0', 'O(1)'),
       run: unwatch,
     },
   ];

@@ -26,7 +26,7 @@ export function readAclFile(server: Server, path: string): AclUser[] {
     const [keyword, name, ...rules] = words;
     if (keyword === undefined || keyword.startsWith('#')) return [];
     const place = `${path}:${index + 1}`;
-    if (keyword !== 'user' || name === undefined) throw new Error(`${place}: a line is "user NAME RULES"`);
+    if (keyword !== 'user' || name === undefined) throw new Error(`${place}: expected "user NAME RULES"`);
     return [userOf(server, place, textOf(Buffer.from(name, 'latin1')), rules)];
   });
 }

@@ -132,7 +132,7 @@ function keep(view: View, server: Server, users: ReadonlyMap<string, AclUser>): 
 /** The users of `aclfile` take the place of all others; without a line of its own `default` stays as it is. */
 function loadUsers(view: View, _args: Args, { server }: ServerContext): Reply {
   const path = aclFileOf(server);
-  if (view.isGiven) throw new CommandError('ERR the users of a cluster are changed by ACL SETUSER and ACL DELUSER');
+  if (view.isGiven) throw new CommandError('ERR in a cluster, change users with ACL SETUSER and ACL DELUSER');
   const before = usersOf(view, server);
   const users = new Map([[DEFAULT_USER, before.get(DEFAULT_USER) as AclUser]]);
   try {
@@ -237,30 +237,30 @@ export const aclCommands: readonly ServerCommand[] = [
     name: 'acl',
     group: 'server',
     since: '6.0.0',
-    summary: 'Users and what they may do.',
+    summary: 'Manages users and their permissions.',
     subcommands: [
-      row('whoami', 2, OPEN, 'The user of this connection.', (_view, _args, { client }) => client.user),
-      row('cat [category]', -2, OPEN, 'The categories of commands, or the commands of one.', category),
-      row('genpass [bits:i]', -2, OPEN, 'A random password.', generatePassword),
-      row('list', 2, ADMIN, 'The users in the form of the configuration.', list, 'read'),
-      row('users', 2, ADMIN, 'The names of the users.', names, 'read'),
-      row('getuser username', 3, ADMIN, 'What a user may do.', getUser, 'read'),
+      row('whoami', 2, OPEN, 'Returns the user of this connection.', (_view, _args, { client }) => client.user),
+      row('cat [category]', -2, OPEN, 'Lists the command categories, or the commands in one.', category),
+      row('genpass [bits:i]', -2, OPEN, 'Generates a random password.', generatePassword),
+      row('list', 2, ADMIN, 'Lists the users and their rules in the format of an ACL file.', list, 'read'),
+      row('users', 2, ADMIN, 'Lists the user names.', names, 'read'),
+      row('getuser username', 3, ADMIN, 'Returns the permissions of a user.', getUser, 'read'),
       row('setuser username [rule]...', -3, ADMIN, 'Creates or changes a user.', setUser, 'update'),
-      row('deluser username...', -3, ADMIN, 'Deletes users and ends their connections.', deleteUsers, 'update'),
-      row('dryrun username command [arg]...', -4, ADMIN, 'Whether a user may run a command.', dryRun, 'read'),
-      row('log [count:i|RESET]', -2, ADMIN, 'What was refused to users.', log),
-      row('save', 2, ADMIN, 'Writes the users into aclfile.', saveUsers),
-      row('load', 2, ADMIN, 'Takes the users of aclfile in place of all others.', loadUsers, 'update'),
+      row('deluser username...', -3, ADMIN, 'Deletes users and closes their connections.', deleteUsers, 'update'),
+      row('dryrun username command [arg]...', -4, ADMIN, 'Checks whether a user may run a command.', dryRun, 'read'),
+      row('log [count:i|RESET]', -2, ADMIN, 'Lists recently denied commands and logins.', log),
+      row('save', 2, ADMIN, 'Saves the users to aclfile.', saveUsers),
+      row('load', 2, ADMIN, 'Replaces all users with those in aclfile.', loadUsers, 'update'),
     ],
     help: [
       'WHOAMI',
       '    Return the user of this connection.',
       'LIST | USERS | GETUSER <name>',
-      '    Return what is known of the users.',
+      '    Return the users and their rules.',
       'SETUSER <name> [<rule> ...]',
       '    Create or change a user.',
       'DELUSER <name> [...]',
-      '    Delete users and end their connections.',
+      '    Delete users and close their connections.',
       'CAT [<category>]',
       '    Return the categories, or the commands of one.',
       'GENPASS [<bits>]',
@@ -268,9 +268,9 @@ export const aclCommands: readonly ServerCommand[] = [
       'DRYRUN <user> <command> [<arg> ...]',
       '    Return whether the user may run the command.',
       'LOG [<count>|RESET]',
-      '    Return what was refused to users of this node.',
+      '    Return the commands and logins that this node denied.',
       'SAVE | LOAD',
-      '    Write the users into aclfile, or take those of the file instead of all others.',
+      '    Save the users to aclfile, or replace all users with those in the file.',
     ],
   }),
 ];

@@ -19,7 +19,7 @@ const MAX_HOLD_MS = 5_000;
 
 const MAX_READ_BYTES = 16 << 20;
 
-const NOT_THERE = 'ERR there is no such backup here, or no longer';
+const NOT_THERE = 'ERR no such backup on this node; it may have expired';
 const NOT_NUMBER = 'ERR value is not an integer or out of range';
 
 /** KV.BACKUP FLUSH: writes the memtable out, so that little is left for the moment of the backup. */
@@ -32,7 +32,7 @@ async function flush(_view: View, _args: Args, { server }: ServerContext): Promi
 async function hold(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const ms = integerOf(args, 2, NOT_NUMBER, 1, MAX_HOLD_MS);
   if (await server.backups.hold(ms)) return OK;
-  throw new CommandError('TRYAGAIN writes that are under way take too long');
+  throw new CommandError('TRYAGAIN writes in progress did not complete in time');
 }
 
 /** KV.BACKUP TAKE: the name of what was taken, and the epoch of the topology; 0: the node is alone. */
@@ -115,18 +115,18 @@ export const backupCommands: readonly ServerCommand[] = [
     name: 'kv.backup',
     group: 'server',
     since: '7.0.0',
-    summary: 'The part of a node in a backup of the cluster, for kvorum backup.',
+    summary: "Performs this node's steps of a cluster backup. Used by kvorum backup.",
     categories: ['admin', 'dangerous'],
     subcommands: [
-      subcommand('flush', 2, 'Writes what is in memory to tables.', flush),
-      subcommand('hold ms:i', 3, 'Holds back writes of clients for a moment.', hold),
-      subcommand('take', 2, 'Fixes what the backup will have.', take),
-      subcommand('release [name]', -2, 'Lets writes go on.', release),
-      subcommand('tables name', 3, 'Lists the tables that were taken.', tables),
-      subcommand('read name table:i offset:i length:i', 6, 'Reads a part of a table.', read),
-      subcommand('keep name', 3, 'Keeps the tables that were taken.', keep),
-      subcommand('end name', 3, 'Lets go of the tables that were taken.', end),
-      subcommand('done ms:i', 3, 'Notes that there is a good backup.', done),
+      subcommand('flush', 2, 'Flushes the memtable to SSTables.', flush),
+      subcommand('hold ms:i', 3, 'Briefly pauses client writes.', hold),
+      subcommand('take', 2, 'Pins the SSTables that make up the backup.', take),
+      subcommand('release [name]', -2, 'Resumes client writes.', release),
+      subcommand('tables name', 3, 'Lists the pinned SSTables.', tables),
+      subcommand('read name table:i offset:i length:i', 6, 'Reads a part of an SSTable.', read),
+      subcommand('keep name', 3, 'Keeps the SSTables pinned for longer.', keep),
+      subcommand('end name', 3, 'Releases the pinned SSTables.', end),
+      subcommand('done ms:i', 3, 'Records the time of a successful backup.', done),
     ],
     help: [
       'FLUSH | HOLD <ms> | TAKE | RELEASE [<name>] | TABLES <name> | READ <name> <table> <offset> <length> |',

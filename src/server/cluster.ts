@@ -36,10 +36,10 @@ import { usage } from '../commands/syntax-words.ts';
 
 const STALE: readonly CommandFlag[] = ['stale'];
 const CHANGE: readonly CommandFlag[] = ['admin', 'stale', 'no_async_loading'];
-const NO_CLUSTER = 'ERR this node belongs to no cluster; start it with cluster-enabled yes, or with join';
-const OWN_SLOTS = 'ERR slots are assigned by the cluster itself, to every member by its weight';
-const NO_RESET = 'ERR a node leaves its cluster by CLUSTER FORGET at another one, and starts anew with an empty dir';
-const NO_ROLES = 'ERR every node is a master here; there are no replicas to appoint';
+const NO_CLUSTER = 'ERR this node is not in a cluster; start it with cluster-enabled yes, or with join';
+const OWN_SLOTS = "ERR the cluster assigns slots automatically, in proportion to each member's weight";
+const NO_RESET = 'ERR to remove this node, run CLUSTER FORGET on another node, then restart this one with an empty dir';
+const NO_ROLES = 'ERR every node is a master in Kvorum; replicas are assigned automatically';
 
 /** The topology as seen from here, if this node shares its keys with others. */
 function shared({
@@ -295,25 +295,25 @@ export const clusterCommands: readonly ServerCommand[] = [
     name: 'cluster',
     group: 'cluster',
     since: '3.0.0',
-    summary: 'Who owns which slots.',
+    summary: 'Inspects and manages the cluster.',
     subcommands: [
-      row('slots', 2, STALE, 'Ranges of slots and their nodes.', slots),
-      row('shards', 2, STALE, 'Ranges of slots and their nodes, with names.', shards),
-      row('nodes', 2, STALE, 'A line for each node.', nodes),
-      row('info', 2, STALE, 'The state of the cluster.', info),
-      row('myid', 2, STALE, 'The name of this node.', (_view, _args, { server }) => server.nodeId),
+      row('slots', 2, STALE, 'Returns the slot ranges and their nodes.', slots),
+      row('shards', 2, STALE, 'Returns the shards with their slot ranges and nodes.', shards),
+      row('nodes', 2, STALE, 'Lists the nodes, one per line.', nodes),
+      row('info', 2, STALE, 'Returns the state of the cluster.', info),
+      row('myid', 2, STALE, 'Returns the id of this node.', (_view, _args, { server }) => server.nodeId),
       // CLUSTER SHARDS shows each node as a shard of its own.
       row(
         'myshardid',
         2,
         ['loading', 'stale'],
-        "The name of this node's shard.",
+        "Returns the id of this node's shard.",
         (_view, _args, { server }) => server.nodeId,
       ),
-      row('keyslot key:s', 3, STALE, 'The slot of a key.', keySlot),
-      row('links', 2, STALE, 'Connections to other nodes.', links),
+      row('keyslot key:s', 3, STALE, 'Returns the slot of a key.', keySlot),
+      row('links', 2, STALE, 'Lists the connections to other nodes.', links),
       {
-        ...row('countkeysinslot slot:i', 3, STALE, 'The number of keys in a slot.', countKeysInSlot),
+        ...row('countkeysinslot slot:i', 3, STALE, 'Counts the keys in a slot.', countKeysInSlot),
         access: 'read',
         slotAt: 2,
       },
@@ -327,41 +327,35 @@ export const clusterCommands: readonly ServerCommand[] = [
         access: 'read',
         categories: [],
         doc: {
-          summary: 'Keys of a slot.',
+          summary: 'Returns keys in a slot.',
           since: '3.0.0',
           group: 'cluster',
           complexity: 'O(N) for N keys',
         },
         runSliced: getKeysInSlot,
       },
-      row('replicas node-id', 3, ['admin', 'stale'], 'Replicas of a node: none.', noReplicas),
+      row('replicas node-id', 3, ['admin', 'stale'], 'Returns an empty list: every node is a master.', noReplicas),
       row('slaves node-id', 3, ['admin', 'stale'], 'The older name of REPLICAS.', noReplicas),
       row('count-failure-reports node-id', 3, ['admin', 'stale'], 'Always 0.', failureReports),
-      row(
-        'meet ip port:i [cluster-bus-port:i]',
-        -4,
-        CHANGE,
-        'Brings this node and another one together in one cluster.',
-        meet,
-      ),
-      row('forget node-id', 3, CHANGE, 'Removes a member that is gone, or owns nothing.', forget),
+      row('meet ip port:i [cluster-bus-port:i]', -4, CHANGE, 'Joins this node and another one into one cluster.', meet),
+      row('forget node-id', 3, CHANGE, 'Removes a member that is down or owns no slots.', forget),
       row('reset [HARD|SOFT]', -2, ['admin', 'noscript', 'stale'], 'Refused.', refusing(NO_RESET)),
-      row('saveconfig', 2, CHANGE, 'Accepted: it is always saved.', () => OK),
+      row('saveconfig', 2, CHANGE, 'Accepted but ignored: the cluster configuration is always saved.', () => OK),
       ...refusals,
     ],
     help: [
       'SLOTS | SHARDS | NODES',
-      '    Return who owns which slots.',
+      '    Return the nodes and their slots.',
       'INFO | MYID | MYSHARDID | LINKS',
-      '    Return the state of the cluster, the name of this node and of its shard, its connections.',
+      '    Return the state of the cluster, the id of this node or of its shard, or its connections.',
       'KEYSLOT <key> | COUNTKEYSINSLOT <slot> | GETKEYSINSLOT <slot> <count>',
-      '    Return the slot of a key, the number of keys in a slot, some of them.',
+      '    Return the slot of a key, the number of keys in a slot, or keys in a slot.',
       'MEET <host> <port> [<bus-port>]',
-      '    Bring this node and another one together; one of them must be alone and without keys.',
+      '    Join this node and another one into one cluster; one of them must be a single node without keys.',
       'FORGET <node>',
-      '    Remove a member that is gone, or owns nothing.',
+      '    Remove a member that is down or owns no slots.',
       'REPLICAS <node> | COUNT-FAILURE-REPORTS <node>',
-      '    Return what there is not: replicas and failures.',
+      '    Always empty: there are no Redis replicas and no failure reports.',
     ],
   }),
   plainRow('cluster', {
@@ -369,7 +363,7 @@ export const clusterCommands: readonly ServerCommand[] = [
     arity: 1,
     flags: STALE,
     since: '1.0.0',
-    summary: 'A map for each member of the cluster: who and where it is, and what it owns.',
+    summary: 'Lists the members of the cluster with their addresses, states and slots.',
     complexity: 'O(N) for N members',
     run: members,
   }),

@@ -19,7 +19,8 @@ function get(_view: View, args: Args, { server }: ServerContext): Reply {
 }
 
 const OWN_PASSWORD =
-  "ERR CONFIG SET failed (possibly related to argument 'requirepass') - the user 'default' has got passwords of its own; change them by ACL SETUSER default resetpass >password";
+  "ERR CONFIG SET failed (possibly related to argument 'requirepass') - the passwords of the user 'default' " +
+  'were set through ACL; change them with ACL SETUSER default resetpass >password';
 
 function isPassword(option: string): boolean {
   return option.toLowerCase() === 'requirepass';
@@ -66,7 +67,7 @@ export const configCommands: readonly ServerCommand[] = [
     name: 'config',
     group: 'server',
     since: '2.0.0',
-    summary: 'The configuration of the node.',
+    summary: 'Reads and changes the configuration of this node.',
     subcommands: [
       plainRow('server', {
         name: 'get',
@@ -74,7 +75,7 @@ export const configCommands: readonly ServerCommand[] = [
         syntax: '{parameter}...',
         flags: ADMIN,
         since: '2.0.0',
-        summary: 'The options whose names match.',
+        summary: 'Returns the options whose names match a pattern.',
         complexity: 'O(N) for N options and patterns',
         run: get,
       }),
@@ -85,7 +86,7 @@ export const configCommands: readonly ServerCommand[] = [
         tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
         flags: ADMIN,
         since: '2.0.0',
-        summary: 'Changes options, all of them or none.',
+        summary: 'Sets one or more options atomically.',
         complexity: 'O(N) for N options',
         run: set,
       }),
@@ -102,7 +103,7 @@ export const configCommands: readonly ServerCommand[] = [
         arity: 2,
         flags: ADMIN,
         since: '2.0.0',
-        summary: 'Sets the counters of INFO to zero.',
+        summary: 'Resets the statistics of INFO.',
         run: resetStat,
       }),
     ],
@@ -110,7 +111,7 @@ export const configCommands: readonly ServerCommand[] = [
       'GET <pattern> [<pattern> ...]',
       '    Return the options whose names match, and their values.',
       'SET <option> <value> [<option> <value> ...]',
-      '    Change options: all of them or none.',
+      '    Set one or more options atomically.',
       'RESETSTAT',
       '    Set the counters of INFO to zero.',
       'REWRITE',

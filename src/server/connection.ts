@@ -143,7 +143,7 @@ const rows: readonly PlainRow[] = [
     tips: ['request_policy:all_shards', 'response_policy:all_succeeded'],
     flags: ['fast'],
     since: '1.0.0',
-    summary: 'Answers PONG, or the word it is given.',
+    summary: 'Returns PONG, or the given message.',
     run: ping,
   },
   {
@@ -152,7 +152,7 @@ const rows: readonly PlainRow[] = [
     syntax: 'message',
     flags: FAST,
     since: '1.0.0',
-    summary: 'Answers the word it is given.',
+    summary: 'Returns the given message.',
     run: (_, args) => args.at(1),
   },
   {
@@ -202,7 +202,7 @@ const rows: readonly PlainRow[] = [
     isNeverQueued: true,
     flags: EARLY,
     since: '6.2.0',
-    summary: 'Makes the connection as good as new.',
+    summary: 'Resets the state of the connection.',
     run: reset,
   },
   {
@@ -210,7 +210,7 @@ const rows: readonly PlainRow[] = [
     arity: 1,
     flags: FAST,
     since: '3.0.0',
-    summary: 'Lets reads be answered by any copy.',
+    summary: 'Allows reads to be answered by a single replica.',
     run: setReadonly(true) as NonNullable<ServerCommand['run']>,
   },
   {
@@ -218,7 +218,7 @@ const rows: readonly PlainRow[] = [
     arity: 1,
     flags: FAST,
     since: '3.0.0',
-    summary: 'Takes READONLY back.',
+    summary: 'Reverts READONLY.',
     run: setReadonly(false) as NonNullable<ServerCommand['run']>,
   },
   {

@@ -115,7 +115,7 @@ export const infoCommands: readonly ServerCommand[] = [
     flags: ['loading', 'stale'],
     categories: ['dangerous'],
     since: '1.0.0',
-    summary: 'What the server knows of itself.',
+    summary: 'Returns information and statistics about the server.',
     run: info,
   }),
 ];

@@ -25,7 +25,7 @@ import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, OWNERS } from '../commands/syntax-words.ts';
 
-const NO_CLUSTER = 'ERR this node belongs to no cluster';
+const NO_CLUSTER = 'ERR this node is not in a cluster';
 
 /** KV.LEVEL [level | DEFAULT] */
 function level(_view: View, args: Args, { client, server }: ServerContext): Reply {
@@ -74,7 +74,7 @@ function token(_view: View, args: Args, { client }: ServerContext): Reply {
   const { session } = client.cluster;
   if (args.count === 1) return session.encode();
   const other = SessionToken.decode(args.text(1));
-  if (other === undefined) throw new CommandError('ERR this is no token of KV.TOKEN');
+  if (other === undefined) throw new CommandError('ERR invalid session token; use one returned by KV.TOKEN');
   session.join(other);
   return OK;
 }
@@ -191,7 +191,7 @@ const rows: readonly PlainRow[] = [
     syntax: `[${LEVEL}|(${OWNERS})|DEFAULT]`,
     flags: FAST,
     since: '0.1.0',
-    summary: 'Returns or sets the level of consistency of the connection.',
+    summary: 'Returns or sets the consistency level of the connection.',
     run: level,
   },
   {
@@ -210,7 +210,7 @@ const rows: readonly PlainRow[] = [
     syntax: '[token]',
     flags: FAST,
     since: '0.1.0',
-    summary: 'Returns what the session has seen, or takes in what another one has seen.',
+    summary: 'Returns the session token of the connection, or adopts the token of another session.',
     run: token,
   },
   {
@@ -219,7 +219,7 @@ const rows: readonly PlainRow[] = [
     syntax: '[COUNT count:i|RESET]',
     flags: FAST,
     since: '0.1.0',
-    summary: 'Returns the overwrites that gave way to newer ones, the last first.',
+    summary: 'Lists the writes that last-write-wins discarded, newest first.',
     needsAllKeys: () => 'NOPERM this user has no permissions to read all keys, whose values the ledger shows',
     run: ledger,
   },
@@ -230,7 +230,8 @@ const rows: readonly PlainRow[] = [
     flags: ['no_multi'],
     since: '0.1.0',
     summary:
-      'Runs a command on one key and returns how: where, at which level, which owners hold which version. Any other is not run.',
+      'Runs a single-key command and reports its route, its level and the version on each replica. ' +
+      'Other commands are not run.',
     run: explain,
   },
 ];
@@ -244,7 +245,7 @@ export const levelCommands: readonly ServerCommand[] = [
       syntax: `(${LEVEL}|(${OWNERS})) command [arg]...`,
       flags: FAST,
       since: '0.1.0',
-      summary: 'Runs one command at a level of consistency.',
+      summary: 'Runs one command at the given consistency level.',
       categories: ['connection'],
       run: () => {
         throw new CommandError('ERR KV.WITH cannot be used here');
@@ -256,17 +257,17 @@ export const levelCommands: readonly ServerCommand[] = [
     name: 'kv.policy',
     group: 'server',
     since: '0.1.0',
-    summary: 'Policies of key prefixes.',
+    summary: 'Manages the policies of key prefixes.',
     subcommands: POLICY_ROWS.map((row) => plainRow('server', row)),
     help: [
       'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings] [TTL <ms>]',
-      '    Sets the policy of the keys with this prefix; of several prefixes the longest counts.',
+      '    Sets the policy of the keys with this prefix; the longest matching prefix applies.',
       'GET <prefix>',
       '    Returns the policy of a prefix.',
       'LIST',
       '    Returns all policies.',
       'DEL <prefix>',
-      '    Removes a policy; returns how many there were.',
+      '    Removes a policy; returns the number removed.',
     ],
   }),
 ];

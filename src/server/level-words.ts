@@ -9,7 +9,7 @@ import { clampedIntegerOf } from '../commands/number.ts';
 /** Highest number for R and W. */
 const MAX_COUNT = 30;
 
-const UNKNOWN = `ERR no such level: ${LEVEL_NAMES.join(', ')}, or R <owners> and W <owners>`;
+const UNKNOWN = `ERR no such level: ${LEVEL_NAMES.join(', ')}, or R <replicas> and W <replicas>`;
 
 /** The level that begins at word `at`, and the index after it. Throws `CommandError`. */
 export function levelAt(args: Args, at: number): { readonly level: Level; readonly next: number } {
@@ -34,6 +34,7 @@ export function levelAt(args: Args, at: number): { readonly level: Level; readon
 
 function countAt(args: Args, i: number): number {
   const count = clampedIntegerOf(args, i);
-  if (count < 1 || count > MAX_COUNT) throw new CommandError(`ERR the number of owners must be from 1 to ${MAX_COUNT}`);
+  if (count < 1 || count > MAX_COUNT)
+    throw new CommandError(`ERR the number of replicas must be from 1 to ${MAX_COUNT}`);
   return count;
 }

@@ -119,7 +119,7 @@ export const memoryCommands: readonly ServerCommand[] = [
     name: 'memory',
     group: 'server',
     since: '4.0.0',
-    summary: 'What the process uses.',
+    summary: 'Reports memory usage.',
     subcommands: [
       plainRow(
         'server',
@@ -132,7 +132,7 @@ export const memoryCommands: readonly ServerCommand[] = [
           flags: ['readonly'],
           keys: { first: 2, last: 2, step: 1 },
           since: '4.0.0',
-          summary: 'Bytes that a key takes.',
+          summary: 'Returns the bytes that a key takes.',
           run: usage,
         },
         'read',
@@ -152,7 +152,7 @@ export const memoryCommands: readonly ServerCommand[] = [
         tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'],
         flags: [],
         since: '4.0.0',
-        summary: 'The same in words.',
+        summary: 'Returns a readable memory report.',
         run: doctor,
       }),
       plainRow('server', {
@@ -161,7 +161,7 @@ export const memoryCommands: readonly ServerCommand[] = [
         tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'],
         flags: [],
         since: '4.0.0',
-        summary: 'Numbers of the runtime.',
+        summary: 'Returns memory statistics of the JavaScript runtime.',
         run: mallocStats,
       }),
       plainRow('server', {
@@ -170,7 +170,7 @@ export const memoryCommands: readonly ServerCommand[] = [
         tips: ['request_policy:all_shards', 'response_policy:all_succeeded'],
         flags: [],
         since: '4.0.0',
-        summary: 'Accepted: the runtime collects by itself.',
+        summary: 'Accepted but ignored: the runtime collects garbage automatically.',
         run: () => OK,
       }),
     ],
@@ -178,9 +178,9 @@ export const memoryCommands: readonly ServerCommand[] = [
       'USAGE <key> [SAMPLES <count>]',
       '    Return the bytes that a key and its value take.',
       'STATS | MALLOC-STATS | DOCTOR',
-      '    Return the use of memory in numbers or in words.',
+      '    Return memory usage as statistics or as a readable report.',
       'PURGE',
-      '    Accepted, without effect.',
+      '    Accepted but ignored.',
     ],
   }),
 ];

@@ -48,7 +48,7 @@ function optionAt(args: Args, i: number, policy: Writable<Policy>): number {
     }
     case 'TTL':
       policy.ttlMs = clampedIntegerOf(args, i + 1);
-      if (policy.ttlMs < 1) throw new CommandError('ERR a ttl is a number of milliseconds above 0');
+      if (policy.ttlMs < 1) throw new CommandError('ERR TTL must be a positive number of milliseconds');
       return i + 2;
     default:
       throw syntaxError();

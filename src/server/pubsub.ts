@@ -25,7 +25,7 @@ function subscribeTo(kind: TopicKind, word: string): ServerCommand['run'] {
     for (let i = 1; i < args.count; i++) {
       const name = args.at(i);
       if ((client.subscriptions?.count ?? 0) >= MAX_SUBSCRIPTIONS) {
-        throw new CommandError('ERR too many subscriptions of one connection');
+        throw new CommandError('ERR too many subscriptions on one connection');
       }
       server.pubsub.topics.subscribe(client, kind, name);
       replies.push(new PushReply([word, name.slice(), client.subscriptions?.countWith(kind) ?? 0]));
@@ -124,27 +124,27 @@ function subscribing(
 const { CHANNEL, PATTERN, SHARD } = topicKind;
 
 const rows: readonly PlainRow[] = [
-  subscribing('subscribe channel...', CHANNEL, { since: '2.0.0', summary: 'Listens to channels.' }),
+  subscribing('subscribe channel...', CHANNEL, { since: '2.0.0', summary: 'Subscribes to channels.' }),
   subscribing('unsubscribe [channel]...', CHANNEL, {
     since: '2.0.0',
-    summary: 'Stops listening to channels, or to all of them.',
+    summary: 'Unsubscribes from the given channels, or from all.',
   }),
   subscribing('psubscribe {pattern:p}...', PATTERN, {
     since: '2.0.0',
-    summary: 'Listens to the channels that match patterns.',
+    summary: 'Subscribes to the channels that match patterns.',
   }),
   subscribing('punsubscribe [pattern:p]...', PATTERN, {
     since: '2.0.0',
-    summary: 'Stops listening by patterns, or by all of them.',
+    summary: 'Unsubscribes from the given patterns, or from all.',
   }),
   subscribing('ssubscribe shardchannel...', SHARD, {
     since: '7.0.0',
-    summary: 'Listens to shard channels.',
+    summary: 'Subscribes to shard channels.',
     ...SHARD_CHANNELS,
   }),
   subscribing('sunsubscribe [shardchannel]...', SHARD, {
     since: '7.0.0',
-    summary: 'Stops listening to shard channels, or to all of them.',
+    summary: 'Unsubscribes from the given shard channels, or from all.',
     ...SHARD_CHANNELS,
   }),
   {
@@ -153,7 +153,7 @@ const rows: readonly PlainRow[] = [
     syntax: 'channel message',
     flags: PUBLISHES,
     since: '2.0.0',
-    summary: 'Sends a message to a channel; returns how many listeners of this node have it.',
+    summary: 'Publishes a message to a channel; returns the number of receivers on this node.',
     complexity: PER_SUBSCRIBER,
     run: publishTo(CHANNEL),
   },
@@ -164,7 +164,7 @@ const rows: readonly PlainRow[] = [
     keyFlags: 'not_key',
     flags: PUBLISHES,
     since: '7.0.0',
-    summary: 'Sends a message to a shard channel; returns how many listeners of this node have it.',
+    summary: 'Publishes a message to a shard channel; returns the number of receivers on this node.',
     complexity: 'O(N) for N subscribers of the channel',
     keys: { first: 1, last: 1, step: 1 },
     run: publishTo(SHARD),
@@ -178,7 +178,7 @@ const subcommands: readonly PlainRow[] = [
     syntax: '[pattern:p]',
     flags: ASKS,
     since: '2.8.0',
-    summary: 'The channels that somebody listens to.',
+    summary: 'Lists the channels that have subscribers.',
     complexity: PER_CHANNEL,
     run: listTopics(CHANNEL),
   },
@@ -188,7 +188,7 @@ const subcommands: readonly PlainRow[] = [
     syntax: '[channel]...',
     flags: ASKS,
     since: '2.8.0',
-    summary: 'How many listen to channels.',
+    summary: 'Counts the subscribers of channels.',
     complexity: PER_CHANNEL,
     run: countSubscribers(CHANNEL),
   },
@@ -197,7 +197,7 @@ const subcommands: readonly PlainRow[] = [
     arity: 2,
     flags: ASKS,
     since: '2.8.0',
-    summary: 'How many patterns somebody listens by.',
+    summary: 'Counts the patterns that have subscribers.',
     run: countPatterns,
   },
   {
@@ -206,7 +206,7 @@ const subcommands: readonly PlainRow[] = [
     syntax: '[pattern:p]',
     flags: ASKS,
     since: '7.0.0',
-    summary: 'The shard channels that somebody listens to.',
+    summary: 'Lists the shard channels that have subscribers.',
     complexity: PER_CHANNEL,
     run: listTopics(SHARD),
   },
@@ -216,7 +216,7 @@ const subcommands: readonly PlainRow[] = [
     syntax: '[shardchannel]...',
     flags: ASKS,
     since: '7.0.0',
-    summary: 'How many listen to shard channels.',
+    summary: 'Counts the subscribers of shard channels.',
     complexity: PER_CHANNEL,
     run: countSubscribers(SHARD),
   },
@@ -228,19 +228,19 @@ export const pubsubCommands: readonly ServerCommand[] = [
     name: 'pubsub',
     group: 'pubsub',
     since: '2.8.0',
-    summary: 'Who listens to what.',
+    summary: 'Inspects channels and subscriptions.',
     subcommands: subcommands.map((row) => plainRow('pubsub', row)),
     help: [
       'CHANNELS [<pattern>]',
-      '    Return the channels that have listeners.',
+      '    Return the channels that have subscribers.',
       'NUMPAT',
-      '    Return the number of patterns that have listeners.',
+      '    Return the number of patterns that have subscribers.',
       'NUMSUB [<channel> ...]',
-      '    Return how many listen to each channel.',
+      '    Return the number of subscribers of each channel.',
       'SHARDCHANNELS [<pattern>]',
-      '    Return the shard channels that have listeners.',
+      '    Return the shard channels that have subscribers.',
       'SHARDNUMSUB [<channel> ...]',
-      '    Return how many listen to each shard channel.',
+      '    Return the number of subscribers of each shard channel.',
     ],
   }),
 ];

@@ -14,7 +14,7 @@ const WRONG_SLOTS = 'ERR slots are numbers from 0 to 16383, or ranges as in 0-10
 
 function controlOf({ server }: ServerContext): RepairControl {
   if (server.repair === undefined || server.cluster === undefined) {
-    throw new CommandError('ERR this node belongs to no cluster');
+    throw new CommandError('ERR this node is not in a cluster');
   }
   return server.repair;
 }
@@ -74,24 +74,35 @@ function directing(direct: (control: RepairControl) => void): PlainRow['run'] {
 }
 
 const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
-  { name: 'status', arity: 2, summary: 'Returns when this node was compared with the other owners.', run: status },
-  { name: 'start', arity: -2, syntax: '[slot]...', summary: 'Compares slots at once, or all.', run: start },
+  {
+    name: 'status',
+    arity: 2,
+    summary: 'Returns when this node was last compared with the other replicas.',
+    run: status,
+  },
+  {
+    name: 'start',
+    arity: -2,
+    syntax: '[slot]...',
+    summary: 'Starts an immediate repair of the given slots, or of all.',
+    run: start,
+  },
   {
     name: 'pause',
     arity: 2,
-    summary: 'Compares nothing until KV.REPAIR RESUME.',
+    summary: 'Pauses anti-entropy until KV.REPAIR RESUME.',
     run: directing((control) => control.pause(true)),
   },
   {
     name: 'resume',
     arity: 2,
-    summary: 'Compares again after KV.REPAIR PAUSE.',
+    summary: 'Resumes anti-entropy after KV.REPAIR PAUSE.',
     run: directing((control) => control.pause(false)),
   },
   {
     name: 'cancel',
     arity: 2,
-    summary: 'Ends what KV.REPAIR START has begun.',
+    summary: 'Cancels the repair started by KV.REPAIR START.',
     run: directing((control) => control.cancel()),
   },
 ];
@@ -101,19 +112,19 @@ export const repairCommands: readonly ServerCommand[] = [
     name: 'kv.repair',
     group: 'server',
     since: '0.1.0',
-    summary: 'Comparisons of this node with the other owners of its slots.',
+    summary: 'Controls anti-entropy repair between this node and the other replicas of its slots.',
     subcommands: ROWS.map((row) => plainRow('server', { ...row, flags: ADMIN, since: '0.1.0' })),
     help: [
       'STATUS',
-      '    Returns for each range of slots when it was compared last, what differed, and whom it waits for.',
+      '    Returns, for each slot range, when it was last compared, what differed, and which nodes it waits for.',
       'START [<slot>|<from>-<to> ...]',
-      '    Compares these slots at once, or all.',
+      '    Starts an immediate repair of these slots, or of all.',
       'PAUSE',
-      '    Compares nothing until RESUME.',
+      '    Pauses anti-entropy until RESUME.',
       'RESUME',
-      '    Goes on.',
+      '    Resumes anti-entropy.',
       'CANCEL',
-      '    Ends what START has begun; the comparisons in the background go on.',
+      '    Cancels the repair started by START; background anti-entropy continues.',
     ],
   }),
 ];

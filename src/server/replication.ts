@@ -16,7 +16,8 @@ import { ADMIN, integerOf, type PlainRow, refusing, syntaxError } from './server
 
 const NO_ASYNC = 'no_async_loading';
 const NO_REPLICAS =
-  'ERR Kvorum has no replicas of Redis: they would miss what is written later. redis-cli --rdb and kvorum export make a file';
+  'ERR Kvorum cannot feed Redis replicas, which would miss later writes. ' +
+  'Use redis-cli --rdb or kvorum export for a snapshot';
 
 /** What a connection has said by REPLCONF. */
 interface Wish {
@@ -50,7 +51,7 @@ function sync(_view: View, _args: Args, { client, server }: ServerContext): Repl
   if (wish?.isReplica === true) throw new CommandError(NO_REPLICAS);
   sendFile(server, client, wish?.onlyFunctions === true ? 'functions' : 'everything').catch((error: unknown) => {
     const reason = messageOf(error);
-    server.env.log.error('an RDB file cannot be sent', { reason });
+    server.env.log.error('failed to send an RDB file', { reason });
     client.connection.push(new ErrorReply(`ERR ${reason.replaceAll(/\s+/g, ' ')}`));
     client.connection.closeAfterReply();
   });
@@ -159,7 +160,7 @@ export const replicationRows: readonly PlainRow[] = [
     flags: ['noscript', 'loading', 'stale', 'fast'],
     categories: ['admin', 'dangerous'],
     since: '2.8.12',
-    summary: 'Master without replicas, or whom this node follows.',
+    summary: 'Returns the role of this node: master, or replica of the source that it follows.',
     run: (_view, _args, { server, client }) =>
       isAtSentinelPort(server, client) ? sentinelRole(server) : (server.transfer?.role() ?? ['master', 0, []]),
   },
@@ -169,7 +170,7 @@ export const replicationRows: readonly PlainRow[] = [
     syntax: '({host port:i}|{NO ONE})',
     flags: ['admin', 'noscript', 'stale', NO_ASYNC],
     since: '5.0.0',
-    summary: 'Makes this node, and its cluster, follow a server of Redis or Valkey; NO ONE ends that.',
+    summary: 'Makes this node and its cluster replicate from a Redis or Valkey server; NO ONE stops that.',
     run: replicaof,
   },
   {
@@ -195,7 +196,7 @@ export const replicationRows: readonly PlainRow[] = [
     syntax: 'replicationid offset:i',
     flags: ['admin', 'noscript', NO_ASYNC, 'no_multi'],
     since: '2.8.0',
-    summary: 'Refused: there are no replicas of Redis.',
+    summary: 'Always refused: Kvorum cannot feed Redis replicas.',
     run: refusing(NO_REPLICAS),
   },
   {
@@ -204,7 +205,7 @@ export const replicationRows: readonly PlainRow[] = [
     syntax: '',
     flags: [...ADMIN, 'allow_busy'],
     since: '3.0.0',
-    summary: 'Says what SYNC is to send.',
+    summary: 'Selects what SYNC sends.',
     run: replconf,
   },
   {
@@ -218,11 +219,11 @@ export const replicationRows: readonly PlainRow[] = [
     tips: ['nondeterministic_output'],
     categories: ['keyspace', 'dangerous'],
     since: '2.6.0',
-    summary: 'Brings keys to another server.',
+    summary: 'Transfers keys to another server.',
     syntax:
       'host port:i (key|"") destination-db:i timeout:i [COPY] [REPLACE] [AUTH password|AUTH2 (username password)] ' +
       '[KEYS keys:k...]',
-    complexity: 'O(N) for N bytes, here and there',
+    complexity: 'O(N) for N bytes, on both servers',
     run: migrate,
   },
 ];

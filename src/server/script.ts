@@ -14,13 +14,13 @@ import { SYNC, usage } from '../commands/syntax-words.ts';
 const HELP = [
   'SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:',
   'DEBUG (YES|SYNC|NO)',
-  '    Refused: scripts cannot be stepped through here.',
+  '    Always refused: the script debugger is not supported.',
   'EXISTS <sha1> [<sha1> ...]',
   '    Return information about the existence of the scripts in the script cache.',
   'FLUSH [ASYNC|SYNC]',
-  '    Forget all scripts.',
+  '    Remove all scripts from the cache.',
   'KILL',
-  '    End the script that runs, if it has written nothing. KV.KILL ends any.',
+  '    Kill the running script, if it has not written anything. KV.KILL kills any script.',
   'LOAD <script>',
   '    Load a script into the script cache without executing it.',
   'HELP',
@@ -71,25 +71,29 @@ function evalCommand(words: string, summary: string, since: string, isReadOnly: 
 const AT_ALL_NODES: readonly CommandTip[] = ['request_policy:all_nodes', 'response_policy:all_succeeded'];
 
 const scriptSubcommands: readonly ServerCommand[] = [
-  subcommand('debug (YES|SYNC|NO)', 3, 'Refuses: scripts cannot be stepped through.', '3.2.0', (args) => {
+  subcommand('debug (YES|SYNC|NO)', 3, 'Always refused: the script debugger is not supported.', '3.2.0', (args) => {
     if (!['YES', 'SYNC', 'NO'].includes(args.upper(2))) throw new CommandError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
     if (args.upper(2) === 'NO') return OK;
-    throw new CommandError('ERR SCRIPT DEBUG is not supported: scripts cannot be stepped through');
+    throw new CommandError('ERR SCRIPT DEBUG is not supported: there is no script debugger');
   }),
   {
-    ...subcommand('exists sha1...', -3, 'Tells which scripts are known.', '2.6.0', exists),
+    ...subcommand('exists sha1...', -3, 'Checks which scripts are in the cache.', '2.6.0', exists),
     tips: ['request_policy:all_shards', 'response_policy:agg_logical_and'],
   },
-  { ...subcommand(`flush ${SYNC}`, -2, 'Forgets all scripts.', '2.6.0', flush), tips: AT_ALL_NODES },
+  { ...subcommand(`flush ${SYNC}`, -2, 'Removes all scripts from the cache.', '2.6.0', flush), tips: AT_ALL_NODES },
   {
-    ...subcommand('kill', 2, 'Ends the script that runs, if it has written nothing.', '2.6.0', (_args, { server }) =>
-      server.busy.kill('script'),
+    ...subcommand(
+      'kill',
+      2,
+      'Kills the running script, if it has not written anything.',
+      '2.6.0',
+      (_args, { server }) => server.busy.kill('script'),
     ),
     flags: ['noscript', 'allow_busy'],
     tips: ['request_policy:all_shards', 'response_policy:one_succeeded'],
   },
   {
-    ...subcommand('load script', 3, 'Compiles a script and keeps it.', '2.6.0', load),
+    ...subcommand('load script', 3, 'Compiles a script and caches it.', '2.6.0', load),
     flags: ['noscript', 'stale'],
     tips: AT_ALL_NODES,
   },
@@ -103,16 +107,11 @@ const scriptSubcommands: readonly ServerCommand[] = [
 
 export const scriptCommands: readonly ServerCommand[] = [
   evalCommand('eval script numkeys:i [key]... [arg]...', 'Runs a Lua script.', '2.6.0', false),
-  evalCommand(
-    'evalsha sha1 numkeys:i [key]... [arg]...',
-    'Runs a Lua script that is known by its SHA1.',
-    '2.6.0',
-    false,
-  ),
-  evalCommand('eval_ro script numkeys:i [key]... [arg]...', 'Runs a Lua script that only reads.', '7.0.0', true),
+  evalCommand('evalsha sha1 numkeys:i [key]... [arg]...', 'Runs a cached Lua script by its SHA1.', '2.6.0', false),
+  evalCommand('eval_ro script numkeys:i [key]... [arg]...', 'Runs a read-only Lua script.', '7.0.0', true),
   evalCommand(
     'evalsha_ro sha1 numkeys:i [key]... [arg]...',
-    'Runs a Lua script that only reads, known by its SHA1.',
+    'Runs a cached read-only Lua script by its SHA1.',
     '7.0.0',
     true,
   ),
@@ -122,7 +121,7 @@ export const scriptCommands: readonly ServerCommand[] = [
     flags: [],
     access: 'none',
     categories: [],
-    doc: scriptDoc('Deals with scripts.', '2.6.0', 'Depends on subcommand.'),
+    doc: scriptDoc('Manages the script cache.', '2.6.0', 'Depends on subcommand.'),
     subcommands: scriptSubcommands,
   },
   {
@@ -132,7 +131,7 @@ export const scriptCommands: readonly ServerCommand[] = [
     access: 'none',
     categories: ['scripting'],
     doc: scriptDoc(
-      'Ends the script or function that runs, even if it has written: nothing of it stays.',
+      'Kills the running script or function, even if it has written, and discards its writes.',
       '1.0.0',
       'O(1)',
     ),

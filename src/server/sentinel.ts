@@ -227,26 +227,29 @@ export const sentinelCommand: ServerCommand = container({
   name: 'sentinel',
   group: 'sentinel',
   since: SINCE,
-  summary: 'For clients that look for their master by Sentinel.',
+  summary: 'Answers clients that discover their master through Sentinel.',
   subcommands: [
-    row('get-master-addr-by-name', 3, 'The address of a node for this client.', (_view, args, { server, client }) => {
-      if (args.utf8(2) !== nameOf(server)) return NULL_ARRAY;
-      const { host, port } = chosen(server, client);
-      return [host, String(port)];
-    }),
-    row('masters', 2, 'What is known of the one master.', (_view, _args, { server, client }) => [
+    row(
+      'get-master-addr-by-name',
+      3,
+      'Returns the address of a node for this client to use.',
+      (_view, args, { server, client }) => {
+        if (args.utf8(2) !== nameOf(server)) return NULL_ARRAY;
+        const { host, port } = chosen(server, client);
+        return [host, String(port)];
+      },
+    ),
+    row('masters', 2, 'Lists the masters; there is always one.', (_view, _args, { server, client }) => [
       masterFields(server, client),
     ]),
-    row('master', 3, 'What is known of a master.', (_view, args, { server, client }) => {
+    row('master', 3, 'Returns the state of a master.', (_view, args, { server, client }) => {
       checkName(args, server);
       return masterFields(server, client);
     }),
-    ...['replicas', 'slaves'].map((name) =>
-      row(name, 3, 'The other nodes, for clients that read from replicas.', replicas),
-    ),
-    row('sentinels', 3, 'The other nodes that can be asked.', sentinels),
-    row('ckquorum', 3, 'Whether most nodes are there.', checkQuorum),
-    row('myid', 2, 'The id of this node.', (_view, _args, { server }) => server.nodeId),
+    ...['replicas', 'slaves'].map((name) => row(name, 3, 'Lists the other nodes as replicas.', replicas)),
+    row('sentinels', 3, 'Lists the other nodes as Sentinels.', sentinels),
+    row('ckquorum', 3, 'Checks that a majority of the nodes is reachable.', checkQuorum),
+    row('myid', 2, 'Returns the id of this node.', (_view, _args, { server }) => server.nodeId),
   ],
   help: [
     'GET-MASTER-ADDR-BY-NAME <master-name>',
@@ -256,7 +259,7 @@ export const sentinelCommand: ServerCommand = container({
     'REPLICAS <master-name> | SENTINELS <master-name>',
     '    Show the other nodes, as replicas or as Sentinels.',
     'CKQUORUM <master-name>',
-    '    Check that most nodes are there.',
+    '    Check that a majority of the nodes is reachable.',
     'MYID',
     '    Return the id of this node.',
   ],

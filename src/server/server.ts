@@ -14,7 +14,7 @@ import { replicationRows } from './replication.ts';
 import { sentinelCommand } from './sentinel.ts';
 import type { Server } from '../run/server-state.ts';
 
-const NO_MODULES = 'ERR Kvorum loads no modules of Redis';
+const NO_MODULES = 'ERR Kvorum does not support Redis modules';
 
 function time(_view: View, _args: Args, { server }: ServerContext): Reply {
   const us = Math.floor(server.wallClockUs.now());
@@ -69,7 +69,7 @@ function shutdown(_view: View, args: Args, { client, server }: ServerContext): R
     throw new CommandError('ERR No shutdown in progress.');
   }
   if (server.busy.isOn && !words.includes('NOSAVE')) throw new CommandError(server.busy.text);
-  server.env.log.info('a client asked for the shutdown', { client: client.connection.peer });
+  server.env.log.info('a client requested a shutdown', { client: client.connection.peer });
   client.connection.closeAfterReply();
   // Even with NOSAVE acknowledged writes stay: they are in the log.
   server.shutdown({ now: words.includes('NOW') }).catch((error: unknown) => {
@@ -106,7 +106,7 @@ const rows: readonly PlainRow[] = [
     tips: ['nondeterministic_output'],
     flags: FAST,
     since: '2.6.0',
-    summary: 'The time of the server: seconds and microseconds.',
+    summary: 'Returns the server time in seconds and microseconds.',
     run: time,
   },
   {
@@ -116,7 +116,7 @@ const rows: readonly PlainRow[] = [
     flags: FAST,
     categories: ['admin', 'dangerous'],
     since: '1.0.0',
-    summary: 'When SAVE or BGSAVE last ended, in seconds.',
+    summary: 'Returns the Unix time of the last successful SAVE or BGSAVE.',
     run: (_view, _args, { server }) => Math.floor(server.saves.lastSaveMs / 1000),
   },
   {
@@ -124,8 +124,8 @@ const rows: readonly PlainRow[] = [
     arity: 1,
     flags: ['admin', 'noscript', NO_ASYNC, 'no_multi'],
     since: '1.0.0',
-    summary: 'Takes a checkpoint: a copy of the data as they are, in checkpoint-dir.',
-    complexity: 'O(N) for N rows in memory; tables are linked, not copied',
+    summary: 'Takes a checkpoint, a point-in-time copy of the data, in checkpoint-dir.',
+    complexity: 'O(N) for N keys in the memtable; SSTables are linked, not copied',
     run: save,
   },
   {
@@ -142,7 +142,7 @@ const rows: readonly PlainRow[] = [
     arity: 1,
     flags: ['admin', 'noscript', NO_ASYNC],
     since: '1.0.0',
-    summary: 'Writes what is in memory into tables, in the background.',
+    summary: 'Flushes the memtable to SSTables in the background.',
     run: bgrewriteaof,
   },
   {
@@ -151,7 +151,7 @@ const rows: readonly PlainRow[] = [
     syntax: '[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]',
     flags: [...ADMIN, 'no_multi', 'allow_busy'],
     since: '1.0.0',
-    summary: 'Makes the data safe and ends the server.',
+    summary: 'Makes all data durable and stops the server.',
     run: shutdown,
   },
   {
@@ -162,7 +162,7 @@ const rows: readonly PlainRow[] = [
     flags: ['noscript'],
     categories: ['connection'],
     since: '3.0.0',
-    summary: 'How many copies besides one have the last writes of the connection: none on one node.',
+    summary: 'Returns how many replicas besides one have the last writes of the connection; 0 on a single node.',
     run: wait,
   },
   waitaofRow,
@@ -172,7 +172,7 @@ const rows: readonly PlainRow[] = [
     syntax: '[(TO host port:i [FORCE])] [ABORT] [TIMEOUT milliseconds:i]',
     flags: ['admin', 'noscript', 'stale'],
     since: '6.2.0',
-    summary: 'Refused: there are no replicas.',
+    summary: 'Always refused: there is no master to fail over.',
     run: (_view, args) => {
       const isAbort = args.count === 2 && args.upper(1) === 'ABORT';
       throw new CommandError(isAbort ? 'ERR No failover in progress.' : 'ERR FAILOVER requires connected replicas.');
@@ -184,7 +184,7 @@ const rows: readonly PlainRow[] = [
     syntax: '[VERSION version:i]',
     flags: ['readonly', 'fast'],
     since: '5.0.0',
-    summary: 'The version, with something to look at.',
+    summary: 'Returns the version and a drawing.',
     run: lolwut,
   },
 ];
@@ -199,7 +199,7 @@ export const serverCommands: readonly ServerCommand[] = [
     name: 'module',
     group: 'server',
     since: '4.0.0',
-    summary: 'Modules: there are none.',
+    summary: 'Redis modules are not supported.',
     subcommands: [
       plainRow('server', {
         name: 'list',

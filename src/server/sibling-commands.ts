@@ -25,9 +25,9 @@ import { MapReply, type Reply } from '../commands/reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { stores } from '../commands/events.ts';
 
-const NO_SIBLINGS = 'ERR the policy of this key keeps one value: see KV.POLICY SET <prefix> CONFLICT siblings';
+const NO_SIBLINGS = 'ERR the policy of this key does not keep siblings: see KV.POLICY SET <prefix> CONFLICT siblings';
 const NO_CONTEXT =
-  'ERR this is no context of this key: give the one of KV.GET, or an empty word where nothing was read';
+  'ERR invalid causal context for this key: pass the one from KV.GET, or an empty string if nothing was read';
 
 export const siblingCommands: readonly ServerCommand[] = [
   keyCommand({
@@ -49,7 +49,7 @@ export const siblingCommands: readonly ServerCommand[] = [
     flags: ['write', 'denyoom', 'fast'],
     keys: FIRST_KEY,
     access: 'update',
-    doc: keyDoc('Writes a value in place of those that the context has seen; returns the new context.', '0.1.0'),
+    doc: keyDoc('Replaces the values that the causal context covers; returns the new context.', '0.1.0'),
     run: set,
   }),
   keyCommand({
@@ -60,7 +60,7 @@ export const siblingCommands: readonly ServerCommand[] = [
     flags: ['write', 'fast'],
     keys: FIRST_KEY,
     access: 'update',
-    doc: keyDoc('Removes the values that the context has seen; returns how many stay.', '0.1.0'),
+    doc: keyDoc('Removes the values that the causal context covers; returns how many remain.', '0.1.0'),
     run: remove,
   }),
 ];
@@ -99,7 +99,8 @@ function set(view: View, args: Args, { server }: ServerContext): Reply {
   const after = writeSibling(view.siblings(row), context, { dot, value: args.at(3).slice(), expiresAtMs: 0 });
   if (after.values.length > MAX_SIBLINGS) {
     throw new CommandError(
-      `ERR this key has ${MAX_SIBLINGS} concurrent values: read them with KV.GET, write with its context`,
+      `ERR this key already has ${MAX_SIBLINGS} concurrent values: read them with KV.GET, ` +
+        'then write with the returned context',
     );
   }
   view.setSiblings(row, after);

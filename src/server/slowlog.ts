@@ -28,7 +28,7 @@ export const slowlogCommands: readonly ServerCommand[] = [
     name: 'slowlog',
     group: 'server',
     since: '2.2.12',
-    summary: 'The commands that took long.',
+    summary: 'Reads and resets the log of slow commands.',
     subcommands: [
       plainRow('server', {
         name: 'get',
@@ -37,7 +37,7 @@ export const slowlogCommands: readonly ServerCommand[] = [
         tips: ['request_policy:all_nodes', 'nondeterministic_output'],
         flags: FLAGS,
         since: '2.2.12',
-        summary: 'The latest of them.',
+        summary: 'Returns the latest entries.',
         complexity: 'O(N) for N entries',
         run: get,
       }),
@@ -47,7 +47,7 @@ export const slowlogCommands: readonly ServerCommand[] = [
         tips: ['request_policy:all_nodes', 'response_policy:agg_sum', 'nondeterministic_output'],
         flags: FLAGS,
         since: '2.2.12',
-        summary: 'Their number.',
+        summary: 'Returns the number of entries.',
         run: (_view, _args, { server }) => server.slowlog.length,
       }),
       plainRow('server', {
@@ -56,18 +56,19 @@ export const slowlogCommands: readonly ServerCommand[] = [
         tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
         flags: FLAGS,
         since: '2.2.12',
-        summary: 'Forgets them.',
+        summary: 'Removes all entries.',
         complexity: 'O(N) for N entries',
         run: reset,
       }),
     ],
     help: [
       'GET [<count>]',
-      '    Return the latest entries (default: 10, -1: all): id, time, microseconds, words, address, name of the client.',
+      '    Return the latest entries (default: 10, -1: all): id, time, microseconds, arguments, ' +
+        'client address and name.',
       'LEN',
       '    Return the number of entries.',
       'RESET',
-      '    Forget all entries.',
+      '    Remove all entries.',
     ],
   }),
 ];

@@ -37,7 +37,7 @@ class Check {
     const files = dataFiles(disk, this.#directory);
     if (files.manifests.length === 0) {
       if (files.tables.length + files.wals.length === 0) this.#problem(`${this.#directory} holds no data`);
-      else this.#problem('the manifest is missing; `kvorum repair` makes a new one from the tables');
+      else this.#problem('the manifest is missing; `kvorum repair` rebuilds it from the tables');
       return this.#problems;
     }
     let manifest: ManifestStore;
@@ -49,7 +49,7 @@ class Check {
     }
     try {
       if (manifest.state.oldestWal === 0 && files.tables.length + files.wals.length > 0) {
-        this.#problem('the manifest is empty; `kvorum repair` makes a new one');
+        this.#problem('the manifest is empty; `kvorum repair` rebuilds it');
         return this.#problems;
       }
       this.#checkTables(manifest);
@@ -78,7 +78,7 @@ class Check {
         sound = false;
         this.#problem(messageOf(error));
       }
-      if (table.number >= nextFileNumber) this.#problem(`the manifest would give out number ${table.number} again`);
+      if (table.number >= nextFileNumber) this.#problem(`the manifest would reuse file number ${table.number}`);
       if (table.maxSequence > flushedSequence) {
         this.#problem(`table ${tableName(table.number)} has records that the manifest does not count as flushed`);
       }
@@ -89,7 +89,7 @@ class Check {
       print('the order between levels is not checked while tables are damaged');
       return;
     }
-    progress.begin('order between levels', bytes);
+    progress.begin('checking level order', bytes);
     const problem = checkLevelOrder({
       disk,
       directory: this.#directory,
@@ -104,7 +104,7 @@ class Check {
   #checkCopy(manifest: ManifestStore): void {
     const { disk, print } = this.#parts;
     if (!isCopyOf(disk, this.#directory, manifest)) {
-      print('note: the copy of the manifest is missing, damaged or older; the next start renews it');
+      print('note: the backup copy of the manifest is missing, damaged or outdated; the next start rewrites it');
     }
   }
 
@@ -112,7 +112,7 @@ class Check {
     const named = new Set(manifest.state.version.placed().map(({ table }) => table.number));
     const orphans = tables.filter((number) => !named.has(number)).length;
     if (orphans > 0)
-      this.#parts.print(`note: ${counted(orphans, 'table')} of no manifest; the next start removes them`);
+      this.#parts.print(`note: ${counted(orphans, 'table')} not in the manifest; the next start removes them`);
     if (halfWritten.length > 0) {
       this.#parts.print(`note: ${counted(halfWritten.length, 'half-written table')}; the next start removes them`);
     }

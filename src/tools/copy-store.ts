@@ -111,7 +111,7 @@ class StoreCopy {
   async #readManifest(): Promise<{ state: ManifestState; values: Map<string, Uint8Array> }> {
     const { source, target, parts } = this.#options;
     const { manifests } = dataFiles(this.#disk, source);
-    if (manifests.length === 0) throw new Error(`${source} is no backup and no data directory: it has no manifest`);
+    if (manifests.length === 0) throw new Error(`${source} is not a backup or a data directory: it has no manifest`);
     const scratch = `${target}/${UNFINISHED_COPY}`;
     this.#disk.makeDirectory(scratch);
     this.#disk.syncDirectory(target);

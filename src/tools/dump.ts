@@ -76,7 +76,7 @@ function dumpTable(parts: ToolParts, directory: string, options: TableDump): voi
   const { disk, print } = parts;
   const { number, level } = options;
   const meta = describeTable(disk, directory, number);
-  const place = level === undefined ? 'in no manifest' : `level ${level}`;
+  const place = level === undefined ? 'not in the manifest' : `level ${level}`;
   print(`${tableName(number)}: ${place}, ${bytesText(meta.bytes)}, ${countsOf(meta)}`);
   print(`  keys ${printable(meta.lower)} to ${printable(meta.upper)} (exclusive)`);
   for (const { start, end, sequence } of meta.rangeTombstones.list()) {

@@ -39,7 +39,9 @@ export async function backupRunning(options: OnlineBackup): Promise<Copied> {
     return await copyStore({ parts, source, target, link });
   } catch (error) {
     if (parts.disk.exists(source)) throw error;
-    throw new Error(`another BGSAVE has replaced the checkpoint ${source} meanwhile: try again`, { cause: error });
+    throw new Error(`another BGSAVE has replaced the checkpoint ${source} in the meantime: try again`, {
+      cause: error,
+    });
   }
 }
 
@@ -78,9 +80,12 @@ export async function whenComplete(
   for (let polls = 0; ; polls++) {
     const lacking = Number((await fieldsOf(server, 'coordination')).get('rows_to_copy') ?? 0);
     if (lacking === 0) return;
-    if (polls === 0) print(`waiting for rows that this node still has to copy from others (${lacking})`);
+    if (polls === 0) print(`waiting for keys that this node still has to copy from other replicas (${lacking})`);
     if (polls >= MAX_POLLS) {
-      print(`THIS BACKUP IS NOT COMPLETE: the node lacks rows that others have (${lacking}); back up another one too`);
+      print(
+        `THIS BACKUP IS NOT COMPLETE: the node lacks keys that other replicas have (${lacking}); ` +
+          'back up another node too',
+      );
       return;
     }
     await pause();
@@ -101,15 +106,16 @@ export async function warnOfPart(server: Pick<ServerClient, 'call'>, print: (lin
   const nodes = numberIn(cluster, 'cluster_size');
   const copies = numberIn(cluster, 'cluster_replicas');
   if (copies === 0 || nodes <= copies) return;
-  print(`THIS BACKUP HAS A PART OF THE DATA: it is on ${nodes} nodes, ${copies} of which have each key`);
+  print(`THIS BACKUP HAS ONLY PART OF THE DATA: the cluster has ${nodes} nodes, and each key is on ${copies} of them`);
   print('kvorum backup --cluster HOST:PORT TARGET backs up all of it');
 }
 
 async function refuseWithoutCheckpoints(server: ServerClient): Promise<void> {
   const answer = await server.call('CONFIG', 'GET', 'checkpoint-keep');
   const keep = Array.isArray(answer) ? answer[1] : undefined;
-  if (keep === undefined) throw new Error('the server has no checkpoints: it is no Kvorum');
-  if (keep === '0') throw new Error('the server takes no checkpoints; allow one: CONFIG SET checkpoint-keep 1');
+  if (keep === undefined) throw new Error('the server does not support checkpoints: it is not Kvorum');
+  if (keep === '0')
+    throw new Error('checkpoints are disabled on the server; enable them with CONFIG SET checkpoint-keep 1');
 }
 
 /** False: another save is running. */

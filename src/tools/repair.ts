@@ -108,7 +108,7 @@ class Repair {
     const copied = copiedState(disk, this.#directory);
     if (copied === undefined) return undefined;
     const { version, nextFileNumber, oldestWal, flushedSequence } = copied.state;
-    this.#did(`the manifest is made anew from its copy: ${counted(version.tableCount, 'table')}`);
+    this.#did(`rebuilt the manifest from its backup copy: ${counted(version.tableCount, 'table')}`);
     this.#nextNumber = Math.max(this.#nextNumber, nextFileNumber);
     this.#takeOut(manifests);
     const manifest = await openManifest(this.#directory);
@@ -181,7 +181,7 @@ class Repair {
   /** Creates a manifest from the tables and WALs alone. */
   async #rebuildManifest({ manifests, tables }: DataFiles): Promise<ManifestStore> {
     const { disk, print, openManifest } = this.#parts;
-    this.#did(`the manifest is made anew from ${counted(tables.length, 'table')}`);
+    this.#did(`rebuilt the manifest from ${counted(tables.length, 'table')}`);
     const metas: TableMeta[] = [];
     for (const number of tables) {
       try {
@@ -208,7 +208,7 @@ class Repair {
       nextFileNumber: this.#nextNumber,
       ...wals,
     });
-    print('lost: the named values of the manifest, so a node comes back with a new identity');
+    print('lost: the node metadata in the manifest, so the node restarts with a new identity');
     const names = [...new Set([...tables, ...metas.map(({ number }) => number)])].map(tableName);
     this.#takeOut(names.filter((name) => disk.exists(`${this.#directory}/${name}`)));
     return manifest;
@@ -221,7 +221,9 @@ class Repair {
     const bytes = metas.reduce((sum, meta) => sum + meta.bytes, 0);
     const freeBytes = disk.freeBytes(this.#directory);
     if (freeBytes < bytes) {
-      throw new Error(`a new manifest needs ${bytesText(bytes)} of free space, there are ${bytesText(freeBytes)}`);
+      throw new Error(
+        `a new manifest needs ${bytesText(bytes)} of free space, but only ${bytesText(freeBytes)} are free`,
+      );
     }
     const numbers = 2 * Math.ceil(bytes / REBUILT_TABLE_BYTES) + 3;
     const firstNumber = this.#nextNumber;
@@ -275,7 +277,7 @@ class Repair {
         return 1;
       }
     }
-    print(this.#changes === 0 ? 'nothing had to be repaired' : 'the directory is in order again');
+    print(this.#changes === 0 ? 'nothing had to be repaired' : 'the directory is repaired');
     return 0;
   }
 
@@ -312,7 +314,7 @@ class Repair {
     }
     disk.syncDirectory(lost);
     disk.syncDirectory(this.#directory);
-    print(`taken out to ${lost}: ${names.join(' ')}`);
+    print(`moved to ${lost}: ${names.join(' ')}`);
   }
 
   #did(what: string): void {

@@ -21,33 +21,33 @@ import { addressIn } from './address.ts';
 import { LineMistake, tlsFlags, tlsHelp, tlsOf, wantsTls } from './transfer-line.ts';
 
 const backupHelp = `kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvorum.conf] TARGET
-    Copies the data of the running server there into the new or empty directory TARGET: all that was acknowledged
-    before, as a checkpoint (BGSAVE) has it. On the machine of the server, as its user. kvorum.conf gives address,
+    Copies a checkpoint (BGSAVE) of a running server into the new or empty directory TARGET. It contains every write
+    acknowledged before. Run it on the server's machine, as the server's user. kvorum.conf supplies the address,
     password and certificates; the password may also be in the environment variable KVORUM_AUTH.
 kvorum backup --dir DIR [--link] TARGET
-    The same for the data of a server that does not run.
+    Copies the data of a stopped server.
 kvorum backup --cluster HOST:PORT [--user NAME] [--pass WORD] [--tls ...] [--keep N] [--rate MB] [--force] TARGET
-    Backs up all nodes of the cluster at one moment, from any machine that reaches their ports for clients. One address is
-    enough; of several, with commas between them, the first that answers is asked for the others. TARGET is a directory or
-    s3://BUCKET/FOLDER for any number of backups; what it has already is not sent again.
+    Backs up all nodes of a cluster at one point in time, from any machine that reaches their client ports. One address
+    is enough; if you give several, separated by commas, the first that answers is used. TARGET is a directory or
+    s3://BUCKET/FOLDER. It holds any number of backups, and files that it already has are not sent again.
 kvorum backup list TARGET
 kvorum backup verify [--backup NAME] TARGET
-    Lists the backups of clusters in TARGET; reads them and says whether they are in order.
+    Lists the cluster backups in TARGET, or reads them and verifies their checksums.
 kvorum restore SOURCE --dir DIR [--backup NAME]
-    Makes the new or empty directory DIR of the backup SOURCE, for a new server to start on. Of several backups of a
-    cluster it takes the newest, or the one named; the first node of a new cluster starts on DIR, and others join it.
+    Restores the backup SOURCE into the new or empty directory DIR. If SOURCE holds several cluster backups, it uses the
+    newest, or the one named. Start the first node of a new cluster on DIR, then let other nodes join it.
 
---keep   removes all but the newest N backups in TARGET, once the new one is there
---rate   copies so many megabytes a second at most
---force  makes a backup though nodes are missing, which may lack the newest writes of some slots
---link   hard links instead of copies: at once and without more space, on the same file system; the tables are not read
+--keep   removes all but the newest N backups in TARGET, once the new one is complete
+--rate   copies at most this many megabytes per second
+--force  makes a backup even if nodes are missing; it may lack the newest writes of some slots
+--link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
 
 ${tlsHelp}
 
-For s3:// the environment has AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, unless the bucket is at Amazon,
+For s3://, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, unless the bucket is at Amazon,
 AWS_ENDPOINT_URL. AWS_S3_ADDRESSING_STYLE may be auto, path or virtual.
 
-Copies are checked with every checksum. Exit codes: 0 done, 1 failed (and left nothing in TARGET that could be taken for a
+Every checksum is verified in copying. Exit codes: 0 done, 1 failed (and left nothing in TARGET that could be taken for a
 backup), 2 wrong command line.`;
 
 /** Exists in the data directory of a server that runs, or has crashed (env/lock.ts). */
@@ -97,7 +97,7 @@ export async function runBackup(argv: readonly string[], parts: BackupParts): Pr
     parts.printError(`kvorum ${argv[0]}: ${messageOf(error)}`);
     // Without a TARGET it is taken for one, as a directory of that name always was.
     const asked = shown.find((name) => argv.length === 2 && name === argv[1]);
-    if (asked !== undefined) parts.printError(`for the backups of a cluster: kvorum backup ${asked} TARGET`);
+    if (asked !== undefined) parts.printError(`for cluster backups, use: kvorum backup ${asked} TARGET`);
     if (isMistake) parts.printError('see kvorum backup --help');
     return isMistake ? exitCode.MISTAKE : exitCode.PROBLEMS;
   }
@@ -119,7 +119,7 @@ function parse(argv: readonly string[]) {
 /** Flags that say nothing to a command. */
 function refuse(values: Line['values'], flagNames: readonly (keyof Line['values'])[], what: string): void {
   const other = flagNames.find((flag) => values[flag] !== undefined);
-  if (other !== undefined) throw new LineMistake(`--${other} says nothing to ${what}`);
+  if (other !== undefined) throw new LineMistake(`--${other} does not apply to ${what}`);
 }
 
 const shown = ['list', 'verify'] as const;
@@ -144,18 +144,18 @@ async function show({ values, words }: Line, parts: BackupParts): Promise<number
 /** All nodes of a cluster. */
 async function backupAll({ values, words }: Line, parts: BackupParts): Promise<void> {
   const [target, ...more] = words;
-  if (target === undefined) throw new LineMistake('TARGET is missing: where the backups are kept');
-  if (more.length > 0) throw new LineMistake(`too many words: ${words.join(' ')}`);
+  if (target === undefined) throw new LineMistake('TARGET is missing: the location of the backups');
+  if (more.length > 0) throw new LineMistake(`too many arguments: ${words.join(' ')}`);
   refuse(values, ['host', 'port', 'dir', 'link', 'backup'], 'a backup of a cluster');
   const at = (values.cluster ?? '').split(',').map(addressIn);
   if (at.some(({ host, port }) => host === '' || !isPort(port))) {
-    throw new LineMistake('--cluster wants HOST:PORT of any node, or of several with commas between them');
+    throw new LineMistake('--cluster needs the HOST:PORT of any node, or of several nodes separated by commas');
   }
   const keep = values.keep === undefined ? undefined : Number(values.keep);
   if (keep !== undefined && !(Number.isInteger(keep) && keep > 0))
-    throw new LineMistake('--keep wants a number from 1 on');
+    throw new LineMistake('--keep needs a number of at least 1');
   const rate = Number(values.rate ?? 0) * 1_000_000;
-  if (!(rate > 0) && values.rate !== undefined) throw new LineMistake('--rate wants megabytes a second');
+  if (!(rate > 0) && values.rate !== undefined) throw new LineMistake('--rate needs a number of megabytes per second');
   const login = {
     user: values.user ?? '',
     password: values.pass ?? parts.password ?? '',
@@ -171,8 +171,8 @@ function isPort(port: number): boolean {
 async function backup({ values, words }: Line, parts: BackupParts): Promise<void> {
   refuse(values, ['user', 'keep', 'rate', 'force', 'backup'], 'a backup of one node: see --cluster');
   const target = words.at(-1);
-  if (target === undefined) throw new LineMistake('TARGET is missing: the directory that is to hold the backup');
-  if (words.length > 2) throw new LineMistake(`too many words: ${words.join(' ')}`);
+  if (target === undefined) throw new LineMistake('TARGET is missing: the directory for the backup');
+  if (words.length > 2) throw new LineMistake(`too many arguments: ${words.join(' ')}`);
   const link = values.link === true;
   const path = resolve(target);
   if (values.dir === undefined) {
@@ -182,10 +182,10 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
   }
   if (words.length === 2 || values.host !== undefined || values.port !== undefined || values.pass !== undefined) {
     throw new LineMistake(
-      '--dir is for a server that does not run; --host, --port, --pass and kvorum.conf for one that does',
+      '--dir is for a stopped server; --host, --port, --pass and kvorum.conf are for a running one',
     );
   }
-  refuse(values, TLS_FLAGS, 'a backup of a server that does not run');
+  refuse(values, TLS_FLAGS, 'a backup of a stopped server');
   const source = resolve(values.dir);
   if (!parts.disk.exists(source)) throw new Error(`there is no directory ${source}`);
   const lock = await parts.lock(source);
@@ -198,8 +198,8 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
 
 async function restore({ values, words }: Line, parts: BackupParts): Promise<void> {
   const [source, ...more] = words;
-  if (source === undefined || more.length > 0) throw new LineMistake('say kvorum restore SOURCE --dir DIR');
-  if (values.dir === undefined) throw new LineMistake('--dir is missing: the directory that is to hold the data');
+  if (source === undefined || more.length > 0) throw new LineMistake('usage: kvorum restore SOURCE --dir DIR');
+  if (values.dir === undefined) throw new LineMistake('--dir is missing: the directory to restore into');
   refuse(values, ['host', 'port', 'pass', 'link', 'cluster', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS], 'restore');
   const from = resolve(source);
   if (!isBucket(source) && !parts.disk.exists(from)) throw new Error(`there is no directory ${from}`);
@@ -208,7 +208,7 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
     return;
   }
   if (values.backup !== undefined)
-    throw new LineMistake(`${from} is the backup of one node: --backup says nothing to it`);
+    throw new LineMistake(`${from} is the backup of one node: --backup does not apply to it`);
   const sourceLock = await lockIfUsed(from, parts);
   try {
     await into(resolve(values.dir), parts, async (target) => {
@@ -248,7 +248,7 @@ async function into(target: string, parts: BackupParts, copy: (target: string) =
 }
 
 async function intoEmpty<T>(target: string, { disk }: BackupParts, work: () => Promise<T>): Promise<T> {
-  if (!isEmptyDirectory(disk, target)) throw new Error(`${target} is not empty: name a new or empty directory`);
+  if (!isEmptyDirectory(disk, target)) throw new Error(`${target} is not empty: specify a new or empty directory`);
   const isNew = !disk.exists(target);
   disk.makeDirectory(target);
   try {
@@ -269,7 +269,7 @@ function serverOf(
   const isTls = wantsTls(values) || (values.port === undefined && config?.get('port') === 0);
   const configured = config?.get(isTls ? 'tls-port' : 'port') ?? DEFAULT_PORT;
   const port = values.port === undefined ? configured : Number(values.port);
-  if (!isPort(port)) throw new LineMistake(`there is no port ${values.port ?? port}`);
+  if (!isPort(port)) throw new LineMistake(`invalid port ${values.port ?? port}`);
   const host = values.host ?? localHost(config?.get('bind') ?? []);
   const password = values.pass ?? parts.password ?? config?.get('requirepass') ?? '';
   if (!isTls || config === undefined) return { host, port, password, tls: tlsOf(values, parts.disk) };

@@ -8,9 +8,9 @@ import { repair } from './repair.ts';
 import { isToolName, type ToolName } from './tool-names.ts';
 import { type ToolParts } from './tool.ts';
 
-const toolsHelp = `kvorum check DIR             reads everything in a data directory and says what is wrong
-kvorum dump DIR [--records]  prints what is in it
-kvorum repair DIR            makes it one that starts again; damaged files go to DIR/lost
+const toolsHelp = `kvorum check DIR             verifies a data directory and reports what is wrong
+kvorum dump DIR [--records]  prints its contents
+kvorum repair DIR            repairs it so that a server can start; damaged files are moved to DIR/lost
 
 The server must not be running on DIR.`;
 

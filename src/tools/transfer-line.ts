@@ -19,7 +19,7 @@ export const tlsFlags = {
 } as const;
 
 export const tlsHelp = `--tls           connects with TLS; each of the next four options implies it
---cacert FILE   the authority that signed the server's certificate; default: the public authorities
+--cacert FILE   the CA that signed the server's certificate; default: the public CAs
 --cert FILE, --key FILE     a client certificate, if the server asks for one
 --sni NAME      the server name to ask for; default: the host`;
 
@@ -86,7 +86,7 @@ export function sourceValues(values: ServerValues & SourceValues): ServerValues 
     sni: values['source-sni'],
   };
   if (values['source-plain'] !== true) return { ...(wantsTls(own) ? own : values), ...login };
-  if (wantsTls(own)) throw new LineMistake('--source-plain excludes the TLS options for the source');
+  if (wantsTls(own)) throw new LineMistake('--source-plain cannot be combined with TLS options for the source');
   return login;
 }
 
@@ -101,7 +101,7 @@ export function serverAt(
 ): ServerAddress {
   const match = /^(?:\[([^\]]+)\]|([^:]*))(?::(\d+))?$/.exec(text);
   const port = Number(match?.[3] ?? DEFAULT_PORT);
-  if (match === null || port < 1 || port > MAX_PORT) throw new LineMistake(`${text} is no address: say host:port`);
+  if (match === null || port < 1 || port > MAX_PORT) throw new LineMistake(`${text} is not an address: use host:port`);
   const tls = tlsOf(values, disk);
   return {
     host: match[1] ?? (match[2] === '' || match[2] === undefined ? '127.0.0.1' : match[2]),
@@ -127,7 +127,7 @@ export function tlsOptionsText(values: ServerValues): string {
 export function tlsOf(values: ServerValues, disk: Disk): TlsIdentity | undefined {
   if (!wantsTls(values)) return undefined;
   const { cacert, cert, key, sni } = values;
-  if ((cert === undefined) !== (key === undefined)) throw new LineMistake('--cert and --key belong together');
+  if ((cert === undefined) !== (key === undefined)) throw new LineMistake('--cert and --key must be given together');
   const read = (path: string | boolean | undefined, flag: string, kind: PemKind): string => {
     if (path === undefined) return '';
     if (!disk.exists(String(path))) throw new LineMistake(`${String(path)} does not exist`);
@@ -147,7 +147,7 @@ export function filterOf({ db, match }: { readonly db?: string[]; readonly match
   const databases = db
     ?.flatMap((list) => list.split(','))
     .map((text) => {
-      if (!/^\d+$/.test(text)) throw new LineMistake(`--db ${text}: a database is a number`);
+      if (!/^\d+$/.test(text)) throw new LineMistake(`--db ${text}: databases are given by number`);
       return Number(text);
     });
   return {

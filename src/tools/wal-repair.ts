@@ -72,7 +72,7 @@ export function repairWals(options: WalRepairOptions): string[] {
     }
     expected = wal.lastSequence + 1;
     if (!hasMoreGroups(wal)) continue;
-    print(`lost: ${name}, what stands behind record ${wal.lastSequence} (offset ${wal.end})`);
+    print(`lost: ${name}, everything after record ${wal.lastSequence} (offset ${wal.end})`);
     print(`kept: ${counted(wal.lastSequence - wal.header.firstSequence + 1, 'record')} of ${name}`);
     cut(disk, directory, name, wal);
   }

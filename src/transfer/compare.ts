@@ -66,7 +66,7 @@ async function compareLibraries({ source, target, tell }: CompareOptions): Promi
   const missing = (await source.libraries()).filter((code) => !present.some((other) => equalBytes(code, other)));
   for (const code of missing) {
     const name = /name=(\S+)/.exec(textOf(code))?.[1] ?? '';
-    tell(`the library ${oneLine(name)} is missing in the target, or has other code`);
+    tell(`the function library ${oneLine(name)} is missing in the target, or has different code`);
   }
   return missing.length;
 }

@@ -123,7 +123,7 @@ export class DirectRows implements RowSink {
       if (!fillRow(view, target, value)) {
         view.remove(target);
         counts.leftOut++;
-        this.options.tell(`${rowName(row)} is damaged: it has a member twice`);
+        this.options.tell(`${rowName(row)} is damaged: it has a duplicate member`);
         return;
       }
       if (expiresAtMs > 0) view.setExpiry(target, expiresAtMs);

@@ -67,8 +67,8 @@ export async function exportRows(
         keys++;
         if (!writer.row(row.database, row.key, row.expiresAtMs, row.value)) {
           notWhole++;
-          const lost = row.value.kind === 'stream' ? 'its idempotent producers' : 'the deadlines of its fields';
-          tell(`${rowName(row)}: ${lost} are left out, since that server has none`);
+          const lost = row.value.kind === 'stream' ? 'its idempotent producers' : 'the expiry times of its fields';
+          tell(`${rowName(row)}: ${lost} are left out, since the target format does not support them`);
         }
         return writer.waiting < CHUNK_BYTES ? undefined : write(writer.take());
       });

@@ -114,7 +114,7 @@ export class FileImport {
 
   private leaveOut(what: string): void {
     this.parts.sink.counts.leftOut++;
-    this.parts.tell(`not taken: ${what}`);
+    this.parts.tell(`not imported: ${what}`);
   }
 
   private take(item: RdbItem): Promise<void> | undefined {
@@ -156,7 +156,7 @@ export class FileImport {
         return;
       }
       if (commands === undefined)
-        throw new Error('commands of an append-only file follow where only rows can be taken');
+        throw new Error('the file continues with append-only commands, which this kind of import cannot apply');
       const name = latin1(words[0] ?? new Uint8Array(0)).toUpperCase();
       if (name === 'SELECT') database = Number(latin1(words[1] ?? new Uint8Array(0)));
       // The commands that follow would change the keys of the previous database.
@@ -174,9 +174,9 @@ export class FileImport {
     const { size } = input;
     if (completeTo === size) return;
     const cause = `the file ends in the middle of a command (byte ${completeTo})`;
-    if (!isLast) throw new Error(`${cause}, but another one follows it`);
+    if (!isLast) throw new Error(`${cause}, but it is not the last file`);
     sink.counts.leftOut++;
-    tell(`${cause}: its last ${size - completeTo} bytes are left out, as Redis does`);
+    tell(`${cause}: its last ${size - completeTo} bytes are ignored, as in Redis`);
   }
 
   private async runCommand(

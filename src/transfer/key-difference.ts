@@ -20,7 +20,7 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
     if (a === b) return '';
     return a === null ? 'is only in the target' : 'is missing in the target';
   }
-  if (a.kind !== b.kind) return `is a ${a.kind} and a ${b.kind}`;
+  if (a.kind !== b.kind) return `is a ${a.kind} in the source and a ${b.kind} in the target`;
   // The text of such a value names only its type.
   if (a.kind === 'foreign' && source.payload?.equals(target.payload as Buffer) !== true) {
     return `is ${a.what}, and its payloads differ`;
@@ -32,7 +32,7 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
   }
   const apart = Math.abs(source.expiresAtMs - target.expiresAtMs);
   const isSame = (source.expiresAtMs === 0) === (target.expiresAtMs === 0) && apart <= DEADLINE_SLACK_MS;
-  return isSame ? '' : `expires at ${source.expiresAtMs} and at ${target.expiresAtMs}`;
+  return isSame ? '' : `expires at ${source.expiresAtMs} in the source and at ${target.expiresAtMs} in the target`;
 }
 
 /**

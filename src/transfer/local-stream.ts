@@ -64,7 +64,7 @@ export class LocalStream implements CommandStream {
     const reply = this.dispatcher.execute(this.client, Args.ofList(words));
     const settled =
       reply instanceof PendingReply ? await whenSettled(reply) : reply instanceof Promise ? await reply : reply;
-    assert(!(settled instanceof AfterPending), 'nothing is under way');
+    assert(!(settled instanceof AfterPending), 'a local command must not wait for pending replies');
     if (settled instanceof ErrorReply) throw new CommandError(settled.message);
     return ownBytes(settled);
   }

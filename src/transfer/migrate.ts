@@ -95,7 +95,7 @@ class Migration {
       await this.ask('DEL', key);
       if (Array.isArray(await this.ask('EXEC'))) return true;
     }
-    throw new CommandError('ERR a key is written all the time: it is at the target, and still here');
+    throw new CommandError('ERR a key keeps being modified: it was copied to the target, but was not deleted here');
   }
 
   private ask(...all: readonly (string | Uint8Array)[]): Promise<Reply> {
@@ -106,7 +106,8 @@ class Migration {
 function translated(payload: Uint8Array, format: Format | undefined): Uint8Array {
   if (format === undefined) return payload;
   const value = restoreValue(payload);
-  if (value === undefined) throw new CommandError('ERR a value of this node cannot be read');
-  if (!canHold(format, value)) throw new CommandError('ERR the target has no deadlines of fields; nothing was changed');
+  if (value === undefined) throw new CommandError('ERR a value on this node cannot be read');
+  if (!canHold(format, value))
+    throw new CommandError('ERR the target does not support hash field expiry; nothing was changed');
   return dumpValue(value, format);
 }

@@ -185,7 +185,7 @@ export class RemoteDataset {
   }
 
   private resharding(): Error {
-    return new Error(`the cluster of ${formatHostPort(this.address)} is moving slots: try again when that has ended`);
+    return new Error(`the cluster of ${formatHostPort(this.address)} is moving slots: try again when it has finished`);
   }
 }
 

@@ -24,7 +24,7 @@ export async function* keysOf(
   do {
     const pattern = match === undefined ? [] : ['MATCH', match];
     const reply = await server.call('SCAN', cursor, ...pattern, 'COUNT', String(Math.min(batchKeys, KEYS_AT_ONCE)));
-    if (!Array.isArray(reply)) throw new Error('SCAN replied with something else than keys');
+    if (!Array.isArray(reply)) throw new Error('unexpected reply to SCAN');
     const [next, keys] = reply as readonly RemoteReply[];
     cursor = latin1(next as Buffer);
     if (Array.isArray(keys) && keys.length > 0) yield keys as Buffer[];

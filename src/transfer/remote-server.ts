@@ -68,7 +68,7 @@ export class RemoteServer implements CommandStream {
       returnBuffers: true,
       returnReply: (reply) => take(reply as RemoteReply),
       returnError: (error) => take(new RemoteError(error.message)),
-      returnFatalError: () => this.fail(new Error(`${formatHostPort(address)} does not speak Redis's protocol`)),
+      returnFatalError: () => this.fail(new Error(`${formatHostPort(address)} does not speak the Redis protocol`)),
     });
   }
 

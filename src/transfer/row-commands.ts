@@ -87,7 +87,7 @@ export class RowCommands implements RowSink {
   async library(code: Uint8Array): Promise<void> {
     const { error } = await outcomeOf(this.stream, 0, wordsOf(['FUNCTION', 'LOAD', 'REPLACE', code]));
     if (error === undefined) this.counts.libraries++;
-    else this.refused('a library of functions', error);
+    else this.refused('a function library', error);
   }
 
   release(): undefined {
@@ -160,7 +160,7 @@ export class RowCommands implements RowSink {
     if (error === undefined) return;
     this.isSkipping = true;
     this.counts.written--;
-    this.refused(`${rowName(row)} is there only in part, since a command`, error);
+    this.refused(`${rowName(row)} was imported only in part, since a command`, error);
   }
 }
 

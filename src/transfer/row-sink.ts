@@ -51,7 +51,7 @@ export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, options: 
   if (database > counts.highestDatabase) counts.highestDatabase = database;
   if (value.kind === 'foreign') {
     counts.leftOut++;
-    tell(`${rowName(row)} is ${value.what}, which Kvorum does not have`);
+    tell(`${rowName(row)} is ${value.what}, which Kvorum does not support`);
     return false;
   }
   if (expiresAtMs > 0 && expiresAtMs <= nowMs && !isOfSource) {

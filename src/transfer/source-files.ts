@@ -52,15 +52,15 @@ export function findSource(disk: Disk, path: string, { appendfilename }: Partial
   }
   const configured = names.filter((name) => appendfilename !== undefined && name === appendfilename + MANIFEST);
   const manifests = configured.length > 0 ? configured : manifestsAmong(names);
-  if (manifests.length > 1) throw new Error(`${path} has several manifests: name one of ${manifests.join(', ')}`);
+  if (manifests.length > 1) throw new Error(`${path} has several manifests: specify one of ${manifests.join(', ')}`);
   const [manifest] = manifests;
   if (manifest !== undefined) return appendOnly(disk, path, join(path, manifest));
   const found = sourcesIn(disk, path, REDIS_NAMES);
   const [only, other] = found;
   if (only === undefined) {
-    throw new Error(`${path} has neither ${REDIS_NAMES.dbfilename} nor ${REDIS_NAMES.appenddirname}: name the file`);
+    throw new Error(`${path} has neither ${REDIS_NAMES.dbfilename} nor ${REDIS_NAMES.appenddirname}: specify the file`);
   }
-  if (other !== undefined) throw new Error(`${path} has ${found.join(' and ')}: name one of them`);
+  if (other !== undefined) throw new Error(`${path} has ${found.join(' and ')}: specify one of them`);
   return findSource(disk, join(path, only));
 }
 
@@ -140,7 +140,7 @@ function appendOnly(disk: Disk, path: string, manifestPath: string): Source {
   const named = [...(manifest.base === undefined ? [] : [manifest.base]), ...manifest.changes];
   const files = named.flatMap((name) => {
     const file = directory + name;
-    if (!disk.exists(file)) throw new Error(`${manifestPath} names ${name}, which is not there`);
+    if (!disk.exists(file)) throw new Error(`${manifestPath} lists ${name}, which does not exist`);
     // A server that has not written yet has empty ones.
     return sizeOf(disk, file) === 0 ? [] : [sourceFile(disk, file)];
   });

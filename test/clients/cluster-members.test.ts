@@ -119,7 +119,7 @@ test('a node that is not let in yet sends cluster-aware clients on to the next, 
     assert.match(line, new RegExp(`:${alone.port}@${busPort} myself,master .* connected 0-16383\n$`));
     // A cluster of one member promises no second copy.
     const asked = textOf(await other.call('KV.WITH', 'W', '2', 'SET', 'k', 'v'));
-    assert.match(asked, /^-?ERR level 'w 2' asks for more owners than the 1 that the key has/);
+    assert.match(asked, /^-?ERR level 'w 2' asks for more replicas than the 1 that the key has/);
     assert.equal(textOf(await other.call('KV.WITH', 'quorum', 'SET', 'k', 'v')), 'OK');
   } finally {
     await other.close();

@@ -120,7 +120,7 @@ void test('certificates are read again when their files change, for clients and 
       assert.deepEqual([await shownAt(port), await shownAt(bus)], [before, before], warning);
     };
     writeFileSync(own.cert, stranger.cert);
-    await staysAfter('the key does not belong to the certificate');
+    await staysAfter('the private key does not match the certificate');
     // As a file is while it is being written.
     writeFileSync(own.key, '');
     await staysAfter('has no private key');
@@ -140,14 +140,10 @@ void test('a server does not start with files that would refuse everybody, or tr
   for (const [name, text, reason] of [
     ['tls-cert-file', '', /tls-cert-file.*has no certificate/],
     ['tls-key-file', '', /tls-key-file.*has no private key/],
-    ['tls-key-file', ofAnotherType, /the key does not belong to the certificate/],
+    ['tls-key-file', ofAnotherType, /the private key does not match the certificate/],
     ['tls-ca-cert-file', '', /tls-ca-cert-file.*has no certificate/],
-    ['tls-ca-cert-file', trusted.ca + trusted.ca.slice(0, -10), /tls-ca-cert-file.*breaks off/],
-    [
-      'tls-ca-cert-file',
-      trusted.ca + trusted.ca.replace('MIIB', 'AAAA'),
-      /certificate 2 of the authorities is damaged/,
-    ],
+    ['tls-ca-cert-file', trusted.ca + trusted.ca.slice(0, -10), /tls-ca-cert-file.*is truncated/],
+    ['tls-ca-cert-file', trusted.ca + trusted.ca.replace('MIIB', 'AAAA'), /CA certificate 2 is damaged/],
   ] as const) {
     const place = [
       '--dir',

@@ -21,7 +21,7 @@ const byName = new Map<string, CommandRow>(
 
 void test('a command that takes words without saying their syntax is refused at the start', () => {
   const { syntax: _, ...forgotten } = byName.get('get') as CommandRow;
-  assert.throws(() => new CommandTable([forgotten]), /get takes words, so its row says their syntax/);
+  assert.throws(() => new CommandTable([forgotten]), /get takes arguments, so it must declare their syntax/);
   assert.equal(new CommandTable([{ ...forgotten, arity: 1 }]).rows.length, 1);
 });
 
@@ -29,17 +29,17 @@ void test('a command whose flags and access disagree is refused at the start', (
   const append = byName.get('append') as CommandRow;
   assert.throws(
     () => new CommandTable([{ ...append, access: 'read' }]),
-    /append has the flag write if its access writes/,
+    /append must have the write flag if it writes keys/,
   );
   assert.throws(
     () => new CommandTable([{ ...append, flags: ['denyoom'] }]),
-    /append has the flag write if its access writes/,
+    /append must have the write flag if it writes keys/,
   );
 });
 
 void test('a command that writes keys without saying which events it has is refused at the start', () => {
   const set = byName.get('set') as CommandRow;
   const { events: _, ...forgotten } = set;
-  assert.throws(() => new CommandTable([forgotten]), /set writes keys, so its row says which events it has/);
+  assert.throws(() => new CommandTable([forgotten]), /set writes keys, so it must declare its keyspace events/);
   assert.equal(new CommandTable([{ ...forgotten, events: noEvents }]).rows.length, 1);
 });

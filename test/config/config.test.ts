@@ -153,10 +153,10 @@ test('everything that is wrong is told at once, with its place and what would be
       "conf:2: 'maxclients many': argument couldn't be parsed into an integer (initially: 10000)",
       "conf:5: unknown directive 'xyzzy': neither Redis nor Valkey has it; delete the line, or see --help",
       "conf:7: 'requirepass': wrong number of arguments",
-      "conf:9: 'sentinel monitor one 127.0.0.1 6379 2': this is the file of a Redis Sentinel; a cluster of Kvorum needs none",
-      'conf:10: unknown directive \'port=6379\': a blank separates name and value, as in "port 6379"',
+      "conf:9: 'sentinel monitor one 127.0.0.1 6379 2': this is a Redis Sentinel configuration; a Kvorum cluster needs no Sentinel",
+      'conf:10: unknown directive \'port=6379\': separate name and value with a space, as in "port 6379"',
       "conf:11: unknown directive ';': a comment begins with #",
-      "conf:12: unknown directive 'port\u00a06379'; the line has a character that cannot be seen (U+00A0): type it again",
+      "conf:12: unknown directive 'port\u00a06379'; the line contains an invisible character (U+00A0): retype it",
       "--port: 'port 99999 x': wrong number of arguments (initially: 6379)",
       "--loglevel: 'loglevel loud': argument(s) must be one of the following: debug, verbose, notice, warning (initially: notice)",
     ],
@@ -194,10 +194,10 @@ test("join names the clients' ports, and those of buses that listen elsewhere", 
   const wrong = (word: string, reason: string): void =>
     assert.deepEqual(problems('', '--join', word), [`--join: 'join ${word}': ${reason}`]);
   for (const word of ['db', 'db:1@', 'db:1@x', 'db:0@1', '@1']) {
-    wrong(word, `'${word}' is no host:port of a node of the cluster`);
+    wrong(word, `'${word}' is not a valid host:port`);
   }
-  wrong('db:60000', "'db:60000': 70000 is no port of a bus; say host:port@busport");
-  wrong('db:1@0', "'db:1@0': 0 is no port of a bus; say host:port@busport");
+  wrong('db:60000', "'db:60000': 70000 is not a valid cluster bus port; use host:port@busport");
+  wrong('db:1@0', "'db:1@0': 0 is not a valid cluster bus port; use host:port@busport");
 });
 
 test('a file that cannot be read names its place', () => {
@@ -236,7 +236,7 @@ test('CONFIG SET of a directive without an effect says so to the log, and refuse
   );
   assert.deepEqual(await config.set([['maxmemory', '0']]), []);
   const [later] = await config.set([['cluster-announce-ip', '10.0.0.1']]);
-  assert.match(later ?? '', /^CONFIG SET cluster-announce-ip: counts from the next start on/);
+  assert.match(later ?? '', /^CONFIG SET cluster-announce-ip: takes effect at the next start/);
   for (const [name, value, why] of [
     ['maxmemory-clients', '110%', 'percentage argument must be less or equal to 100'],
     ['maxmemory-clients', 'x', 'argument must be a memory or percent value'],
@@ -276,7 +276,7 @@ test('a comment behind a value is one, with a warning', () => {
     [config.get('port'), config.get('requirepass'), config.get('bind')],
     [7000, 'secret', ['127.0.0.1']],
   );
-  assert.match(config.warnings[0] ?? '', /:1,2,3: what follows a # is taken for a comment/);
+  assert.match(config.warnings[0] ?? '', /:1,2,3: the text after # is treated as a comment/);
   assert.equal(shown(config, 'proc-title-template')['proc-title-template'], '#x');
 });
 
@@ -296,7 +296,7 @@ test('include takes files in order, and a circle ends', () => {
   assert.deepEqual([config.get('port'), config.get('databases'), config.get('maxclients')], [7101, 4, 9]);
   const circle = join(directory, 'circle.conf');
   writeFileSync(circle, `include ${circle}\n`);
-  assert.throws(() => Config.load(disk, { path: circle }), /include each other/);
+  assert.throws(() => Config.load(disk, { path: circle }), /includes are nested more than/);
 });
 
 test('include takes patterns of folders, no hidden files, and nothing where nothing is', () => {
@@ -331,10 +331,13 @@ test('warnings say who is served, where that differs from Redis', () => {
   const said = (text: string): string => load(text).warnings.join('\n');
   assert.match(
     said('requirepass x'),
-    /only this machine is served, since there is no bind: "bind \* -::\*" serves all/,
+    /listening on loopback only, since bind is not set: "bind \* -::\*" listens on all/,
   );
   assert.equal(said('requirepass x\nbind 127.0.0.1'), '');
-  assert.match(said('bind 0.0.0.0\nprotected-mode no'), /whoever reaches the port reads and changes all data/);
+  assert.match(
+    said('bind 0.0.0.0\nprotected-mode no'),
+    /any client that reaches the port can read and change all data/,
+  );
   assert.equal(said('bind 0.0.0.0\nprotected-mode no\nrequirepass x'), '');
 });
 
@@ -474,10 +477,10 @@ test('files as Windows and old programs write them', () => {
   assert.equal(load('# top\rport 7000\rtimeout 5\r').get('port'), 7000);
   const utf16 = file('');
   writeFileSync(utf16, Buffer.from('\ufeffport 7000\n', 'utf16le'));
-  assert.throws(() => Config.load(disk, { path: utf16 }), /is no text, or is UTF-16: save it as UTF-8/);
+  assert.throws(() => Config.load(disk, { path: utf16 }), /is not a text file, or is UTF-16: save it as UTF-8/);
   const odd = load('requirepass \u201csecret\u201d\npidfile à');
   assert.deepEqual([odd.get('requirepass'), odd.get('pidfile')], ['\u201csecret\u201d', 'à']);
-  assert.match(odd.warnings[0] ?? '', /:1: requirepass: \u201c is a part of the value: quotes are written as "$/);
+  assert.match(odd.warnings[0] ?? '', /:1: requirepass: \u201c is treated as part of the value: use " for quotes$/);
 });
 
 test('arguments before the first flag are a problem', () => {
@@ -485,7 +488,7 @@ test('arguments before the first flag are a problem', () => {
   assert.deepEqual(directivesOfArguments(['x', '--port', '1'], found), [
     { place: '--port', name: 'port', words: ['1'] },
   ]);
-  assert.deepEqual(found, [{ place: 'command line', message: "'x' is no --directive" }]);
+  assert.deepEqual(found, [{ place: 'command line', message: "'x' is not a --directive" }]);
 });
 
 test('maxclients leaves files for the data', async () => {

@@ -146,7 +146,7 @@ test('varints keep every safe integer', () => {
         numbers.map(() => reader.number()),
         numbers,
       );
-      assert.throws(() => reader.number(), /varint within its bytes/);
+      assert.throws(() => reader.number(), /varint must end within its buffer/);
     }),
   );
 });

@@ -356,9 +356,9 @@ test('tables that newer range tombstones cover whole are dead, if every snapshot
 test('a version refuses what breaks its invariants', () => {
   const table = tableAt(0, 10);
   const version = Version.of([{ level: 1, table }]);
-  assert.throws(() => version.with({ added: [{ level: 1, table: tableAt(9, 12) }], removed: [] }), /do not overlap/);
-  assert.throws(() => version.with({ added: [{ level: 2, table }], removed: [] }), /stands in one place/);
-  assert.throws(() => version.with({ added: [], removed: [table.number + 1] }), /was in it/);
+  assert.throws(() => version.with({ added: [{ level: 1, table: tableAt(9, 12) }], removed: [] }), /must not overlap/);
+  assert.throws(() => version.with({ added: [{ level: 2, table }], removed: [] }), /must appear only once/);
+  assert.throws(() => version.with({ added: [], removed: [table.number + 1] }), /must be in it/);
   const moved = version.with({ added: [{ level: 2, table }], removed: [table.number] });
   assert.deepEqual(moved.placed(), [{ level: 2, table }]);
   assert.equal(version.levels[1]?.length, 1, 'a version does not change');

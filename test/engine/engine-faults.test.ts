@@ -335,6 +335,9 @@ void test('everysec: a sync that hangs holds writers back until it is done, with
   writeRound(engine, 3);
   assert.equal(engine.metrics()['wal_syncs_late'], 1);
   assert.ok((engine.metrics()['stall_us'] ?? 0) > 1000 * (heldMs - 20), `${engine.metrics()['stall_us']} us`);
-  assert.deepEqual(lines, ['an fsync of the WAL takes long: writers wait until it is done', 'writers go on']);
+  assert.deepEqual(lines, [
+    'a WAL fsync is slow: writes are blocked until it completes',
+    'the slow WAL fsync has completed: writes resume',
+  ]);
   await on.loop.settle(engine.close());
 });

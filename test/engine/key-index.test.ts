@@ -62,6 +62,6 @@ test('keys alone make an index too', () => {
 });
 
 test('bytes that are no index are refused', () => {
-  assert.throws(() => KeyIndex.parse(new Uint8Array(3)), /holds its count/);
-  assert.throws(() => KeyIndex.parse(new Uint8Array(20).fill(255)), /holds its entries/);
+  assert.throws(() => KeyIndex.parse(new Uint8Array(3)), /for its entry count/);
+  assert.throws(() => KeyIndex.parse(new Uint8Array(20).fill(255)), /for its entries/);
 });

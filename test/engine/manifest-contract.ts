@@ -183,10 +183,10 @@ export function manifestContract(name: string, place: () => Promise<ManifestPlac
     const at = await place();
     const manifest = await at.open();
     await manifest.commit({ added: [{ level: 1, table: tableMeta(1) }], removed: [] });
-    await assert.rejects(manifest.commit({ added: [], removed: [2] }), /leaves a version was in it/);
+    await assert.rejects(manifest.commit({ added: [], removed: [2] }), /removed from a version must be in it/);
     await assert.rejects(
       manifest.commit({ added: [{ level: 1, table: tableMeta(2, { lower: utf8('a') }) }], removed: [] }),
-      /do not overlap/,
+      /must not overlap/,
     );
     assert.equal(manifest.state.version.tableCount, 1);
     await manifest.commit({ added: [{ level: 1, table: tableMeta(3) }], removed: [1] });

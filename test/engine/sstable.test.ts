@@ -188,12 +188,12 @@ test('a table that is cut, longer, another table, or has blocks of another place
   const swapped = whole.slice();
   swapped.set(whole.slice(offset + length, offset + 2 * length), offset);
   swapped.set(whole.slice(offset, offset + length), offset + length);
-  refused(swapped, /the checksum of/);
+  refused(swapped, /checksum mismatch/);
   disk.put(path, whole);
   verifyTable(disk, directory, meta);
   disk.put(tablePath(directory, 6), whole);
-  assert.throws(() => verifyTable(disk, directory, { ...meta, number: 6 }), /the footer is that of table 5/);
-  assert.throws(() => verifyTable(disk, directory, { ...meta, number: 8 }), /the file is not there/);
+  assert.throws(() => verifyTable(disk, directory, { ...meta, number: 6 }), /the footer belongs to table 5/);
+  assert.throws(() => verifyTable(disk, directory, { ...meta, number: 8 }), /the file is missing/);
 });
 
 /** Lengths of the first blocks, found by their checksums. */
@@ -217,10 +217,10 @@ test('a table that says other than its description is refused', () => {
   const meta = writeTable({ disk, number: 2, records: [put('b', 1, 'x'), put('c', 2, 'y')] });
   const says = (changed: Partial<TableMeta>, what: RegExp): void =>
     assert.throws(() => verifyTable(disk, directory, { ...meta, ...changed }), what);
-  says({ records: 3 }, /2 records where 3/);
+  says({ records: 3 }, /2 records, but 3/);
   says({ maxSequence: 3 }, /sequences/);
-  says({ lower: utf8('bb') }, /outside of the bounds/);
-  says({ upper: utf8('c') }, /outside of the bounds/);
+  says({ lower: utf8('bb') }, /outside the key range/);
+  says({ upper: utf8('c') }, /outside the key range/);
 });
 
 test('a value of many blocks stands alone, so that its neighbours are read without it', async () => {

@@ -166,7 +166,7 @@ test('a table whose file is gone is damaged; a disk that says no is not', async 
   disk.open = open;
   assert.equal(await read(reader, 'key00400'), 'old');
   disk.unlink(tablePath(directory, 3));
-  await assert.rejects(read(reader, 'key00700'), /000003\.sst is damaged.*not there/);
+  await assert.rejects(read(reader, 'key00700'), /000003\.sst is damaged.*is missing/);
   assert.equal(damaged.length, 1);
 });
 
@@ -218,7 +218,7 @@ test('tables are obsolete when the last version that names them is released', as
   versions.install(Version.EMPTY);
   assert.deepEqual(new Set(obsolete), new Set([1, 2, 3]));
   assert.equal(disk.openFiles, 0);
-  assert.throws(() => versions.release(held), /released as often/);
+  assert.throws(() => versions.release(held), /released more often/);
 });
 
 test('what comes and goes while an old version is read does not wait for it', () => {

@@ -169,7 +169,7 @@ void test('an incomplete listing is never taken for the whole', async () => {
   trouble.push(again, again);
   await assert.rejects(bucket.list('tables/'), /truncated a listing/);
   trouble.push(reply(200, '<html>Please log in</html>'));
-  await assert.rejects(bucket.list('tables/'), /not a listing/);
+  await assert.rejects(bucket.list('tables/'), /not an S3 listing/);
   objects.set('a & b/cut/one', Buffer.from('1'));
   trouble.push(reply(200, '<ListBucketResult><IsTruncated>false</IsTruncated><Cont'));
   assert.deepEqual(await bucket.list('cut/'), new Map([['one', 1]]));

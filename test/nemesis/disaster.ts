@@ -230,7 +230,7 @@ async function main(): Promise<number> {
     const load = new Load(lost, new SeededRandom(seed));
     await sleep(BETWEEN_MS);
     if (values.interrupt) {
-      await kvorum(backup(0), /the moment of this backup is fixed/);
+      await kvorum(backup(0), /the backup's point in time is fixed/);
       console.log(`a backup was killed; there are: ${await kvorum(['backup', 'list', place])}`);
     }
     for (let i = 0; i < Number(values.backups); i++) {

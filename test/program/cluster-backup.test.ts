@@ -74,7 +74,7 @@ test('backups share what has not changed, are listed, verified, restored by name
   );
   assert.equal(names.length, 3);
   const [first = ''] = names;
-  assert.match(await runs('backup', 'verify', place), /(?:.*: in order\n?){3}/);
+  assert.match(await runs('backup', 'verify', place), /(?:.*: OK\n?){3}/);
 
   for (const line of [
     ['verify', '--backup', 'then', place],
@@ -117,7 +117,7 @@ test('backups share what has not changed, are listed, verified, restored by name
   const damaged = await run('backup', 'verify', place);
   assert.equal(damaged.code, 1);
   assert.match(damaged.stdout, /damaged at offset \d+/);
-  assert.match(damaged.stdout, /: damaged, in what it has of 127\.0\.0\.1/);
+  assert.match(damaged.stdout, /: damaged, in the data from 127\.0\.0\.1/);
   const target = join(root, 'never');
   const failed = await run('restore', place, '--dir', target);
   assert.equal(failed.code, 1);
@@ -167,9 +167,9 @@ test('wrong command lines are told apart from failures', async () => {
   writeFileSync(join(root, 'a file'), '');
   const used = await run('backup', '--cluster', '127.0.0.1:1', root);
   assert.equal(used.code, 1);
-  assert.match(used.stderr, /has something else in it/);
+  assert.match(used.stderr, /contains other files/);
   const nobody = await run('backup', '--cluster', '127.0.0.1:1', join(root, 'new'));
   assert.equal(nobody.code, 1);
   assert.match(nobody.stderr, /no server answers at 127\.0\.0\.1:1/);
-  assert.match((await run('backup', 'verify', join(root, 'a file'))).stderr, /there are no backups of a cluster in/);
+  assert.match((await run('backup', 'verify', join(root, 'a file'))).stderr, /there are no cluster backups in/);
 });

@@ -44,7 +44,7 @@ test('the users of an ACL file are taken over at the first start, and ACL SAVE a
   assert.match(text(await guest.call('GET', 'k')), /^NOAUTH/);
   assert.match(text(await guest.call('AUTH', 'no')), /^WRONGPASS/, 'as in Redis, the file counts, not requirepass');
   const admin = await login(first, 'default', 'sesame');
-  assert.match(text(await admin.call('CONFIG', 'SET', 'requirepass', 'x')), /passwords of its own/);
+  assert.match(text(await admin.call('CONFIG', 'SET', 'requirepass', 'x')), /were set through ACL/);
   await admin.call('ACL', 'SETUSER', 'new', 'on', 'nopass', '+ping');
   assert.equal(text(await admin.call('ACL', 'SAVE')), 'OK');
   const saved = readFileSync(acl, 'utf8');

@@ -59,10 +59,10 @@ test('it asks its nodes with the password that they are given', () => {
 test('what it says', () => {
   const nodes = demoNodes(parseDemo(['--port', '7101']), '/d').map((node) => ({ ...node, processId: node.number }));
   const text = readyText(nodes, 1.25, false);
-  assert.match(text, /^3 nodes are one cluster after 1\.[23] s; each key is kept 3 times:/);
+  assert.match(text, /^3 nodes are one cluster after 1\.[23] s; each key is stored 3 times:/);
   assert.match(text, /kill -9 2 /);
   assert.match(readyText(nodes.slice(0, 1), 1, true), /^one node is one cluster .* kept once/);
-  assert.match(goneText(nodes[1] as (typeof nodes)[1], 'SIGKILL', 'node main.js'), /node 2 has ended \(SIGKILL\)/);
+  assert.match(goneText(nodes[1] as (typeof nodes)[1], 'SIGKILL', 'node main.js'), /node 2 has exited \(SIGKILL\)/);
 });
 
 test('three nodes with one command: ready, any node takes any command, one is killed, Ctrl-C ends all', async (t) => {
@@ -91,7 +91,7 @@ test('three nodes with one command: ready, any node takes any command, one is ki
   assert.equal(await third.call('get', 'greeting'), 'hello');
   const victim = Number(/node 2 .*process (\d+)/.exec(out)?.[1]);
   process.kill(victim, 'SIGKILL');
-  await says(/node 2 has ended \(SIGKILL\)/);
+  await says(/node 2 has exited \(SIGKILL\)/);
   let answer: unknown;
   // Until the others have noticed, a read may wait for the one that is gone.
   for (let tries = 0; tries < 10 && answer !== 'hello'; tries++) answer = await third.call('get', 'greeting');
@@ -107,7 +107,7 @@ test('three nodes with one command: ready, any node takes any command, one is ki
   assert.doesNotMatch(said, /are one cluster/);
 
   // One that was brought back as it says ends with the others.
-  const [, program = '', args = ''] = /bring it back:\n {2}(\S+) (.*) &\n/.exec(out) ?? [];
+  const [, program = '', args = ''] = /restart it:\n {2}(\S+) (.*) &\n/.exec(out) ?? [];
   const again = spawn(program, args.split(' '), { stdio: 'ignore' });
   t.after(() => again.kill('SIGKILL'));
   const successorEnded = new Promise((resolve) => again.once('exit', resolve));

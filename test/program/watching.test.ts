@@ -106,7 +106,7 @@ void test('status shows a node on its own, asks for the password, and says what 
   const at = `127.0.0.1:${server.port}`;
   const fine = await status(at, '--pass', 'sesame');
   assert.equal(fine.code, 0, fine.out + fine.err);
-  assert.match(fine.out, /a node on its own/);
+  assert.match(fine.out, /a standalone node/);
   const locked = await status(at);
   assert.equal(locked.code, 1);
   assert.match(locked.out + locked.err, /NOAUTH/);

@@ -325,7 +325,10 @@ test('client-output-buffer-limit: hard at once, soft after its seconds', async (
   push(hard, 1);
   assert.ok(hard.isDestroyed);
   assert.equal(resp.server.stats.closedByLimit, 2);
-  assert.deepEqual(resp.warnings, ['client closed by a limit', 'client closed by a limit']);
+  assert.deepEqual(resp.warnings, [
+    'closed a client connection that exceeded a limit',
+    'closed a client connection that exceeded a limit',
+  ]);
 });
 
 test('timeout closes the idle, but no one who waits or is exempt', async () => {

@@ -159,20 +159,20 @@ void test('where it cannot rest for ever it is ended', () => {
   const bench = new Bench(20_000);
   const first = bench.start(stuck);
   assert.ok(first instanceof Resting, 'it changes its form first');
-  assert.throws(() => bench.resume(first), /ran for longer than busy-reply-threshold and was ended/);
+  assert.throws(() => bench.resume(first), /ran for longer than busy-reply-threshold and was aborted/);
   bench.world.mayRest = false;
-  assert.throws(() => bench.start('while true do end'), /was ended/);
+  assert.throws(() => bench.start('while true do end'), /was aborted/);
 });
 
 void test('a chunk or a reply without end is ended too', () => {
   const bench = new Bench(20_000);
   const reader = bench.start('return load(function() return 5 end)');
   assert.ok(reader instanceof Resting, 'it changes its form first');
-  assert.throws(() => bench.resume(reader), /was ended/);
+  assert.throws(() => bench.resume(reader), /was aborted/);
   const doubled = 'local t = {1} for i = 1, 40 do t = {t, t} end return t';
-  assert.throws(() => bench.finish(bench.start(doubled)), /was ended/);
+  assert.throws(() => bench.finish(bench.start(doubled)), /was aborted/);
   const map = 'local t = {1} for i = 1, 40 do t = {map = {[1] = t, [2] = t}} end return t';
-  assert.throws(() => bench.finish(bench.start(map)), /was ended/);
+  assert.throws(() => bench.finish(bench.start(map)), /was aborted/);
 });
 
 void test('scripts that rest do not mind one another', () => {

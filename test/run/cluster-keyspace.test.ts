@@ -50,11 +50,7 @@ void test('SCAN, KEYS, DBSIZE and KV.RANGE speak for all nodes, with an owner go
   assert.equal(await cluster.run(2, 'DBSIZE'), 1, 'the other database');
   for (const id of [1, 2, 4]) cluster.unreachable.add(id);
   for (const words of [['DBSIZE'], ['SCAN', '0'], ['KEYS', '*'], ['FLUSHALL']]) {
-    assert.match(
-      show(await cluster.run(5, ...words)) as string,
-      /^-NOQUORUM .* which keys they have$/,
-      words.join(' '),
-    );
+    assert.match(show(await cluster.run(5, ...words)) as string, /^-NOQUORUM .* list their keys$/, words.join(' '));
   }
 });
 

@@ -502,7 +502,10 @@ void test('nothing changes shared rows at one node alone', async () => {
     ['DEBUG', 'POPULATE', '10'],
     ['DEBUG', 'FLUSHALL'],
   ]) {
-    assert.match(show(await cluster.run(1, ...words)) as string, /^-ERR .* would change rows at this node alone/);
+    assert.match(
+      show(await cluster.run(1, ...words)) as string,
+      /^-ERR .* would change replicated keys on this node only/,
+    );
   }
   assert.match(show(await cluster.run(1, 'SWAPDB', '0', '1')) as string, /^-ERR SWAPDB is not allowed in cluster mode/);
   assert.equal(await cluster.run(1, 'DBSIZE'), 0);

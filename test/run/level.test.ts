@@ -157,7 +157,7 @@ void test('all waits for every owner; when one does not get it, it says so and t
   cut(cluster, 3);
   assert.match(
     show(await cluster.run(1, 'KV.WITH', 'all', 'SET', 'key', '2')) as string,
-    /^-NOQUORUM the change was made at a majority/,
+    /^-NOQUORUM the write was applied on a majority/,
   );
   assert.equal(show(await cluster.run(1, 'GET', 'key')), '2');
   assert.equal(await cluster.run(1, 'KV.WITH', 'W', '2', 'SET', 'key', '3'), OK);
@@ -190,7 +190,7 @@ void test('a change of any kind at a level above a majority is confirmed, or it 
       cut(cluster, 3);
       for (const node of [1, 2]) {
         const reply = show(await cluster.run(node, 'KV.WITH', ...level, ...words));
-        assert.match(String(reply), /^-NOQUORUM the change was made at a majority/, what);
+        assert.match(String(reply), /^-NOQUORUM the write was applied on a majority/, what);
         await cluster.run(1, 'SET', 'gone', '1');
       }
       // A majority is enough for whoever asks for no more, and for what is no change.
@@ -211,8 +211,8 @@ void test('EXEC at a level above a majority: every row that it wrote is confirme
   assert.deepEqual(await exec('a'), [1]);
   assert.deepEqual(await exec('a', 'b'), [2, 1]);
   cut(cluster, 3);
-  assert.match(String(await exec('a')), /^-NOQUORUM the change was made at a majority/);
-  assert.match(String(await exec('a', 'b')), /^-NOQUORUM the change was made at a majority/);
+  assert.match(String(await exec('a')), /^-NOQUORUM the write was applied on a majority/);
+  assert.match(String(await exec('a', 'b')), /^-NOQUORUM the write was applied on a majority/);
   assert.deepEqual(show(await cluster.run(1, 'MGET', 'a', 'b')), ['4', '2']);
   await cluster.run(1, 'MULTI');
   await cluster.run(1, 'GET', 'a');
@@ -252,7 +252,7 @@ void test('more owners than a key has cannot be asked for', async () => {
       ['BLPOP', 'list', '1'],
     ]) {
       const reply = show(await cluster.run(1, 'KV.WITH', ...level, ...words)) as string;
-      assert.match(reply, /^-ERR level '(r \d )?[rw] \d' asks for more owners than the 3 /, words.join(' '));
+      assert.match(reply, /^-ERR level '(r \d )?[rw] \d' asks for more replicas than the 3 /, words.join(' '));
     }
     await cluster.run(1, 'MULTI');
     await cluster.run(1, 'INCR', 'key');
@@ -277,7 +277,7 @@ void test('session: reads show what the connection has written and read, whereve
   assert.equal(await cluster.run(3, 'KV.LEVEL', 'session'), OK);
   assert.equal(show(await cluster.run(3, 'KV.LEVEL')), 'session');
   assert.equal(show(await cluster.run(3, 'GET', 'key')), 'new');
-  assert.match(show(await cluster.run(3, 'KV.TOKEN', `${token}x`)) as string, /^-ERR this is no token/);
+  assert.match(show(await cluster.run(3, 'KV.TOKEN', `${token}x`)) as string, /^-ERR invalid session token/);
   assert.ok(client.cluster.lastWrites().size > 0);
   assert.equal(await cluster.run(3, 'KV.LEVEL', 'default'), OK);
   assert.equal(show(await cluster.run(3, 'KV.LEVEL')), 'quorum');
@@ -424,7 +424,7 @@ void test('KV.WITH: wrong words are errors, inside MULTI the command is queued',
   const cluster = new FakeCluster();
   assert.match(show(await cluster.run(1, 'KV.WITH', 'no', 'GET', 'a')) as string, /^-ERR no such level/);
   assert.match(show(await cluster.run(1, 'KV.WITH', 'R', '1')) as string, /^-ERR wrong number of arguments/);
-  assert.match(show(await cluster.run(1, 'KV.WITH', 'R', '0', 'GET', 'a')) as string, /^-ERR the number of owners/);
+  assert.match(show(await cluster.run(1, 'KV.WITH', 'R', '0', 'GET', 'a')) as string, /^-ERR the number of replicas/);
   assert.match(show(await cluster.run(1, 'KV.WITH', 'one', 'NONE', 'a')) as string, /^-ERR unknown command/);
   assert.match(show(await cluster.run(1, 'KV.WITH', 'one', 'SET', 'a', '1', 'BAD')) as string, /^-ERR syntax/);
   await cluster.run(1, 'MULTI');

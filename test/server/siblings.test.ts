@@ -70,9 +70,9 @@ void test('many writers that never read are refused in the end; wrong contexts a
   const cluster = await withSiblings();
   for (let i = 0; i < MAX_SIBLINGS; i++) await cluster.run((i % 3) + 1, 'KV.SET', 'cart:1', '', String(i));
   assert.equal((await read(cluster, 1, 'cart:1')).values.length, MAX_SIBLINGS);
-  assert.match(show(await cluster.run(1, 'KV.SET', 'cart:1', '', 'more')) as string, /^-ERR this key has 100/);
+  assert.match(show(await cluster.run(1, 'KV.SET', 'cart:1', '', 'more')) as string, /^-ERR this key already has 100/);
   const { context } = await read(cluster, 1, 'cart:1');
-  assert.match(show(await cluster.run(1, 'KV.SET', 'cart:2', context, 'x')) as string, /^-ERR this is no context/);
+  assert.match(show(await cluster.run(1, 'KV.SET', 'cart:2', context, 'x')) as string, /^-ERR invalid causal context/);
   assert.match(show(await cluster.run(1, 'KV.SET', 'other', '', 'x')) as string, /^-ERR the policy of this key/);
   assert.equal(await cluster.run(1, 'SET', 'other', 'x'), OK);
   assert.deepEqual((await read(cluster, 2, 'other')).values, ['x'], 'a key without siblings has one value');

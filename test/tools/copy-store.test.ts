@@ -79,7 +79,7 @@ void test('a copy that the power cuts short is no store, not even an empty one; 
     try {
       engine = await openAt(on, TARGET);
     } catch (error) {
-      assert.match(String(error), /copy into .* was cut short|manifest is missing or empty|is damaged/);
+      assert.match(String(error), /copy into .* was interrupted|manifest is missing or empty|is damaged/);
       assert.ok(!done);
       refused++;
       continue;

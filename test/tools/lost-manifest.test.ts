@@ -95,7 +95,7 @@ for (const how of ['missing', 'damaged', 'empty'] as const) {
       assert.equal(checked.code, 1, checked.text);
       const repaired = await tool(on, 'repair', DIRECTORY);
       assert.equal(repaired.code, 0, repaired.text);
-      assert.match(repaired.text, /the manifest is made anew from its copy: \d+ table/);
+      assert.match(repaired.text, /rebuilt the manifest from its backup copy: \d+ table/);
       const again = await tool(on, 'check', DIRECTORY);
       assert.equal(again.code, 0, again.text);
       assert.doesNotMatch(again.text, /note/);
@@ -115,7 +115,7 @@ void test('one file of the copy is damaged too: what is there after repair is al
     on.sim.corrupt(path, on.random.below(on.sim.contentOf(path).length), 1);
     const repaired = await tool(on, 'repair', DIRECTORY);
     assert.equal(repaired.code, 0, repaired.text);
-    if (/from its copy/.test(repaired.text)) restored++;
+    if (/from its backup copy/.test(repaired.text)) restored++;
     assert.equal((await tool(on, 'check', DIRECTORY)).code, 0);
     assert.equal(await wrongKeys(on, expected), 0, `seed ${seed}: ${repaired.text}`);
   }

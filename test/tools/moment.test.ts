@@ -53,7 +53,7 @@ void test('no node goes on before all have taken', async () => {
 
 void test('if one was not still, all let go of what they took and try again', async () => {
   const cases = [
-    { HOLD: [new Error('b: TRYAGAIN writes that are under way take too long')] },
+    { HOLD: [new Error('b: TRYAGAIN writes in progress did not complete in time')] },
     { RELEASE: [null] },
     { TAKE: [['b-other', 8]] },
   ];
@@ -74,5 +74,8 @@ void test('a node that fails, or never is still, is named; none is left waiting'
   await assert.rejects(takeMoment(broken, parts), /b: the disk is full/);
   assert.deepEqual(broken[0]?.asked, ['HOLD 250', 'TAKE', 'RELEASE a-2', 'END a-2']);
   const late = Array.from({ length: 10 }, () => null);
-  await assert.rejects(takeMoment([new FakeNode('a', { RELEASE: late })], parts), /a has gone on too early; try again/);
+  await assert.rejects(
+    takeMoment([new FakeNode('a', { RELEASE: late })], parts),
+    /a resumed writes too early; try again/,
+  );
 });

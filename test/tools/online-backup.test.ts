@@ -36,7 +36,10 @@ void test('a node that has only a part of the keys is not taken for the cluster'
     await warnOfPart({ call: () => Promise.resolve(answer) }, (line) => lines.push(line));
     return lines.join('\n');
   };
-  assert.match(await told(5, 3), /A PART OF THE DATA: it is on 5 nodes, 3 of which have each key\n.*--cluster/);
+  assert.match(
+    await told(5, 3),
+    /ONLY PART OF THE DATA: the cluster has 5 nodes, and each key is on 3 of them\n.*--cluster/,
+  );
   assert.equal(await told(3, 3), '');
   const alone: string[] = [];
   await warnOfPart({ call: () => Promise.reject(new Error('no cluster')) }, (line) => alone.push(line));

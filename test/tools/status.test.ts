@@ -107,19 +107,19 @@ void test('a busy node is not to be started again, though others hold it for dea
   assert.deepEqual(
     findings.map(({ isProblem, what }) => [isProblem, what]),
     [
-      [true, 'b:1 is busy: it answers, but too late for other nodes'],
-      [true, 'b:1 ran a slow command 2 s ago, and served nobody else for 5000 ms: EVAL …'],
+      [true, 'b:1 is busy: it answers, but too slowly for the other nodes'],
+      [true, 'b:1 ran a slow command 2 s ago, which blocked all other clients for 5000 ms: EVAL …'],
     ],
   );
-  assert.match(findings[0]?.remedy ?? '', /^do not start it again/);
+  assert.match(findings[0]?.remedy ?? '', /^do not restart it/);
   assert.match(statusText(facts, findings), /^b:1 +busy +100 % +1,234/m);
 
   const cutOff = cluster([node('a:1'), node('b:1', {}, { member: member('b:1', DEAD) })]);
-  assert.deepEqual(found(cutOff).problems, ['b:1 answers, but is out of reach of the node that was asked']);
+  assert.deepEqual(found(cutOff).problems, ['b:1 answers, but is unreachable from the node that was asked']);
   const silent = cluster([node('a:1'), node('b:1', {}, { ...ABSENT, contact: 'silent', member: member('b:1', DEAD) })]);
   const [finding, ...more] = findingsOf(silent, NOW_MS);
-  assert.match(finding?.what ?? '', /^b:1 does not answer, but takes connections: it is busy/);
-  assert.match(finding?.remedy ?? '', /^ask again in a minute/);
+  assert.match(finding?.what ?? '', /^b:1 accepts connections but does not answer: it is busy/);
+  assert.match(finding?.remedy ?? '', /^check again in a minute/);
   assert.deepEqual(more, []);
 });
 
@@ -130,12 +130,12 @@ void test('a dead member whose address has a new node is to be forgotten, not st
   const [finding, ...more] = findingsOf(facts, NOW_MS);
   assert.deepEqual(finding, {
     isProblem: true,
-    what: 'b:1 runs again without its data, under a new id; the old one is still a member',
+    what: 'b:1 was restarted without its data and has a new id; the old id is still a member',
     remedy: 'redis-cli -h a -p 1 CLUSTER FORGET old',
   });
   assert.deepEqual(more, []);
   const stranger = found(cluster([node('a:1'), node('b:1', {}, old)]));
-  assert.deepEqual(stranger.problems, ['another node, which is no member, runs at b:1']);
+  assert.deepEqual(stranger.problems, ['another node, which is not a member, runs at b:1']);
 });
 
 void test('an old backup is a problem, unless another node knows of a newer one', () => {
@@ -161,17 +161,13 @@ void test('each kind of trouble is told apart', () => {
     ['a disk that will be full', node('a:1', { disk_free_bytes: String(GIB / 2) }), /disk of a:1 is nearly full/],
     ['damage', node('a:1', { tables_damaged: '2' }), /2 damaged tables/],
     ['memory', node('a:1', { used_memory_rss: String(7.9 * GIB) }), /uses 7\.9 GiB of 8\.0 GiB/],
-    ['a slow disk', node('a:1', { write_delay_ms: '5' }), /slows writes down/],
+    ['a slow disk', node('a:1', { write_delay_ms: '5' }), /is throttling writes/],
     [
       'a script',
       node('a:1', {}, { ...ABSENT, contact: 'refuses', failure: 'BUSY Redis is busy' }),
       /busy with a script/,
     ],
-    [
-      'no way in',
-      node('a:1', {}, { ...ABSENT, contact: 'refuses', failure: 'NOAUTH …' }),
-      /does not let this command in/,
-    ],
+    ['no way in', node('a:1', {}, { ...ABSENT, contact: 'refuses', failure: 'NOAUTH …' }), /denies access/],
     ['silence', node('a:1', {}, { ...ABSENT, failure: 'no server answers' }), /a:1 does not answer/],
   ];
   for (const [name, facts, expected] of cases) {
@@ -185,7 +181,7 @@ void test('each kind of trouble is told apart', () => {
 void test('a full disk that was partly freed says how much it waits for', () => {
   const facts = { writes_refused: 'disk-full', disk_free_bytes: String(GIB), disk_needed_bytes: String(1.5 * GIB) };
   const [finding] = findingsOf(cluster([node('a:1', facts)]), NOW_MS);
-  assert.match(finding?.remedy ?? '', /it goes on once 1\.5 GiB are free/);
+  assert.match(finding?.remedy ?? '', /writes resume once 1\.5 GiB are free/);
 });
 
 void test('a client that does not read its replies is found in CLIENT LIST', () => {
@@ -241,7 +237,9 @@ void test('slow commands of the last minute are shown, shortened, without those 
   });
   const { problems, notices } = found(cluster([node('a:1', {}, slow)]));
   assert.deepEqual(problems, [], 'it was one');
-  assert.deepEqual(notices, ['a:1 ran a slow command 10 s ago, and served nobody else for 250 ms: EVALSHA abc 2 k1 …']);
+  assert.deepEqual(notices, [
+    'a:1 ran a slow command 10 s ago, which blocked all other clients for 250 ms: EVALSHA abc 2 k1 …',
+  ]);
 });
 
 void test('commands that each take little, but together much of the time, are a problem', () => {
@@ -252,7 +250,7 @@ void test('commands that each take little, but together much of the time, are a 
   const slow = slowCommandsIn([...scripts, ...others], 1_010_000, { count: 128, seconds: 60 });
   const [finding, ...more] = findingsOf(cluster([node('a:1', {}, slow)]), NOW_MS);
   assert.equal(finding?.isProblem, true);
-  assert.match(finding.what, /^a:1 serves nobody else 6 % of the time.*: EVAL return 1 0 \(60 in 60 s, up to 90 ms\)/);
+  assert.match(finding.what, /^a:1 is blocked 6 % of the time.*: EVAL return 1 0 \(60 in 60 s, up to 90 ms\)/);
   assert.match(finding.remedy, /reports at 10\.0\.0\.9:5.*redis-cli -h a -p 1 SLOWLOG GET/);
   assert.deepEqual(more, []);
   // A slow log that is full of the last ten seconds says nothing of those before.
@@ -267,8 +265,8 @@ void test('rows to copy and mixed versions are worth knowing, and no problem', (
   assert.deepEqual(problems, []);
   assert.deepEqual(notices, [
     'nodes run versions 0.9.0 and 1.0.0',
-    'a:1 lacks rows that other nodes have: up to 1,312 are still copied to it',
-    'b:1, c:1 may lack rows: copies are being compared',
+    'a:1 lacks keys that other replicas have: up to 1,312 are still being copied to it',
+    'b:1, c:1 may lack keys: replicas are being compared',
   ]);
 });
 
@@ -317,10 +315,7 @@ function textOf(facts: ClusterFacts): string {
 void test('a cluster has no more copies than nodes that hold data', () => {
   const two = textOf(cluster([node('a:1'), node('b:1')], { cluster_size: '2' }));
   assert.match(two, /2 nodes, 2 copies of each key/);
-  assert.match(
-    two,
-    /only 2 copies instead of 3: the loss of any one node makes keys unavailable\n +let 1 more node join/,
-  );
+  assert.match(two, /only 2 copies instead of 3: the loss of any one node makes keys unavailable\n +add 1 more node/);
   const three = [node('a:1'), node('b:1'), node('c:1')];
   assert.match(textOf(cluster(three, { cluster_size: '2' })), /3 nodes, 2 copies of each key/);
   assert.deepEqual(found(cluster(three, { cluster_size: '3', cluster_replicas: '5' })).notices, [
@@ -342,7 +337,7 @@ void test('a node that reports cluster_state:fail is never "ok"', () => {
 
 void test('a node that was forgotten is named, although it is not among the members', () => {
   const { problems } = found({ ...cluster([node('a:1')]), outsider: 'b:1' });
-  assert.deepEqual(problems, ['b:1 is not a member of this cluster: it was forgotten']);
+  assert.deepEqual(problems, ['b:1 is not a member of this cluster: it was removed with CLUSTER FORGET']);
 });
 
 void test('keys and commands of clients cannot begin a line or control the terminal', () => {

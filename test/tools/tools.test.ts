@@ -100,7 +100,7 @@ void test('a missing or damaged manifest is made anew from the tables and WALs, 
     assert.equal((await tool(on, 'check', DIRECTORY)).code, 1);
     const repaired = await tool(on, 'repair', DIRECTORY);
     assert.equal(repaired.code, 0, repaired.text);
-    assert.match(repaired.text, /the manifest is made anew/);
+    assert.match(repaired.text, /rebuilt the manifest/);
     const again = await tool(on, 'check', DIRECTORY);
     assert.equal(again.code, 0, again.text);
     assert.equal(await wrongKeys(on, expected), 0, `seed ${seed}: ${repaired.text}`);

@@ -74,7 +74,7 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
     await follow(target, replica);
     assert.match(await cutover(source, target), /follows \S+, and not .*\nNothing was changed.\nexit 1$/);
     await follow(replica, source);
-    assert.match(await cutover(replica, target), /is a replica: name its master/);
+    assert.match(await cutover(replica, target), /is a replica: specify its master/);
 
     // The script keeps its write from the replicas.
     await follow(target, source);

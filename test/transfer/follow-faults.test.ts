@@ -116,7 +116,7 @@ describe('REPLICAOF', { ...needs('redis-server'), concurrency: 3 }, () => {
       assert.equal(await ask(kvorum, 'GET', 'later'), null);
       assert.match(String(await ask(kvorum, 'SET', 'mine', 1)), /^READONLY/);
     }
-    assert.match(kvorum.output, /following the source has stopped/);
+    assert.match(kvorum.output, /stopped following the source/);
     // The key in database 2 is in the file now.
     await ask(kvorum, 'REPLICAOF', '127.0.0.1', redis.port);
     await untilField(kvorum, 'master_link_error', /uses database 2/);

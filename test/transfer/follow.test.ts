@@ -142,7 +142,7 @@ test('BGSAVE and redis-cli --rdb make files that redis-server loads', needs('red
   await ask(kvorum, 'HSET', 'hash', 'f', 'v');
   await ask(kvorum, 'HPEXPIREAT', 'hash', 4_102_444_800_000, 'FIELDS', 1, 'f');
   await ask(kvorum, 'CONFIG', 'SET', 'dump-format', 'redis7');
-  assert.match(String(await ask(kvorum, 'DUMP', 'hash')), /^ERR fields of this hash expire/);
+  assert.match(String(await ask(kvorum, 'DUMP', 'hash')), /^ERR this hash has fields with an expiry/);
   await ask(kvorum, 'CONFIG', 'SET', 'dump-format', 'valkey');
   const client = await RawClient.connect({ port: kvorum.port, bulk: 'buffer' });
   const payload = await client.call('DUMP', 'hash');

@@ -99,7 +99,7 @@ test('an RDB file comes into a directory, and a server there has all of it', wit
   await client.call('SET', 'string', 'changed');
   const { code, stdout } = await kvorum('import', rdb, '--to', `127.0.0.1:${server.port}`);
   assert.equal(code, 1, stdout);
-  assert.match(stdout, /^0 keys written .*\n(?:.*\n)*11 keys existed/);
+  assert.match(stdout, /^0 keys written .*\n(?:.*\n)*11 keys already existed/);
   assert.equal(await client.call('GET', 'string'), 'changed');
   await succeeds('import', rdb, '--to', `127.0.0.1:${server.port}`, '--replace', '--match', 'str*');
   assert.equal(await client.call('GET', 'string'), 'value');
@@ -150,9 +150,9 @@ test('a damaged file is refused with its cause, and nothing of it is there', wit
   const flipped = Buffer.from(good);
   flipped[good.length - 20] = (flipped[good.length - 20] as number) ^ 1;
   const cases: readonly (readonly [name: string, bytes: Buffer, cause: RegExp])[] = [
-    ['cut', good.subarray(0, good.length / 2), /ends here in the middle: it was cut/],
+    ['cut', good.subarray(0, good.length / 2), /unexpected end of file: it is truncated/],
     ['flipped', flipped, /byte \d+ of the file/],
-    ['future', Buffer.concat([Buffer.from('REDIS0099'), good.subarray(9)]), /REDIS0099 is no version that is known/],
+    ['future', Buffer.concat([Buffer.from('REDIS0099'), good.subarray(9)]), /REDIS0099 is not a supported RDB version/],
     ['text', Buffer.from('hello world, this is text'), /neither an RDB file nor an append-only file/],
     ['zipped', Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0]), /gunzip/],
     ['empty', Buffer.alloc(0), /is empty/],
@@ -169,7 +169,7 @@ test('a damaged file is refused with its cause, and nothing of it is there', wit
     const started = await runProgram(process.execPath, [KVORUM_MAIN, '--port', '0', '--dir', directory], {
       timeoutMs: 60_000,
     });
-    if (name === 'cut' || name === 'flipped') assert.match(started.stdout + started.stderr, /was cut short/, name);
+    if (name === 'cut' || name === 'flipped') assert.match(started.stdout + started.stderr, /was interrupted/, name);
   }
 });
 

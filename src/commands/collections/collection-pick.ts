@@ -37,7 +37,7 @@ function outOfRange(most: bigint): string {
 /** Positive: that many different elements, or all; negative: that many, each drawn from all. Throws `CommandError`. */
 export function* pickMany(from: Walkable, count: number, { random }: Context): Sliced<Picked[]> {
   if (count >= 0) return yield* pickDifferent(from, count, random);
-  if (-count > PICKED_MAX) throw new CommandError(`ERR at most ${PICKED_MAX} elements are returned at once`);
+  if (-count > PICKED_MAX) throw new CommandError(`ERR at most ${PICKED_MAX} elements can be returned at once`);
   const picked = yield* pickRepeated(from, -count, random);
   heapGuard.reserve(picked.length * PICKED_BYTES);
   return picked;

@@ -83,7 +83,7 @@ export function scanRow(scan: ScanRow): Command {
       summary: scan.summary,
       since: '2.8.0',
       group: scan.group ?? scan.category,
-      complexity: 'O(1) a call, O(N) a whole walk',
+      complexity: 'O(1) per call, O(N) for a full iteration',
     },
     run: (view, args) => {
       const shown = new Copies();

@@ -20,7 +20,7 @@ export const counterHashCommands: readonly Command[] = [
     arity: 4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: hashDoc('Adds an integer to the one in a field; a missing field counts as 0.', '2.0.0'),
+    doc: hashDoc('Increments the integer in a field; a missing field counts as 0.', '2.0.0'),
     run: add,
   }),
   hashCommand({
@@ -30,7 +30,7 @@ export const counterHashCommands: readonly Command[] = [
     arity: 4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: hashDoc('Adds a decimal number to the one in a field; a missing field counts as 0.', '2.6.0'),
+    doc: hashDoc('Increments the decimal number in a field; a missing field counts as 0.', '2.6.0'),
     run: addFloat,
   }),
 ];

@@ -24,18 +24,22 @@ const answer = { NO_FIELD: -2, NO_DEADLINE: -1, NOT_MET: 0, SET: 1, DELETED: 2 }
 const NUMBER_OF_FIELDS = 'ERR Number of fields must be a positive integer';
 
 export const expiryHashCommands: readonly Command[] = [
-  expire(`hexpire key seconds:i ${WHEN} ${FIELDS}`, 'Sets how long fields live, in seconds.', EX),
-  expire(`hpexpire key milliseconds:i ${WHEN} ${FIELDS}`, 'Sets how long fields live, in milliseconds.', PX),
-  expire(`hexpireat key unix-time-seconds:u ${WHEN} ${FIELDS}`, 'Sets when fields end, in seconds since 1970.', EXAT),
+  expire(`hexpire key seconds:i ${WHEN} ${FIELDS}`, 'Sets the time to live of fields, in seconds.', EX),
+  expire(`hpexpire key milliseconds:i ${WHEN} ${FIELDS}`, 'Sets the time to live of fields, in milliseconds.', PX),
+  expire(
+    `hexpireat key unix-time-seconds:u ${WHEN} ${FIELDS}`,
+    'Sets the expiry of fields to a Unix time in seconds.',
+    EXAT,
+  ),
   expire(
     `hpexpireat key unix-time-milliseconds:u ${WHEN} ${FIELDS}`,
-    'Sets when fields end, in milliseconds since 1970.',
+    'Sets the expiry of fields to a Unix time in milliseconds.',
     PXAT,
   ),
-  ttl(`httl key ${FIELDS}`, 'Returns how long fields have to live, in seconds.', EX),
-  ttl(`hpttl key ${FIELDS}`, 'Returns how long fields have to live, in milliseconds.', PX),
-  ttl(`hexpiretime key ${FIELDS}`, 'Returns when fields end, in seconds since 1970.', EXAT),
-  ttl(`hpexpiretime key ${FIELDS}`, 'Returns when fields end, in milliseconds since 1970.', PXAT),
+  ttl(`httl key ${FIELDS}`, 'Returns the time to live of fields, in seconds.', EX),
+  ttl(`hpttl key ${FIELDS}`, 'Returns the time to live of fields, in milliseconds.', PX),
+  ttl(`hexpiretime key ${FIELDS}`, 'Returns the expiry of fields as a Unix time in seconds.', EXAT),
+  ttl(`hpexpiretime key ${FIELDS}`, 'Returns the expiry of fields as a Unix time in milliseconds.', PXAT),
   hashCommand({
     name: 'hpersist',
     syntax: `key ${FIELDS}`,
@@ -44,7 +48,7 @@ export const expiryHashCommands: readonly Command[] = [
     arity: -5,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: hashDoc('Removes the deadlines of fields.', '7.4.0', 'O(N) for N fields'),
+    doc: hashDoc('Removes the expiry of fields.', '7.4.0', 'O(N) for N fields'),
     run: persist,
   }),
 ];

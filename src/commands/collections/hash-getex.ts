@@ -33,7 +33,7 @@ export const getexHashCommands: readonly Command[] = [
     arity: -5,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: hashDoc('Returns the values of fields and sets their deadlines.', '8.0.0', 'O(N) for N fields'),
+    doc: hashDoc('Returns the values of fields and sets their expiry.', '8.0.0', 'O(N) for N fields'),
     run: getAndExpire,
   }),
   hashCommand({
@@ -44,7 +44,7 @@ export const getexHashCommands: readonly Command[] = [
     arity: -6,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: hashDoc('Sets fields with a condition and a deadline.', '8.0.0', 'O(N) for N fields'),
+    doc: hashDoc('Sets fields, optionally with a condition and an expiry.', '8.0.0', 'O(N) for N fields'),
     run: setWithOptions,
   }),
 ];

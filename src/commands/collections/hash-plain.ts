@@ -37,7 +37,7 @@ export const plainHashCommands: readonly Command[] = [
     arity: -4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: hashDoc('Sets fields of a hash and says OK: HSET counts the new ones.', '2.0.0', 'O(N) for N fields'),
+    doc: hashDoc('Sets fields of a hash, like HSET, and replies OK.', '2.0.0', 'O(N) for N fields'),
     takesTurns: true,
     run: (view, args) => {
       set(view, args, 'hmset');
@@ -52,7 +52,7 @@ export const plainHashCommands: readonly Command[] = [
     arity: 4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: hashDoc('Sets a field that is not there.', '2.0.0'),
+    doc: hashDoc('Sets a field if it does not exist.', '2.0.0'),
     run: setIfAbsent,
   }),
   hashCommand({
@@ -111,7 +111,7 @@ export const plainHashCommands: readonly Command[] = [
     keyFlags: 'RO',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: hashDoc('Tells whether a field is there.', '2.0.0'),
+    doc: hashDoc('Checks whether a field exists.', '2.0.0'),
     run: (view, args) => (fieldsAt(view, args)?.get(fieldKeyAt(args, 2)) === undefined ? 0 : 1),
   }),
 ];

@@ -22,7 +22,7 @@ export const randomHashCommands: readonly Command[] = [
     tips: ['nondeterministic_output'],
     flags: ['readonly'],
     access: 'read',
-    doc: hashDoc('Returns fields drawn at random.', '6.2.0', 'O(N) for N fields returned'),
+    doc: hashDoc('Returns random fields.', '6.2.0', 'O(N) for N fields returned'),
     run: (view, args, context) =>
       args.count === 2 ? pickField(view, args, context) : inOneGo(pickFields(view, args, context)),
     isLong: (view, args) => isLongPick(view, args, rowType.HASH),

@@ -34,7 +34,7 @@ export const wholeHashCommands: readonly Command[] = [
     name: 'hscan',
     type: rowType.HASH,
     category: 'hash',
-    summary: 'Walks over the fields of a hash, a step for each call.',
+    summary: 'Iterates over the fields of a hash.',
     open: (elements, view) => new HashFields(elements, view.expiryMs),
     show: (shown, key, value, withValues) => {
       shown.add(memberOf(key));

@@ -67,7 +67,7 @@ export const listPlainCommands: readonly Command[] = [
     arity: 5,
     flags: ['write', 'denyoom'],
     access: 'update',
-    doc: listDoc('Puts an element before or after another one.', '2.2.0', 'O(N) for N elements before the pivot'),
+    doc: listDoc('Inserts an element before or after another one.', '2.2.0', 'O(N) for N elements before the pivot'),
     run: insert,
     takesTurns: true,
   }),
@@ -91,7 +91,7 @@ export const listPlainCommands: readonly Command[] = [
     arity: 4,
     flags: ['write'],
     access: 'update',
-    doc: listDoc('Deletes all elements but those of a range.', '1.0.0', 'O(N) for N elements deleted'),
+    doc: listDoc('Trims a list to a range.', '1.0.0', 'O(N) for N elements deleted'),
     run: trim,
   }),
   listCommand({

@@ -53,14 +53,14 @@ const DIFFERENCE: Algebra = { steps: subtract, work: ([first = 0]) => first };
 export const algebraSetCommands: readonly Command[] = [
   ...both(
     'sinter',
-    'Returns the members that all of several sets have.',
+    'Returns the intersection of sets.',
     INTERSECTION,
     'O(N*M) for N members of the smallest of M sets',
   ),
-  ...both('sunion', 'Returns the members that any of several sets has.', UNION, 'O(N) for N members of all sets'),
+  ...both('sunion', 'Returns the union of sets.', UNION, 'O(N) for N members of all sets'),
   ...both(
     'sdiff',
-    'Returns the members that the first set has and the others have not.',
+    'Returns the members of the first set that are in none of the others.',
     DIFFERENCE,
     'O(N) for N members of all sets',
   ),
@@ -72,7 +72,7 @@ export const algebraSetCommands: readonly Command[] = [
     keys: NUMBERED,
     access: 'read',
     doc: setDoc(
-      'Counts the members that all of several sets have.',
+      'Counts the members of the intersection of sets.',
       '7.0.0',
       'O(N*M) for N members of the smallest of M sets',
     ),

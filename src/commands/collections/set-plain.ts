@@ -51,7 +51,7 @@ export const plainSetCommands: readonly Command[] = [
     keyFlags: 'RO',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: setDoc('Tells whether a member is in a set.', '1.0.0'),
+    doc: setDoc('Checks whether a member is in a set.', '1.0.0'),
     run: (view, args) => Number(membersAt(view, args)?.has(ELEMENT, memberKeyAt(args, 2)) === true),
   }),
   setCommand({
@@ -60,7 +60,7 @@ export const plainSetCommands: readonly Command[] = [
     syntax: 'key member...',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: setDoc('Tells of several members whether they are in a set.', '6.2.0', 'O(N) for N members'),
+    doc: setDoc('Checks for each of several members whether it is in a set.', '6.2.0', 'O(N) for N members'),
     run: areMembers,
   }),
   setCommand({
@@ -101,7 +101,7 @@ export const plainSetCommands: readonly Command[] = [
     name: 'sscan',
     type: rowType.SET,
     category: 'set',
-    summary: 'Walks over the members of a set, a step for each call.',
+    summary: 'Iterates over the members of a set.',
     open: walkable,
     show: (shown, key) => shown.add(memberOf(key)),
     mayOmitValues: false,

@@ -34,7 +34,7 @@ export const randomSetCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     takesTurns: true,
-    doc: setDoc('Removes members drawn at random and returns them.', '1.0.0', 'O(N) for N members returned'),
+    doc: setDoc('Removes and returns random members.', '1.0.0', 'O(N) for N members returned'),
     run: pop,
   }),
   setCommand({
@@ -44,7 +44,7 @@ export const randomSetCommands: readonly Command[] = [
     tips: ['nondeterministic_output'],
     flags: ['readonly'],
     access: 'read',
-    doc: setDoc('Returns members drawn at random.', '1.0.0', 'O(N) for N members returned'),
+    doc: setDoc('Returns random members.', '1.0.0', 'O(N) for N members returned'),
     run: (view, args, context) =>
       args.count === 2 ? pickMember(view, args, context) : inOneGo(pickMembers(view, args, context)),
     isLong: (view, args) => isLongPick(view, args, rowType.SET),

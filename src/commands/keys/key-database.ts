@@ -55,7 +55,7 @@ export const databaseCommands: readonly Command[] = [
     categories: ['keyspace', 'dangerous'],
     access: 'transaction',
     needsUnsharedRows: true,
-    doc: { ...keyDoc('Exchanges two databases for every client at once.', '4.0.0'), group: 'server' },
+    doc: { ...keyDoc('Swaps two databases.', '4.0.0'), group: 'server' },
     run: swapDatabases,
   }),
   keyCommand({

@@ -20,7 +20,8 @@ import { OK, type Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 import { each } from '../events.ts';
 
-const NO_FIELD_DEADLINES = 'ERR fields of this hash expire, which the servers of dump-format do not know';
+const NO_FIELD_DEADLINES =
+  'ERR this hash has fields with an expiry, which the format chosen by dump-format cannot hold';
 const BAD_DATA = 'ERR Bad data format';
 const BAD_CHECKSUM = 'ERR DUMP payload version or checksum are wrong';
 

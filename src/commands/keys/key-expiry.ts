@@ -46,7 +46,7 @@ export const expiryCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     keys: FIRST_KEY,
     access: 'update',
-    doc: keyDoc('Takes the expiry from a key.', '2.2.0'),
+    doc: keyDoc('Removes the expiry of a key.', '2.2.0'),
     run: persist,
   }),
 ];

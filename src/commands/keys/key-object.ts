@@ -27,7 +27,7 @@ const HELP = [
   'FREQ <key>',
   '    Return how often clients of this node use <key>, from 0 to 255, if maxmemory-policy is an LFU policy.',
   'IDLETIME <key>',
-  '    Return the seconds since <key> was written; times of access are not kept.',
+  '    Return the seconds since <key> was written; access times are not tracked.',
   'REFCOUNT <key>',
   '    Return the number of references that Redis would hold to the value of <key>.',
   'HELP',
@@ -58,7 +58,7 @@ export const objectCommands: readonly Command[] = [
     flags: [],
     access: 'none',
     categories: [],
-    doc: keyDoc('Tells what a key is made of.', '2.2.3', 'That of the subcommand'),
+    doc: keyDoc('Inspects the internals of a key.', '2.2.3', 'Depends on the subcommand.'),
     subcommands: objectSubcommands,
   },
 ];

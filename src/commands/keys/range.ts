@@ -49,7 +49,7 @@ export const rangeCommands: readonly Command[] = [
     access: 'read',
     needsAllKeys: valuesDenied,
     doc: keyDoc(
-      'Returns the keys from one to another in order.',
+      'Returns the keys in a lexicographic range, in order.',
       '0.1.0',
       'O(S+N) for S slots and N keys in the range',
     ),
@@ -61,7 +61,7 @@ export const rangeCommands: readonly Command[] = [
 function valuesDenied(args: Args): string | undefined {
   for (let i = 3; i < args.count; i++) {
     const name = optionName(args, i);
-    if (name === 'WITHVALUES') return 'NOPERM this user has no permissions to read all keys, as WITHVALUES needs';
+    if (name === 'WITHVALUES') return 'NOPERM this user has no permissions to read all keys, which WITHVALUES requires';
     if (name === 'LIMIT') i++;
   }
   return undefined;
@@ -219,5 +219,5 @@ function* valueOf(view: View, key: Uint8Array): Sliced<Uint8Array | null | undef
 }
 
 function tooMuch(what: string): CommandError {
-  return new CommandError(`ERR the range holds more than ${what}: ask for a part of it with LIMIT`);
+  return new CommandError(`ERR the range holds more than ${what}: use LIMIT to read it in parts`);
 }

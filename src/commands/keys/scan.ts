@@ -52,11 +52,7 @@ export const scanCommands: readonly Command[] = [
     tips: ['nondeterministic_output', 'request_policy:special'],
     flags: ['readonly'],
     access: 'read',
-    doc: keyDoc(
-      'Walks over the keys of the database, a step for each call.',
-      '2.8.0',
-      'O(1) a call, O(N) a whole walk',
-    ),
+    doc: keyDoc('Iterates over the keys of the database.', '2.8.0', 'O(1) per call, O(N) for a full iteration'),
     runSliced: scan,
   }),
   keyCommand({

@@ -71,7 +71,7 @@ export const sortCommands: readonly Command[] = [
     categories: ['set', 'sortedset', 'list', 'dangerous'],
     takesTurns: true,
     doc: {
-      summary: 'Returns or stores the elements of a list, a set or a sorted set in another order.',
+      summary: 'Sorts the elements of a list, a set or a sorted set, and returns or stores them.',
       since: '1.0.0',
       group: 'generic',
       complexity: COMPLEXITY,
@@ -91,7 +91,7 @@ export const sortCommands: readonly Command[] = [
     needsAllKeys: patternDenied,
     categories: ['set', 'sortedset', 'list', 'dangerous'],
     doc: {
-      summary: 'Returns the elements of a list, a set or a sorted set in another order.',
+      summary: 'Sorts the elements of a list, a set or a sorted set, and returns them.',
       since: '7.0.0',
       group: 'generic',
       complexity: COMPLEXITY,

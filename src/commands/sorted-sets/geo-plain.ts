@@ -22,7 +22,7 @@ export const plainGeoCommands: readonly Command[] = [
     arity: -5,
     flags: ['write', 'denyoom'],
     access: 'update',
-    doc: geoDoc('Gives members places.', '3.2.0', 'O(log(N)) for each member'),
+    doc: geoDoc('Adds members with their coordinates.', '3.2.0', 'O(log(N)) for each member'),
     run: add,
   }),
   geoCommand({
@@ -31,7 +31,7 @@ export const plainGeoCommands: readonly Command[] = [
     syntax: 'key member...',
     flags: ['readonly'],
     access: 'read',
-    doc: geoDoc('Returns the places of members.', '3.2.0', 'O(N) for N members'),
+    doc: geoDoc('Returns the coordinates of members.', '3.2.0', 'O(N) for N members'),
     run: (view, args) => eachMember(view, args, NULL_ARRAY, placeReply),
   }),
   geoCommand({
@@ -49,7 +49,7 @@ export const plainGeoCommands: readonly Command[] = [
     syntax: 'key member...',
     flags: ['readonly'],
     access: 'read',
-    doc: geoDoc('Returns the places of members as geohashes.', '3.2.0', 'O(log(N)) for each member'),
+    doc: geoDoc('Returns the positions of members as geohashes.', '3.2.0', 'O(log(N)) for each member'),
     run: (view, args) => eachMember(view, args, null, geohashText),
   }),
 ];

@@ -84,13 +84,13 @@ export const geoSearchCommands: readonly Command[] = [
     doc: geoDoc('Stores the members in a circle or a box as a sorted set.', '6.2.0', COMPLEXITY),
     run: (view, args) => search(view, args, { kind: 'search', store: 'always', key: 2, options: 3 }),
   }),
-  ...bothRadius('georadius key longitude:d latitude:d', -6, 'Returns the members in a circle around a place.', {
+  ...bothRadius('georadius key longitude:d latitude:d', -6, 'Returns the members within a radius of a position.', {
     kind: 'radius',
     store: 'option',
     key: 1,
     options: 6,
   }),
-  ...bothRadius('georadiusbymember key member', -5, 'Returns the members in a circle around a member.', {
+  ...bothRadius('georadiusbymember key member', -5, 'Returns the members within a radius of a member.', {
     kind: 'radius-by-member',
     store: 'option',
     key: 1,
@@ -121,7 +121,7 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
       arity,
       flags: ['readonly'],
       access: 'read',
-      doc: geoDoc(`${summary} Never stores.`, '3.2.10', COMPLEXITY),
+      doc: geoDoc(`${summary} Read-only variant.`, '3.2.10', COMPLEXITY),
       run: (view, args) => search(view, args, { ...form, store: 'never' }),
     }),
   ];

@@ -55,9 +55,9 @@ const INTER_COST = 'O(N*K)+O(M*log(M)) for N members of the smallest of K sets a
 const DIFF_COST = 'O(L+(N-K)log(N)) for L members of all sets, N of the first and K of the result';
 
 export const sortedSetCombineCommands: readonly Command[] = [
-  ...both('union', 'the members that any of several sorted sets has', UNION_COST, '2.0.0'),
-  ...both('inter', 'the members that all of several sorted sets have', INTER_COST, '2.0.0'),
-  ...both('diff', 'the members that the first sorted set has and the others have not', DIFF_COST, '6.2.0'),
+  ...both('union', 'the union of sorted sets', UNION_COST, '2.0.0'),
+  ...both('inter', 'the intersection of sorted sets', INTER_COST, '2.0.0'),
+  ...both('diff', 'the members of the first sorted set that are in none of the others', DIFF_COST, '6.2.0'),
   sortedSetCommand({
     name: 'zintercard',
     arity: -3,
@@ -65,7 +65,7 @@ export const sortedSetCombineCommands: readonly Command[] = [
     flags: ['readonly', 'movablekeys'],
     keys: numberedKeys(1),
     access: 'read',
-    doc: sortedSetDoc('Counts the members that all of several sorted sets have.', '7.0.0', INTER_COST),
+    doc: sortedSetDoc('Counts the members of the intersection of sorted sets.', '7.0.0', INTER_COST),
     run: countIntersection,
     isLong: (view, args) => isLong(view, args, 'inter'),
     runSliced: countSliced,

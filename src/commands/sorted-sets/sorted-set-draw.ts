@@ -28,7 +28,7 @@ export const sortedSetDrawCommands: readonly Command[] = [
     tips: ['nondeterministic_output'],
     flags: ['readonly'],
     access: 'read',
-    doc: sortedSetDoc('Returns members drawn at random.', '6.2.0', 'O(N) for N members returned'),
+    doc: sortedSetDoc('Returns random members.', '6.2.0', 'O(N) for N members returned'),
     run: (view, args, context) =>
       args.count === 2 ? pickMember(view, args, context) : inOneGo(pickMembers(view, args, context)),
     isLong: (view, args) => isLongPick(view, args, rowType.SORTED_SET),
@@ -39,7 +39,7 @@ export const sortedSetDrawCommands: readonly Command[] = [
     type: rowType.SORTED_SET,
     category: 'sortedset',
     group: 'sorted-set',
-    summary: 'Walks over the members, a step for each call.',
+    summary: 'Iterates over the members of a sorted set.',
     open: walkable,
     show: (shown, key, value, _withValues, elements) => {
       shown.add(memberOf(key));

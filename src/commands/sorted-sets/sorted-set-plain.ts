@@ -21,7 +21,7 @@ export const plainSortedSetCommands: readonly Command[] = [
     arity: -4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: sortedSetDoc('Gives members scores.', '1.2.0', 'O(log(N)) for each member'),
+    doc: sortedSetDoc('Adds members to a sorted set, or updates their scores.', '1.2.0', 'O(log(N)) for each member'),
     run: (view, args) => add(view, args, false),
   }),
   sortedSetCommand({

@@ -63,7 +63,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
   ),
   rangeCommand(
     'zrevrange key start:i stop:i [WITHSCORES]',
-    'Returns a range of members, the last first.',
+    'Returns a range of members in reverse order.',
     '1.2.0',
     form('rank', true),
   ),
@@ -75,17 +75,22 @@ export const sortedSetRangeCommands: readonly Command[] = [
   ),
   rangeCommand(
     `zrevrangebyscore key max:d min:d [WITHSCORES] ${LIMIT}`,
-    'As ZRANGEBYSCORE, the last first.',
+    'Returns the members between two scores, in reverse order.',
     '2.2.0',
     form('score', true),
   ),
   rangeCommand(
     `zrangebylex key min max ${LIMIT}`,
-    'Returns the members between two strings.',
+    'Returns the members in a lexicographic range.',
     '2.8.9',
     form('lex', false),
   ),
-  rangeCommand(`zrevrangebylex key max min ${LIMIT}`, 'As ZRANGEBYLEX, the last first.', '2.8.9', form('lex', true)),
+  rangeCommand(
+    `zrevrangebylex key max min ${LIMIT}`,
+    'Returns the members in a lexicographic range, in reverse order.',
+    '2.8.9',
+    form('lex', true),
+  ),
   sortedSetCommand({
     name: 'zrangestore',
     syntax: `dst:k src:k min max [BYSCORE|BYLEX] [REV] ${LIMIT}`,

@@ -16,7 +16,7 @@ export const sortedSetRankCommands: readonly Command[] = [
     syntax: 'key member',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: sortedSetDoc('Returns the place of a member in the order of scores.', '2.0.0', 'O(log(N))'),
+    doc: sortedSetDoc('Returns the rank of a member, by ascending score.', '2.0.0', 'O(log(N))'),
     run: (view, args) => rank(view, args, false),
   }),
   sortedSetCommand({
@@ -25,7 +25,7 @@ export const sortedSetRankCommands: readonly Command[] = [
     syntax: 'key member',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: sortedSetDoc('Returns the place of a member, counted from the greatest score.', '2.0.0', 'O(log(N))'),
+    doc: sortedSetDoc('Returns the rank of a member, by descending score.', '2.0.0', 'O(log(N))'),
     run: (view, args) => rank(view, args, true),
   }),
   sortedSetCommand({
@@ -43,7 +43,7 @@ export const sortedSetRankCommands: readonly Command[] = [
     syntax: 'key min max',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: sortedSetDoc('Counts the members between two strings.', '2.8.9', 'O(log(N))'),
+    doc: sortedSetDoc('Counts the members in a lexicographic range.', '2.8.9', 'O(log(N))'),
     run: countByLex,
   }),
 ];

@@ -39,7 +39,11 @@ export const deletionStreamCommands: readonly Command[] = [
     arity: -5,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: streamDoc('Deletes entries, with a word on what groups know of them.', '8.2.0', 'O(N) for N ids'),
+    doc: streamDoc(
+      'Deletes entries, with control over their references in consumer groups.',
+      '8.2.0',
+      'O(N) for N ids',
+    ),
     run: deleteEntries,
   }),
   streamCommand({

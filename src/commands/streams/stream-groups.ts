@@ -50,7 +50,7 @@ const groupSubcommands: readonly Command[] = [
     flags: ['write', 'denyoom'],
     keys: SECOND_KEY,
     access: 'update',
-    doc: streamDoc('Makes a group.', '5.0.0'),
+    doc: streamDoc('Creates a consumer group.', '5.0.0'),
     run: unseen(create),
   }),
   streamCommand({
@@ -62,7 +62,7 @@ const groupSubcommands: readonly Command[] = [
     flags: ['write'],
     keys: SECOND_KEY,
     access: 'update',
-    doc: streamDoc('Sets the id up to which a group has delivered.', '5.0.0'),
+    doc: streamDoc('Sets the last delivered id of a group.', '5.0.0'),
     run: unseen(setId),
   }),
   streamCommand({
@@ -86,7 +86,7 @@ const groupSubcommands: readonly Command[] = [
     flags: ['write', 'denyoom'],
     keys: SECOND_KEY,
     access: 'update',
-    doc: streamDoc('Makes a consumer.', '6.2.0'),
+    doc: streamDoc('Creates a consumer.', '6.2.0'),
     run: unseen(createConsumer),
   }),
   streamCommand({
@@ -98,7 +98,7 @@ const groupSubcommands: readonly Command[] = [
     flags: ['write'],
     keys: SECOND_KEY,
     access: 'update',
-    doc: streamDoc('Deletes a consumer with what is pending at it.', '5.0.0', 'O(N) for N pending entries'),
+    doc: streamDoc('Deletes a consumer and its pending entries.', '5.0.0', 'O(N) for N pending entries'),
     run: unseen(removeConsumer),
   }),
   {
@@ -119,7 +119,7 @@ export const streamGroupCommands: readonly Command[] = [
     flags: [],
     access: 'none',
     categories: [],
-    doc: streamDoc('Makes, changes and deletes consumer groups.', '5.0.0', 'That of the subcommand'),
+    doc: streamDoc('Creates, changes and deletes consumer groups.', '5.0.0', 'Depends on the subcommand.'),
     subcommands: groupSubcommands,
   },
   streamCommand({
@@ -130,7 +130,7 @@ export const streamGroupCommands: readonly Command[] = [
     arity: -4,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: streamDoc('Acknowledges entries: they are pending no more.', '5.0.0', 'O(N) for N ids'),
+    doc: streamDoc('Acknowledges entries, which removes them from the pending list.', '5.0.0', 'O(N) for N ids'),
     run: unseen(acknowledge),
   }),
 ];

@@ -26,7 +26,7 @@ export const imageStreamCommands: readonly Command[] = [
     access: 'update',
     categories: ['stream', 'dangerous'],
     doc: streamDoc(
-      'Adds the groups, pending entries and producers in a payload of DUMP to a stream, for imports.',
+      'Adds the groups, pending entries and producers of a DUMP payload to a stream. Used by imports.',
       '0.1.0',
       'O(N) for a payload of N bytes',
     ),
@@ -119,7 +119,7 @@ function restoreState(view: View, args: Args): Reply {
   const stream = existingStreamAt(view, args);
   const value = isIntact(args.at(2)) ? restoreValue(args.at(2)) : undefined;
   if (value?.kind !== 'stream' || value.stream.entries.length > 0) {
-    throw new CommandError('ERR the payload is not that of a stream without entries');
+    throw new CommandError('ERR the payload must be a stream without entries');
   }
   addState(stream, value.stream, view.nowMs, false);
   return OK;

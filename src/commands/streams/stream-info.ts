@@ -42,7 +42,7 @@ export const streamInfoCommands: readonly Command[] = [
     flags: [],
     access: 'none',
     categories: [],
-    doc: streamDoc('Shows what a stream is made of.', '5.0.0', 'That of the subcommand'),
+    doc: streamDoc('Inspects a stream.', '5.0.0', 'Depends on the subcommand.'),
     subcommands: [
       streamCommand({
         name: 'stream',
@@ -51,7 +51,11 @@ export const streamInfoCommands: readonly Command[] = [
         flags: ['readonly'],
         keys: SECOND_KEY,
         access: 'read',
-        doc: streamDoc('Shows numbers of a stream; FULL its groups too.', '5.0.0', 'O(1), O(N) with FULL'),
+        doc: streamDoc(
+          'Shows information about a stream; with FULL also its entries and groups.',
+          '5.0.0',
+          'O(1), O(N) with FULL',
+        ),
         run: streamInfo,
       }),
       streamCommand({

@@ -41,7 +41,7 @@ export const pendingStreamCommands: readonly Command[] = [
     tips: ['nondeterministic_output'],
     flags: ['readonly'],
     access: 'read',
-    doc: streamDoc('Shows what was delivered and not acknowledged.', '5.0.0', 'O(N) for N entries'),
+    doc: streamDoc('Shows the entries that were delivered but not acknowledged.', '5.0.0', 'O(N) for N entries'),
     run: pending,
   }),
   streamCommand({
@@ -54,7 +54,7 @@ export const pendingStreamCommands: readonly Command[] = [
     arity: -6,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: streamDoc('Takes pending entries over to another consumer.', '5.0.0', 'O(N) for N ids'),
+    doc: streamDoc('Transfers pending entries to another consumer.', '5.0.0', 'O(N) for N ids'),
     run: unseen(claim),
   }),
   streamCommand({
@@ -66,7 +66,11 @@ export const pendingStreamCommands: readonly Command[] = [
     arity: -6,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: streamDoc('Takes over what is pending for long, wherever it is.', '6.2.0', 'O(N) for N entries'),
+    doc: streamDoc(
+      'Transfers entries that have been pending for too long to a consumer.',
+      '6.2.0',
+      'O(N) for N entries',
+    ),
     run: unseen(claimIdle),
   }),
   streamCommand({

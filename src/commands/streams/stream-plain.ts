@@ -85,7 +85,7 @@ export const plainStreamCommands: readonly Command[] = [
     syntax: 'key end start [COUNT count:i]',
     flags: ['readonly'],
     access: 'read',
-    doc: streamDoc('Returns the entries with ids in an interval, the last first.', '5.0.0', 'O(N) for N entries'),
+    doc: streamDoc('Returns the entries with ids in an interval, in reverse order.', '5.0.0', 'O(N) for N entries'),
     run: (view, args) => range(view, args, true),
     isLong: isLongRange,
     runSliced: (view, args) => rangeSliced(view, args, true),

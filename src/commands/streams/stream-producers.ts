@@ -215,7 +215,7 @@ export class Producers {
 
   private messageAt(name: Uint8Array, position: number): MessageImage {
     const record = this.elements.get(POSITION, positionKey(name, position));
-    checkStored(record !== undefined, 'a producer has a message at each of its positions');
+    checkStored(record !== undefined, 'an idempotent producer must have a message at each of its positions');
     return { id: idIn(record, 0), iid: copyOf(record.subarray(ID_BYTES)) };
   }
 

@@ -60,7 +60,7 @@ export const readStreamCommands: readonly Command[] = [
     keys: READ_KEYS,
     access: 'read',
     categories: ['stream', 'blocking'],
-    doc: streamDoc('Returns the entries behind ids of several streams.', '5.0.0', 'O(N) for N entries'),
+    doc: streamDoc('Returns the entries after given ids from one or more streams.', '5.0.0', 'O(N) for N entries'),
     run: read,
   }),
   streamCommand({

@@ -54,7 +54,7 @@ export class Stream {
 
   constructor(elements: Elements) {
     this.elements = elements;
-    checkStored(this.metaNow().length === META_BYTES, 'the meta bytes of a stream');
+    checkStored(this.metaNow().length === META_BYTES, 'the metadata of a stream');
   }
 
   get lastId(): StreamId {
@@ -338,6 +338,6 @@ export function wordsOfEntry(entry: Uint8Array): Uint8Array[] {
     words.push(new Uint8Array(buffer, varintEnd, length));
     varintEnd += length;
   }
-  checkStored(varintEnd === bytes.length, 'an entry that ends with its last word');
+  checkStored(varintEnd === bytes.length, 'a stream entry that ends after its last field');
   return words;
 }

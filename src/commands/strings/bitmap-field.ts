@@ -32,7 +32,7 @@ export const bitfieldCommands: readonly Command[] = [
     arity: -2,
     flags: ['write', 'denyoom'],
     access: 'update',
-    doc: bitmapDoc('Reads, sets and counts up integers of any width in a string.', '3.2.0', FIELD_COMPLEXITY),
+    doc: bitmapDoc('Reads, sets and increments integers of any width in a string.', '3.2.0', FIELD_COMPLEXITY),
     run: (view, args, context) => bitfield(view, args, context, false),
   }),
   bitmapCommand({

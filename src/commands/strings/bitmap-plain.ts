@@ -20,7 +20,7 @@ export const plainBitmapCommands: readonly Command[] = [
     arity: 4,
     flags: ['write', 'denyoom'],
     access: 'update',
-    doc: bitmapDoc('Sets a bit of a string, which grows as needed, and returns what it was.', '2.2.0', 'O(1)'),
+    doc: bitmapDoc('Sets a bit of a string, which grows as needed, and returns the old bit.', '2.2.0', 'O(1)'),
     run: setBit,
   }),
   bitmapCommand({
@@ -29,7 +29,7 @@ export const plainBitmapCommands: readonly Command[] = [
     syntax: 'key offset:i',
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: bitmapDoc('Returns a bit of a string; beyond its end they are 0.', '2.2.0', 'O(1)'),
+    doc: bitmapDoc('Returns a bit of a string; bits beyond its end are 0.', '2.2.0', 'O(1)'),
     run: getBit,
   }),
   bitmapCommand({
@@ -38,7 +38,7 @@ export const plainBitmapCommands: readonly Command[] = [
     syntax: 'key [start:i end:i [BYTE|BIT]]',
     flags: ['readonly'],
     access: 'read',
-    doc: bitmapDoc('Counts the ones of a string, or of a range of it.', '2.6.0'),
+    doc: bitmapDoc('Counts the set bits of a string, or of a range of it.', '2.6.0'),
     run: count,
   }),
   bitmapCommand({

@@ -28,7 +28,7 @@ export const hyperloglogCommands: readonly Command[] = [
     keys: FIRST_KEY,
     access: 'update',
     categories: ['hyperloglog'],
-    doc: sketchDoc('Notes elements in a HyperLogLog.', '2.8.9', 'O(1) for each element'),
+    doc: sketchDoc('Adds elements to a HyperLogLog.', '2.8.9', 'O(1) for each element'),
     run: add,
   },
   {
@@ -40,7 +40,7 @@ export const hyperloglogCommands: readonly Command[] = [
     keys: ALL_KEYS,
     access: 'read',
     categories: ['hyperloglog'],
-    doc: sketchDoc('Estimates how many different elements HyperLogLogs have noted together.', '2.8.9'),
+    doc: sketchDoc('Estimates the number of distinct elements in the union of HyperLogLogs.', '2.8.9'),
     run: count,
   },
   {
@@ -53,7 +53,7 @@ export const hyperloglogCommands: readonly Command[] = [
     keys: ALL_KEYS,
     access: 'transaction',
     categories: ['hyperloglog'],
-    doc: sketchDoc('Notes in a HyperLogLog whatever others have noted.', '2.8.9', 'O(N) for N HyperLogLogs'),
+    doc: sketchDoc('Merges HyperLogLogs into one.', '2.8.9', 'O(N) for N HyperLogLogs'),
     run: merge,
   },
   {
@@ -66,7 +66,7 @@ export const hyperloglogCommands: readonly Command[] = [
     keys: { first: 2, last: 2, step: 1 },
     access: 'update',
     categories: ['hyperloglog'],
-    doc: sketchDoc('Shows how a HyperLogLog is kept.', '2.8.9', 'O(N) for N registers'),
+    doc: sketchDoc('Shows the internals of a HyperLogLog.', '2.8.9', 'O(N) for N registers'),
     run: debug,
   },
   {
@@ -75,7 +75,7 @@ export const hyperloglogCommands: readonly Command[] = [
     flags: ['admin'],
     access: 'none',
     categories: ['hyperloglog'],
-    doc: sketchDoc('Tries the registers of HyperLogLogs.', '2.8.9', 'O(N) for N registers'),
+    doc: sketchDoc('Runs a self-test of the HyperLogLog registers.', '2.8.9', 'O(N) for N registers'),
     run: selfTest,
   },
 ];

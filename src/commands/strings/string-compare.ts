@@ -44,7 +44,7 @@ export const compareCommands: readonly Command[] = [
     arity: -2,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: stringDoc('Deletes a key, if its value or digest compares as asked.', '8.4.0', 'O(N) for a digest of N bytes'),
+    doc: stringDoc('Deletes a key if its value or digest meets a condition.', '8.4.0', 'O(N) for a digest of N bytes'),
     run: deleteIf,
   }),
   stringCommand({

@@ -18,7 +18,7 @@ export const counterCommands: readonly Command[] = [
     arity: 2,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Adds one to the integer at a key; a missing key counts as 0.', '1.0.0'),
+    doc: stringDoc('Increments the integer at a key by one; a missing key counts as 0.', '1.0.0'),
     run: (view, args) => add(view, args, 1),
   }),
   stringCommand({
@@ -28,7 +28,7 @@ export const counterCommands: readonly Command[] = [
     arity: 3,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Adds an integer to the one at a key; a missing key counts as 0.', '1.0.0'),
+    doc: stringDoc('Increments the integer at a key; a missing key counts as 0.', '1.0.0'),
     run: (view, args) => add(view, args, int64Of(args, 2)),
   }),
   stringCommand({
@@ -38,7 +38,7 @@ export const counterCommands: readonly Command[] = [
     arity: 2,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Takes one from the integer at a key; a missing key counts as 0.', '1.0.0'),
+    doc: stringDoc('Decrements the integer at a key by one; a missing key counts as 0.', '1.0.0'),
     run: (view, args) => add(view, args, -1),
   }),
   stringCommand({
@@ -48,7 +48,7 @@ export const counterCommands: readonly Command[] = [
     arity: 3,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Takes an integer from the one at a key; a missing key counts as 0.', '1.0.0'),
+    doc: stringDoc('Decrements the integer at a key; a missing key counts as 0.', '1.0.0'),
     run: subtract,
   }),
   stringCommand({
@@ -58,7 +58,7 @@ export const counterCommands: readonly Command[] = [
     arity: 3,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Adds a decimal number to the one at a key; a missing key counts as 0.', '2.6.0'),
+    doc: stringDoc('Increments the decimal number at a key; a missing key counts as 0.', '2.6.0'),
     run: addFloat,
   }),
 ];

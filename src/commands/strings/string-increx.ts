@@ -200,7 +200,7 @@ export const increxCommands: readonly Command[] = [
     arity: -2,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Adds to the number at a key within bounds, and sets its deadline.', '8.8.0'),
+    doc: stringDoc('Increments the number at a key within bounds, and sets its expiry.', '8.8.0'),
     run,
   }),
 ];

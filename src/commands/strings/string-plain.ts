@@ -26,7 +26,7 @@ export const plainStringCommands: readonly Command[] = [
     flags: ['write', 'denyoom'],
     access: 'overwrite',
     looksAtOldValue,
-    doc: stringDoc('Gives a key a string value, whatever it held; options make it conditional or expiring.', '1.0.0'),
+    doc: stringDoc('Sets a key to a string, whatever its type was, optionally with a condition or an expiry.', '1.0.0'),
     run: set,
   }),
   stringCommand({
@@ -46,7 +46,7 @@ export const plainStringCommands: readonly Command[] = [
     arity: -2,
     flags: ['write', 'fast'],
     access: 'update',
-    doc: stringDoc('Returns the string at a key and gives the key another expiry, or none.', '6.2.0'),
+    doc: stringDoc('Returns the string at a key and sets or removes its expiry.', '6.2.0'),
     run: getAndExpire,
   }),
   stringCommand({
@@ -69,7 +69,7 @@ export const plainStringCommands: readonly Command[] = [
     arity: 3,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
-    doc: stringDoc('Sets a key to a string and returns the one that it had.', '1.0.0'),
+    doc: stringDoc('Sets a key to a string and returns the old value.', '1.0.0'),
     run: getAndSet,
   }),
   stringCommand({

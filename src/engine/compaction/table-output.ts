@@ -102,13 +102,13 @@ export class TableOutput {
 
   #open(): TableWriter {
     const { disk, directory, firstNumber, numbers, format, createdMs, prefix } = this.#options;
-    assert(this.#used < numbers, 'file numbers suffice');
+    assert(this.#used < numbers, 'the job must have reserved enough file numbers');
     return new TableWriter({ disk, directory, number: firstNumber + this.#used++, format, createdMs, prefix });
   }
 
   #finish(next: Uint8Array | undefined): void {
     const writer = this.#writer;
-    assert(writer !== undefined, 'a table is being written');
+    assert(writer !== undefined, 'an output SSTable must be open');
     writer.setRangeTombstones(this.#options.tombstones.clip(this.#from, next));
     this.tables.push(writer.finish());
     this.#writer = undefined;

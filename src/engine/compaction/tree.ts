@@ -279,7 +279,7 @@ export class Tree {
     if (this.#closed || this.#failure !== undefined) return;
     this.#retryAtUs = this.#options.clock.monotonicUs() + this.#retryMs * 1000;
     this.#retryMs = Math.min(this.#retryMs * 2, MAX_RETRY_MS);
-    this.#options.log.error('a compaction failed; it will be tried again', { cause: String(error) });
+    this.#options.log.error('a compaction failed; will retry', { cause: String(error) });
     this.#options.onFull(error);
   }
 
@@ -292,9 +292,9 @@ export class Tree {
     const tables = choice.runs.flat();
     const last = tables.at(-1);
     if (choice.inputLevel > 0 && last !== undefined)
-      this.#cursors[choice.inputLevel] = must(choice.runs[0], 'a run').at(-1)?.upper;
+      this.#cursors[choice.inputLevel] = must(choice.runs[0], 'a compaction must have an input run').at(-1)?.upper;
     if (choice.move) {
-      const table = must(tables[0], 'a table to move');
+      const table = must(tables[0], 'a trivial move must have an SSTable');
       await this.#commit({ added: [{ level: choice.outputLevel, table }], removed: [table.number] });
       this.movedTables++;
       return;
@@ -421,7 +421,7 @@ export class Tree {
     const { number } = damaged;
     try {
       const placed = this.#manifest.state.version.placed().find(({ table }) => table.number === number);
-      const { level } = must(placed, 'nobody else touches the table');
+      const { level } = must(placed, 'the damaged SSTable must still be in the manifest');
       await this.#commit({ added: saved === undefined ? [] : [{ level, table: saved }], removed: [number] });
     } finally {
       this.#busy.delete(number);
@@ -440,7 +440,7 @@ export class Tree {
     const isNamed = this.#manifest.state.version.placed().some(({ table }) => table.number === number);
     if (isNamed) this.#damaged.add(number);
     this.#options.log.error(
-      'a table is damaged; this node answers an error for keys that it may hold until it is repaired',
+      'an SSTable is damaged; until it is repaired, this node returns an error for keys that it may contain',
       {
         table: tablePath(this.#options.directory, number),
         cause: error.message,
@@ -455,9 +455,10 @@ export class Tree {
     const paths = numbers.map((number) => tablePath(directory, number));
     runJob(this.#startCompactThread(), { kind: 'remove', paths }).then(
       ({ left }) => {
-        if (left.length > 0) log.warn('obsolete tables could not be removed', { paths: left });
+        if (left.length > 0) log.warn('failed to remove some obsolete SSTables', { paths: left });
       },
-      (error: unknown) => log.debug('obsolete tables were not removed', { cause: String(error) }),
+      (error: unknown) =>
+        log.debug('the job that removes obsolete SSTables did not complete', { cause: String(error) }),
     );
   }
 

@@ -83,7 +83,7 @@ export class MergeCursor implements Cursor {
   }
 
   next(): Lookup {
-    assert(!this.#closed, 'the cursor is open');
+    assert(!this.#closed, 'the cursor must be open');
     this.#missedSeek = undefined;
     const current = this.#current;
     if (current !== undefined) {
@@ -94,7 +94,7 @@ export class MergeCursor implements Cursor {
   }
 
   seek(key: Uint8Array): Lookup {
-    assert(!this.#closed, 'the cursor is open');
+    assert(!this.#closed, 'the cursor must be open');
     // After a miss the sources that are in position stay there; otherwise everything would have to be in memory at
     // once.
     if (this.#missedSeek === undefined || !equalBytes(this.#missedSeek, key)) {

@@ -69,7 +69,7 @@ export class Arena {
   /** `memory`: the capacity in bytes, or memory that nobody else uses, with a length that is a multiple of 8. */
   constructor(memory: number | SharedArrayBuffer, number: number, generation: number, firstSequence: number) {
     this.buffer = typeof memory === 'number' ? new SharedArrayBuffer((memory + 7) & ~7) : memory;
-    assert(this.buffer.byteLength <= MAX_ARENA_BYTES, 'arena within its limit');
+    assert(this.buffer.byteLength <= MAX_ARENA_BYTES, 'the arena must not exceed its size limit');
     this.bytes = new Uint8Array(this.buffer);
     this.words = new Uint32Array(this.buffer);
     this.number = number;
@@ -97,7 +97,7 @@ export class Arena {
 
   /** Opens a group for the next records. Requires: none is open. */
   openGroup(): void {
-    assert(this.groupStart === 0, 'one group at a time');
+    assert(this.groupStart === 0, 'only one WAL group may be open at a time');
     // Even memory that one batch has filled completely must have room for the group that says "closed cleanly".
     if (this.end + GROUP_HEADER_BYTES > this.bytes.length) this.grow(this.end + GROUP_HEADER_BYTES);
     const firstSequence = this.firstSequence + this.recordCount;
@@ -111,7 +111,7 @@ export class Arena {
   /** Fills in the header of the open group and returns where the group starts; it ends at `end`. */
   closeGroup(durableOffset: number, flags: number): number {
     const start = this.groupStart;
-    assert(start !== 0, 'a group is open');
+    assert(start !== 0, 'a WAL group must be open');
     const word = start >> 2;
     const words = this.words;
     words[word + 1] = this.end - start - GROUP_HEADER_BYTES;
@@ -136,7 +136,7 @@ export class Arena {
 
   /** Moves to larger memory. Existing views of the old memory stay as they are. */
   grow(capacity: number): void {
-    assert(capacity <= MAX_ARENA_BYTES, 'arena within its limit');
+    assert(capacity <= MAX_ARENA_BYTES, 'the arena must not exceed its size limit');
     const old = this.bytes;
     this.buffer = new SharedArrayBuffer((capacity + 7) & ~7);
     this.bytes = new Uint8Array(this.buffer);

@@ -92,7 +92,7 @@ async function readOpened(options: ReplayOptions, opened: readonly DiskFile[]): 
     const { arena, tail } = await readArena(file, header, options);
     if (tail !== undefined) {
       torn.push(tail);
-      options.log.warn('a torn tail of the WAL was cut: bytes that were never synced', {
+      options.log.warn('truncated a torn tail of the WAL; these bytes had never been synced', {
         path: file.path,
         offset: arena.end,
         lastSequence: arena.lastSequence,
@@ -141,7 +141,8 @@ async function refuseLostHeader(file: DiskFile, options: ReplayOptions): Promise
     if (arena.words[(at >> 2) + 3] !== at || !hasChecksum(arena, at, end)) continue;
     if (wideWord(arena.words, (at >> 2) + 6) < options.firstSequence) continue;
     const claimsHeader = at === FILE_HEADER_BYTES || arena.words[(at >> 2) + 4] !== 0;
-    if (claimsHeader) throw damage(file, 0, `the header is damaged, a group at ${at} is live`);
+    if (claimsHeader)
+      throw damage(file, 0, `the header is damaged, but the group at offset ${at} holds unflushed records`);
   }
 }
 
@@ -151,10 +152,10 @@ async function checkDroppable(later: Opened, expected: number, options: ReplayOp
   const arena = await readWhole(file, 0, header.number, header.generation, header.firstSequence);
   const claim = strongestClaim(arena, FILE_HEADER_BYTES, arena.bytes.length);
   if (claim !== undefined && (claim.olderDurable || claim.durableOffset > 0)) {
-    const gap = `records ${expected} to ${header.firstSequence - 1} were durable and are missing before it`;
+    const gap = `the durable records ${expected} to ${header.firstSequence - 1}, which precede this file, are missing`;
     throw damage(file, 0, gap);
   }
-  options.log.warn('a WAL was cut whole: what came before it was never synced', {
+  options.log.warn('discarded a WAL file that follows a gap; the records before it had never been synced', {
     path: file.path,
     firstSequence: header.firstSequence,
     expected,
@@ -186,7 +187,7 @@ async function readArena(file: DiskFile, header: FileHeader, options: ReplayOpti
     if (best === undefined || arena.end > best.end) best = arena;
     if (endsCleanly(file, best)) return { arena: best, tail: undefined };
   }
-  const arena = must(best, 'a reading');
+  const arena = must(best, 'the WAL file must have been read at least once');
   return { arena, tail: tornTail(file, arena) };
 }
 
@@ -220,7 +221,7 @@ function tornTail(file: DiskFile, arena: Arena): Torn {
   const to = file.size() & ~3;
   const claim = strongestClaim(arena, from, to);
   if (claim !== undefined && claim.durableOffset > from) {
-    throw damage(file, from, `a later group says that bytes up to ${claim.durableOffset} were durable`);
+    throw damage(file, from, `a later group shows that the bytes up to ${claim.durableOffset} were durable`);
   }
   return { file, from, to };
 }
@@ -280,7 +281,7 @@ function countRecords(file: DiskFile, arena: Arena, start: number, end: number):
     at += recordBytes(keyLength, valueLength);
     count++;
   }
-  if (at !== end) throw damage(file, at, 'a record does not fit into its group, whose checksum holds');
+  if (at !== end) throw damage(file, at, "a record overruns its group, although the group's checksum is correct");
   return count;
 }
 

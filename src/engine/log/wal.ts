@@ -159,14 +159,15 @@ export class Wal {
       this.#hasNewName = true;
     }
     const current = this.#live.at(-1);
-    if (current !== undefined && this.#isIdle(current)) this.#shorten(must(this.#free.at(-1), 'a free file'));
+    if (current !== undefined && this.#isIdle(current))
+      this.#shorten(must(this.#free.at(-1), 'a free WAL file must exist'));
     if (this.#hasNewName) disk.syncDirectory(directory);
     this.#hasNewName = false;
   }
 
   /** Starts the file of a new memtable. Requires: `prepare` before. */
   start(arena: Arena): WalFile {
-    const file = must(this.#free.pop(), 'a prepared WAL file');
+    const file = must(this.#free.pop(), 'the next WAL file must have been prepared');
     arena.writeHeader();
     const walFile = new WalFile(file, arena, file.size());
     this.#live.push(walFile);
@@ -185,7 +186,7 @@ export class Wal {
   release(walFile: WalFile): void {
     assert(
       this.#live[0] === walFile && this.#live.length > 1,
-      'WAL files are released in order, never the current one',
+      'WAL files must be released in order, and never the current one',
     );
     this.#live.shift();
     const { fileBytes, log } = this.#options;
@@ -203,7 +204,7 @@ export class Wal {
       this.#remove(file);
     } catch (error) {
       // The file remains, without live records; the next open finds and reuses it.
-      log.warn('a WAL file could not be freed', { path: file.path, cause: String(error) });
+      log.warn('failed to release a WAL file', { path: file.path, cause: String(error) });
     }
   }
 
@@ -363,7 +364,7 @@ export class Wal {
   keepSpare(): void {
     if (this.#free.length > 0 || this.failure !== undefined) return;
     this.prepare();
-    const file = must(this.#free[0], 'a prepared WAL file');
+    const file = must(this.#free[0], 'the next WAL file must have been prepared');
     try {
       if (file.size() === 0) file.writeSync(this.#zeros, 0);
     } catch (error) {
@@ -437,9 +438,9 @@ export class Wal {
     const ms = Math.round((this.#options.clock.monotonicUs() - this.#syncStartUs) / 1000);
     if (isLate) {
       this.lateSyncCount++;
-      this.#options.log.warn('an fsync of the WAL takes long: writers wait until it is done', { ms });
+      this.#options.log.warn('a WAL fsync is slow: writes are blocked until it completes', { ms });
     } else {
-      this.#options.log.warn('writers go on', { ms });
+      this.#options.log.warn('the slow WAL fsync has completed: writes resume', { ms });
     }
     this.onLate();
   }
@@ -453,8 +454,8 @@ export class Wal {
   #fail(cause: unknown): void {
     if (this.failure !== undefined) return;
     const what = cause instanceof DiskError ? cause.message : String(cause);
-    this.failure = new EngineError('io', `the WAL cannot be made durable: ${what}`, cause);
-    this.#options.log.error('the WAL cannot be made durable; nothing is acknowledged any more', { cause: what });
+    this.failure = new EngineError('io', `failed to write or fsync the WAL: ${what}`, cause);
+    this.#options.log.error('failed to write or fsync the WAL; no more writes are acknowledged', { cause: what });
     this.#wakeWriteWaiters();
     this.#options.onFatal(this.failure);
   }

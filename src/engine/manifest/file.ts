@@ -94,7 +94,7 @@ export class FileManifest implements ManifestStore {
   }
 
   setValue(name: string, value: Uint8Array): Promise<void> {
-    assert(value.length <= MAX_NAMED_VALUE_BYTES, 'a named value is small');
+    assert(value.length <= MAX_NAMED_VALUE_BYTES, 'a named value must not exceed its size limit');
     const own = copyOf(value);
     return this.#change(({ state, values }) => ({ state, values: new Map(values).set(name, own) }));
   }
@@ -219,10 +219,10 @@ function readContent(disk: Disk, path: string): Content {
   }
   if (bytes.length < HEADER_BYTES) throw manifestDamage(path, 'it is shorter than its header');
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  for (let i = 0; i < MAGIC.length; i++) if (bytes[i] !== MAGIC[i]) throw manifestDamage(path, 'wrong magic');
+  for (let i = 0; i < MAGIC.length; i++) if (bytes[i] !== MAGIC[i]) throw manifestDamage(path, 'wrong magic number');
   if (bytes[7] !== MANIFEST_FORMAT) throw manifestDamage(path, `unknown format version ${bytes[7]}`);
   if (view.getUint32(8, true) !== bytes.length - HEADER_BYTES) throw manifestDamage(path, 'its length is wrong');
-  if (view.getUint32(12, true) !== contentChecksum(bytes)) throw manifestDamage(path, 'its checksum does not hold');
+  if (view.getUint32(12, true) !== contentChecksum(bytes)) throw manifestDamage(path, 'checksum mismatch');
   const reader = new VarintReader(bytes, HEADER_BYTES);
   const state = readState(reader, path);
   return { state, values: readValues(reader) };

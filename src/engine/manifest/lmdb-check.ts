@@ -36,7 +36,7 @@ export function lmdbDamage(bytes: Uint8Array): string | undefined {
     return new Check(view).run();
   } catch (error) {
     // Reading past the end of the file.
-    if (error instanceof RangeError) return 'it is cut off';
+    if (error instanceof RangeError) return 'it is truncated';
     throw error;
   }
 }
@@ -54,14 +54,14 @@ class Check {
 
   run(): string | undefined {
     const view = this.#view;
-    if (view.getUint32(HEADER_BYTES, true) !== MAGIC) return 'its first page is not LMDB’s';
+    if (view.getUint32(HEADER_BYTES, true) !== MAGIC) return 'its first page is not an LMDB meta page';
     if (view.getUint32(HEADER_BYTES + 4, true) !== KNOWN_VERSION) return undefined;
     this.#pageBytes = view.getUint32(HEADER_BYTES + 24, true);
     const sane = this.#pageBytes >= MIN_PAGE_BYTES && (this.#pageBytes & (this.#pageBytes - 1)) === 0;
-    if (!sane) return `pages of ${this.#pageBytes} bytes`;
+    if (!sane) return `invalid page size of ${this.#pageBytes} bytes`;
     this.#pages = Math.floor(view.byteLength / this.#pageBytes);
     const second = this.#pageBytes;
-    if (view.getUint32(second + HEADER_BYTES, true) !== MAGIC) return 'its second page is not LMDB’s';
+    if (view.getUint32(second + HEADER_BYTES, true) !== MAGIC) return 'its second page is not an LMDB meta page';
     const newer = this.#transaction(0) >= this.#transaction(second) ? 0 : second;
     const freeRoot = view.getBigUint64(newer + HEADER_BYTES + 64, true);
     const mainRoot = view.getBigUint64(newer + HEADER_BYTES + 112, true);
@@ -84,7 +84,8 @@ class Check {
     const isBranch = (flags & flag.BRANCH) !== 0;
     if (isBranch === ((flags & flag.LEAF) !== 0)) return `page ${number} is neither branch nor leaf`;
     // `lower` and `upper` count from after the header.
-    if (lower % 2 !== 0 || HEADER_BYTES + lower > this.#pageBytes) return `page ${number} has no valid number of nodes`;
+    if (lower % 2 !== 0 || HEADER_BYTES + lower > this.#pageBytes)
+      return `page ${number} has an invalid number of nodes`;
     for (let i = 0; i < lower / 2; i++) {
       const node = HEADER_BYTES + this.#view.getUint16(page + HEADER_BYTES + 2 * i, true);
       const damage = this.#checkNode(number, page + node, this.#pageBytes - node, isBranch, depth);
@@ -95,32 +96,32 @@ class Check {
 
   #checkNode(number: number, at: number, room: number, isBranch: boolean, depth: number): string | undefined {
     const view = this.#view;
-    if (room < NODE_BYTES) return `page ${number} has a node outside of it`;
+    if (room < NODE_BYTES) return `page ${number} has a node that is out of bounds`;
     const size = view.getUint32(at, true);
     const flags = view.getUint16(at + 4, true);
     const keyBytes = view.getUint16(at + 6, true);
     if (isBranch) {
-      if (NODE_BYTES + keyBytes > room) return `page ${number} has a node outside of it`;
+      if (NODE_BYTES + keyBytes > room) return `page ${number} has a node that is out of bounds`;
       return this.#checkTree(BigInt(size) + (BigInt(flags) << 32n), depth + 1);
     }
     const inPage = (flags & NODE_OVERFLOW) === 0 ? size : 8;
-    if (NODE_BYTES + keyBytes + inPage > room) return `page ${number} has a node outside of it`;
+    if (NODE_BYTES + keyBytes + inPage > room) return `page ${number} has a node that is out of bounds`;
     if (inPage === size) return undefined;
     const overflow = Number(view.getBigUint64(at + NODE_BYTES + keyBytes, true));
     const pages = Math.ceil((HEADER_BYTES + size) / this.#pageBytes);
     const missing = this.#claim(overflow, pages);
     if (missing !== undefined) return missing;
     const overflowFlags = view.getUint16(overflow * this.#pageBytes + 18, true);
-    return (overflowFlags & flag.OVERFLOW) === 0 ? `page ${overflow} is no overflow page` : undefined;
+    return (overflowFlags & flag.OVERFLOW) === 0 ? `page ${overflow} is not an overflow page` : undefined;
   }
 
   /** Checks that pages exist, carry their number, and are reached only once. */
   #claim(number: number, count: number): string | undefined {
-    if (number < 2 || number + count > this.#pages) return `page ${number} is not there`;
+    if (number < 2 || number + count > this.#pages) return `page ${number} is missing`;
     const own = this.#view.getBigUint64(number * this.#pageBytes, true);
-    if (own !== BigInt(number)) return `page ${number} says that it is page ${own}`;
+    if (own !== BigInt(number)) return `page ${number} is labelled as page ${own}`;
     for (let page = number; page < number + count; page++) {
-      if (this.#seen.has(page)) return `page ${page} is in two places`;
+      if (this.#seen.has(page)) return `page ${page} is referenced twice`;
       this.#seen.add(page);
     }
     return undefined;

@@ -135,7 +135,7 @@ export class LmdbManifest implements ManifestStore {
   }
 
   setValue(name: string, value: Uint8Array): Promise<void> {
-    assert(value.length <= MAX_NAMED_VALUE_BYTES, 'a named value is small');
+    assert(value.length <= MAX_NAMED_VALUE_BYTES, 'a named value must not exceed its size limit');
     const own = copyOf(value);
     return this.#next(async () => {
       const key = `${VALUE}${name}`;
@@ -296,7 +296,7 @@ function checkedRecord(key: string, stored: Uint8Array, path: string): Uint8Arra
   if (end >= 0) record.set(stored.subarray(0, end));
   const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
   if (end < 0 || view.getUint32(end, true) !== checksumOf(key, record)) {
-    throw manifestDamage(path, `the checksum of ${key} does not hold`);
+    throw manifestDamage(path, `checksum mismatch in record ${key}`);
   }
   return record;
 }

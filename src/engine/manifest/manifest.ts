@@ -83,7 +83,7 @@ export function manifestDamage(path: string, what: string, cause?: unknown): Eng
 
 /** What a change that was rejected for another reason than a full disk means to the store: it is final. */
 export function manifestFailure(cause: unknown): EngineError {
-  return new EngineError('io', `the manifest cannot be changed: ${String(cause)}`, cause);
+  return new EngineError('io', `failed to update the manifest: ${String(cause)}`, cause);
 }
 
 export function writeTable(writer: VarintWriter, { level, table }: Placed): void {
@@ -167,8 +167,9 @@ export function readCounters(reader: VarintReader): Counters {
 
 /** The state that counters and tables make up, or what is wrong with them. */
 export function stateOf(counters: Counters, tables: readonly Placed[], tableSum: number): ManifestState | string {
-  if (tables.length !== counters.tables) return `${tables.length} tables where ${counters.tables} were written`;
-  if (tableSum !== counters.tableSum) return 'its tables are not those that were written';
+  if (tables.length !== counters.tables)
+    return `it lists ${tables.length} SSTables, but ${counters.tables} were written`;
+  if (tableSum !== counters.tableSum) return 'its SSTables differ from those that were written';
   const { nextFileNumber, oldestWal, flushedSequence } = counters;
   return { version: Version.of(tables), nextFileNumber, oldestWal, flushedSequence };
 }

@@ -92,7 +92,7 @@ export class SlotFile {
 
   /** Confirms the last write: the next one goes to the other file. Without this it goes to the same one again. */
   keep(): void {
-    assert(this.#written !== this.#kept, 'something was written');
+    assert(this.#written !== this.#kept, 'keep() must follow a write');
     this.#kept = this.#written;
     this.#generation++;
   }

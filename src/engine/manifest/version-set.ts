@@ -64,7 +64,7 @@ export class VersionSet {
   }
 
   release(reader: VersionReader): void {
-    assert(reader.references > 0, 'a version is released as often as it was retained');
+    assert(reader.references > 0, 'a version must not be released more often than it was retained');
     reader.references--;
     if (reader.references > 0) return;
     this.#living.delete(reader);

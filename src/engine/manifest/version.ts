@@ -50,12 +50,13 @@ export class Version {
   with(edit: Pick<VersionEdit, 'added' | 'removed'>): Version {
     const leaving = new Set(edit.removed);
     const arriving = new Set(edit.added.map(({ table }) => table.number));
-    assert(arriving.size === edit.added.length, 'a table stands in one place');
+    assert(arriving.size === edit.added.length, 'an SSTable must appear only once in a version');
     let left = 0;
     const levels = this.levels.map((tables, level) => {
       const staying = tables.filter(({ number }) => !leaving.has(number));
       left += tables.length - staying.length;
-      for (const { number } of staying) assert(!arriving.has(number), `table ${number} stands in one place`);
+      for (const { number } of staying)
+        assert(!arriving.has(number), `SSTable ${number} must appear only once in a version`);
       const added = edit.added.filter((each) => each.level === level).map((each) => each.table);
       if (added.length === 0 && staying.length === tables.length) return tables;
       // Both parts are sorted, or nearly so: sorting merges them.
@@ -63,7 +64,7 @@ export class Version {
       if (level > 0) checkDisjoint(all, level);
       return all;
     });
-    assert(left === leaving.size, 'what leaves a version was in it');
+    assert(left === leaving.size, 'an SSTable that is removed from a version must be in it');
     return new Version(levels);
   }
 
@@ -99,7 +100,7 @@ export class Version {
 function checkDisjoint(tables: readonly TableMeta[], level: number): void {
   for (let i = 1; i < tables.length; i++) {
     const [before, table] = [tables[i - 1] as TableMeta, tables[i] as TableMeta];
-    assert(compareBytes(before.upper, table.lower) <= 0, `tables of level ${level} do not overlap`);
+    assert(compareBytes(before.upper, table.lower) <= 0, `SSTables of level ${level} must not overlap`);
   }
 }
 

@@ -110,7 +110,7 @@ export class Flusher {
     // A permanent failure: the owner was told already.
     if (this.#closed || (error instanceof EngineError && error.code !== 'corruption')) return;
     const { log, timers, onChange, onFull } = this.#options;
-    log.error('a memtable could not be written out; it will be tried again', { cause: String(error) });
+    log.error('failed to flush a memtable; will retry', { cause: String(error) });
     this.#retry = timers.after(this.#retryMs, () => this.retry());
     this.#retryMs = Math.min(this.#retryMs * 2, MAX_RETRY_MS);
     if (error instanceof DiskError && error.code === 'ENOSPC') onFull(error);

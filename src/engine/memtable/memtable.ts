@@ -192,7 +192,7 @@ export class Memtable {
     this.#copy(batch, start, end, at);
     arena.end = at + end - start;
     while (at < arena.end) at = this.#index(at);
-    assert(at === arena.end, 'the records of a batch fill it');
+    assert(at === arena.end, 'the records of a batch must fill it exactly');
   }
 
   #copy({ bytes, words }: WriteBatch, start: number, end: number, at: number): void {

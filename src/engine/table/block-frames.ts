@@ -92,7 +92,7 @@ export class BlockFrames {
   /** Requires: the frame was taken, and nobody reads or writes it any more. */
   give(frame: Frame): void {
     const { slab } = frame;
-    assert(frame.bytes !== NOTHING, 'a frame is given back once');
+    assert(frame.bytes !== NOTHING, 'a block frame must be released only once');
     if (this.#scrub) frame.bytes.fill(SCRUBBED);
     frame.bytes = NOTHING;
     slab.free.push(frame);

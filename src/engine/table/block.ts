@@ -96,7 +96,7 @@ export class BlockBuilder {
   ): void {
     const keyLength = keyEnd - keyStart;
     const valueLength = valueEnd - valueStart;
-    assert(keyLength > 0 && valueLength <= MAX_VALUE_BYTES, 'key and value within the limits of blocks');
+    assert(keyLength > 0 && valueLength <= MAX_VALUE_BYTES, 'key and value must fit the size limits of a block');
     let shared = this.#count === 0 ? 0 : this.#sharedWith(keyBytes, keyStart, keyLength);
     const sameKey = this.#count > 0 && shared === keyLength && shared === this.#lastKeyLength;
     if (this.#count === 0 || (this.#sinceRestart >= this.#restartInterval && !sameKey)) {
@@ -129,7 +129,7 @@ export class BlockBuilder {
 
   /** Writes the whole block to target[start…]. Requires: a record, and room for `byteLength` bytes. */
   finishInto(target: Uint8Array, start: number): void {
-    assert(this.#count > 0, 'a block has a record');
+    assert(this.#count > 0, 'a block must have at least one record');
     target.set(this.#keys.subarray(0, this.#keysLength), start);
     target.set(this.#payloads.subarray(0, this.#payloadsLength), start + this.#keysLength);
     let at = start + this.#keysLength + this.#payloadsLength;

@@ -450,6 +450,6 @@ function tailSize(tail: TableTail): number {
 /** What a failed load means for the table: a missing file is damage, a disk that refuses is not. */
 function damageOf(error: unknown, number: number): EngineError | undefined {
   if (isCorruption(error)) return error;
-  if (error instanceof DiskError && error.code === 'ENOENT') return tableDamage(number, 0, 'the file is not there');
+  if (error instanceof DiskError && error.code === 'ENOENT') return tableDamage(number, 0, 'the file is missing');
   return undefined;
 }

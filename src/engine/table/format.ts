@@ -108,10 +108,10 @@ export function openPiece(
   offset: number,
 ): Uint8Array {
   const payloadEnd = end - TRAILER_BYTES;
-  if (payloadEnd < start) throw tableDamage(fileNumber, offset, 'a piece is cut short');
+  if (payloadEnd < start) throw tableDamage(fileNumber, offset, 'a block is truncated');
   const expected = u32(bytes, payloadEnd + 1);
   if (pieceChecksum(bytes.subarray(start, payloadEnd + 1), fileNumber, offset) !== expected) {
-    throw tableDamage(fileNumber, offset, `the checksum of ${end - start} bytes does not hold`);
+    throw tableDamage(fileNumber, offset, `checksum mismatch in a block of ${end - start} bytes`);
   }
   const how = bytes[payloadEnd];
   if (how === encoding.RAW) return bytes.subarray(start, payloadEnd);
@@ -168,13 +168,13 @@ function footerChecksum(bytes: Uint8Array): number {
 export function decodeFooter(bytes: Uint8Array, fileNumber: number, fileBytes: number): Footer {
   const damage = (what: string): EngineError => tableDamage(fileNumber, fileBytes - FOOTER_BYTES, what);
   if (bytes.length !== FOOTER_BYTES) throw damage('the file is shorter than a footer');
-  for (let i = 0; i < 7; i++) if (bytes[96 + i] !== MAGIC[i]) throw damage('this is no table: wrong magic');
+  for (let i = 0; i < 7; i++) if (bytes[96 + i] !== MAGIC[i]) throw damage('not an SSTable: wrong magic number');
   if (bytes[103] !== MAGIC[7]) throw damage(`unknown format version ${bytes[103]}`);
-  if (u32(bytes, 88) !== footerChecksum(bytes)) throw damage('the checksum of the footer does not hold');
+  if (u32(bytes, 88) !== footerChecksum(bytes)) throw damage('checksum mismatch in the footer');
   const wide = (at: number): number => u32(bytes, at) + u32(bytes, at + 4) * TWO_32;
   const handle = (i: number): Handle => ({ offset: wide(16 + 16 * i), length: wide(24 + 16 * i) });
-  if (wide(0) !== fileNumber) throw damage(`the footer is that of table ${wide(0)}`);
-  if (wide(8) !== fileBytes) throw damage(`the file has ${fileBytes} bytes where ${wide(8)} were written`);
+  if (wide(0) !== fileNumber) throw damage(`the footer belongs to table ${wide(0)}`);
+  if (wide(8) !== fileBytes) throw damage(`the file has ${fileBytes} bytes, but ${wide(8)} were written`);
   return {
     fileNumber,
     fileBytes,

@@ -98,10 +98,10 @@ export class KeyIndex {
   /** Reads an index block. */
   static parse(block: Uint8Array): KeyIndex {
     const view = new DataView(block.buffer, block.byteOffset, block.length);
-    assert(block.length >= 4 + ENTRY_BYTES, 'an index holds its count');
+    assert(block.length >= 4 + ENTRY_BYTES, 'an index must be long enough for its entry count');
     const count = view.getUint32(block.length - 4, true);
     const entries = block.length - 4 - ENTRY_BYTES * (count + 1);
-    assert(entries >= 0, 'an index holds its entries');
+    assert(entries >= 0, 'an index must be long enough for its entries');
     const ends = new Int32Array(count);
     for (let i = 0; i < count; i++) ends[i] = view.getUint32(entries + ENTRY_BYTES * i, true);
     return new KeyIndex(block, ends, entries);

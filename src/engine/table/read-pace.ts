@@ -71,7 +71,7 @@ export class ReadPace {
 
   end(startUs: number): void {
     this.count++;
-    const nowUs = must(this.#clock, 'a clock').monotonicUs();
+    const nowUs = must(this.#clock, 'timing a read requires a clock').monotonicUs();
     let tookUs = nowUs - startUs;
     if (tookUs > SLOW_US && !this.#hasFetched()) tookUs = USUAL_US;
     if (this.#spentUs === 0) this.#timers.atTurnEnd(this.#newTurn);

@@ -59,7 +59,7 @@ export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: numb
   const piece = (handle: Handle): Uint8Array => {
     const from = handle.offset - start;
     if (from < 0 || from + handle.length > bytes.length)
-      throw tableDamage(fileNumber, handle.offset, 'outside the tail');
+      throw tableDamage(fileNumber, handle.offset, 'a block handle points outside the metadata section');
     return openPiece(bytes, from, from + handle.length, fileNumber, handle.offset);
   };
   const properties = decodeProperties(piece(footer.properties));
@@ -70,7 +70,7 @@ export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: numb
     const filter = piece(footer.filter);
     filterStart = filter.byteOffset - bytes.byteOffset;
     filterEnd = filterStart + filter.length;
-    if (!isFilter(filterStart, filterEnd)) throw tableDamage(fileNumber, footer.filter.offset, 'this is no filter');
+    if (!isFilter(filterStart, filterEnd)) throw tableDamage(fileNumber, footer.filter.offset, 'invalid bloom filter');
   }
   return {
     bytes,

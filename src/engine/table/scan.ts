@@ -103,17 +103,18 @@ export class TableScan {
   #readChunk(offset: number, end: number): void {
     const limit = this.#table.bytes - this.#table.tailBytes;
     const length = Math.min(Math.max(end - offset, READ_BYTES), limit - offset);
-    if (length <= 0) throw tableDamage(this.#table.number, offset, 'lengths do not agree');
+    if (length <= 0) throw tableDamage(this.#table.number, offset, 'inconsistent lengths');
     if (length > this.#memory.length) {
       this.#memory = length > READ_BYTES ? new Uint8Array(length) : (spareChunks.pop() ?? new Uint8Array(READ_BYTES));
     }
     this.#chunk = this.#readInto(this.#memory.subarray(0, length), offset);
     this.#chunkOffset = offset;
-    if (offset + this.#chunk.length < end) throw tableDamage(this.#table.number, offset, 'a block goes past the end');
+    if (offset + this.#chunk.length < end)
+      throw tableDamage(this.#table.number, offset, 'a block extends past the end of the data');
   }
 
   #readBytes(offset: number, length: number): Uint8Array {
-    if (offset < 0 || length < 0) throw tableDamage(this.#table.number, offset, 'lengths do not agree');
+    if (offset < 0 || length < 0) throw tableDamage(this.#table.number, offset, 'inconsistent lengths');
     return this.#readInto(new Uint8Array(length), offset);
   }
 
@@ -128,12 +129,12 @@ function openTable(disk: Disk, directory: string, number: number): DiskFile {
   try {
     return disk.open(tablePath(directory, number), 'read');
   } catch (error) {
-    if (error instanceof DiskError && error.code === 'ENOENT') throw tableDamage(number, 0, 'the file is not there');
+    if (error instanceof DiskError && error.code === 'ENOENT') throw tableDamage(number, 0, 'the file is missing');
     throw error;
   }
 }
 
-const OUT_OF_BOUNDS = 'a record is outside of the bounds of the table';
+const OUT_OF_BOUNDS = 'a record is outside the key range of the table';
 
 /**
  * Reads a whole table and checks every checksum, the order of its records, that index and filter lead to them, and
@@ -197,7 +198,7 @@ class Verification {
       }
       const { bytes, filterStart, filterEnd } = this.#scan.tail;
       if (filterEnd > 0 && !mayContain(bytes, filterStart, filterEnd, hashKey(keyBytes, keyStart, keyEnd))) {
-        throw this.#damage('the filter denies a record');
+        throw this.#damage('a record is missing from the bloom filter');
       }
       this.#remember(keyBytes, keyStart, keyEnd);
     }
@@ -210,7 +211,7 @@ class Verification {
 
   #checkBlockEnd(indexKey: Uint8Array): void {
     if (compareRanges(this.#lastKey, 0, this.#lastLength, indexKey, 0, indexKey.length) > 0) {
-      throw this.#damage('the index does not lead to a record');
+      throw this.#damage('a record cannot be found through the index');
     }
   }
 
@@ -227,10 +228,10 @@ class Verification {
     this.#checkRangeTombstones();
     if (blocks !== this.#scan.tail.blockCount) throw this.#damage('the number of blocks is wrong');
     if (this.#records !== meta.records || this.#tombstones !== meta.tombstones) {
-      throw this.#damage(`it has ${this.#records} records where ${meta.records} were written`);
+      throw this.#damage(`it has ${this.#records} records, but ${meta.records} were written`);
     }
     if (this.#minSequence !== meta.minSequence || this.#maxSequence !== meta.maxSequence) {
-      throw this.#damage('its sequences are not those that were written');
+      throw this.#damage('its sequence numbers differ from those that were written');
     }
   }
 
@@ -244,7 +245,7 @@ class Verification {
       return compareBytes(other.start, each.start) === 0 && compareBytes(other.end, each.end) === 0;
     });
     if (!same || written.length !== expected.length)
-      throw this.#damage('its range tombstones are not those that were written');
+      throw this.#damage('its range tombstones differ from those that were written');
     for (const { sequence } of written) {
       this.#minSequence = Math.min(this.#minSequence, sequence);
       this.#maxSequence = Math.max(this.#maxSequence, sequence);

@@ -210,7 +210,7 @@ export class TableWriter {
   /** Writes the rest, makes the file durable under its name and describes it. Requires: it is not empty. */
   finish(): TableMeta {
     const { disk, directory, number, createdMs } = this.#options;
-    assert(!this.isEmpty, 'a table has a record');
+    assert(!this.isEmpty, 'an SSTable must not be empty');
     const meta = { ...this.#finishFile(), number, createdMs };
     this.#flushBuffer();
     this.#giveBack();
@@ -292,7 +292,7 @@ export class TableWriter {
     const last = this.#rangeTombstones.fragments.at(-1);
     if (first !== undefined && (lower === undefined || compareBytes(first.start, lower) < 0)) lower = first.start;
     if (last !== undefined && (upper === undefined || compareBytes(last.end, upper) > 0)) upper = last.end;
-    assert(lower !== undefined && upper !== undefined, 'a table has bounds');
+    assert(lower !== undefined && upper !== undefined, 'an SSTable must have a key range');
     return { lower, upper };
   }
 

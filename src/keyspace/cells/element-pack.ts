@@ -55,7 +55,7 @@ function readLongVarint(bytes: Uint8Array, at: number): number {
     }
     scale *= GROUP;
   }
-  throw new DamagedError('a collection with a number that does not end');
+  throw new DamagedError('a packed collection has an unterminated varint');
 }
 
 let varintEnd = 0;
@@ -65,7 +65,7 @@ export function readCollectionHead(value: Uint8Array, at = 0, limit = value.leng
   const count = readVarint(value, at);
   const metaLength = readVarint(value, varintEnd);
   const start = varintEnd;
-  if (start + metaLength > limit) throw new DamagedError('a collection whose meta bytes are cut');
+  if (start + metaLength > limit) throw new DamagedError('the metadata of a packed collection is truncated');
   const end = start + metaLength;
   return { count, meta: metaLength === 0 ? EMPTY : viewer.view(value, start, end), end };
 }
@@ -100,7 +100,7 @@ export function packCollection(count: number, meta: Uint8Array, elements: readon
   const bytes = pooledBytes(packedLength(count, meta, elements));
   let at = writeCollectionHead(bytes, count, meta);
   for (const { tag, key, value } of elements) at = writeElement(bytes, at, tag, key, value);
-  assert(at === bytes.length, 'a collection as long as was reckoned');
+  assert(at === bytes.length, 'a packed collection must have the computed length');
   return bytes;
 }
 
@@ -249,7 +249,7 @@ export class PackedElements implements ElementBase {
       this.valueStart = keyEnd + 1;
       this.valueEnd = keyEnd + 1 + valueLength;
     } else this.readLong(at);
-    if (this.valueEnd > limit) throw new DamagedError('a collection that is cut');
+    if (this.valueEnd > limit) throw new DamagedError('a packed collection is truncated');
   }
 
   /** For lengths of more than one byte. */

@@ -158,7 +158,7 @@ export class Elements {
 
   /** As `add`, for many elements with one value, whose keys ascend. Requires: nothing is staged. */
   addRising(tag: number, keys: readonly Uint8Array[], value: Uint8Array): void {
-    assert(this.staged.length === 0, 'nothing is staged');
+    assert(this.staged.length === 0, 'addRising() requires that no changes are staged');
     heapGuard.step(keys.length);
     this.staged = keys.map((key) => ({ tag, key, value, stored: false }));
     this.sorted = this.staged.slice();

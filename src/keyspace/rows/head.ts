@@ -104,7 +104,7 @@ export class Head {
 
 /** Fills `head` from bytes[start, end). */
 export function readHead(head: Head, bytes: Bytes, start: number, end: number): void {
-  assert(end - start >= FIXED_LENGTH && bytes[start] === FORMAT, 'a head of format 1');
+  assert(end - start >= FIXED_LENGTH && bytes[start] === FORMAT, 'a head must have format 1');
   const flags = bytes[start + 2] as number;
   head.type = bytes[start + 1] as RowType;
   head.flags = flags;

@@ -180,7 +180,7 @@ export class RowCounts implements CountedRows {
     this.clearedInReplay.clear();
     // A row of the system database may have been written by an owner, which does not count it, and deleted since.
     for (let database = 0; database < SYSTEM_DATABASE; database++) {
-      assert((this.totals[database] as number) >= 0, 'a database has no fewer than zero rows');
+      assert((this.totals[database] as number) >= 0, 'the key count of a database must not be negative');
     }
   }
 

@@ -49,7 +49,7 @@ interface ViewedKeyspace extends ScannedKeyspace {
 }
 
 /** The head's long value is missing, or is another one: `kvorum repair` has lost it. */
-const LOST_VALUE = 'the value of this key was lost with a damaged table; set or delete the key';
+const LOST_VALUE = 'the value of this key was lost with a damaged SSTable; set or delete the key';
 
 /** Beyond this many rows a map finds them: keys with one hash tag, as those of a queue, differ at their ends only. */
 const LINEAR_ROWS = 32;

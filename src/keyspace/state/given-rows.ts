@@ -79,7 +79,7 @@ export class GivenRows implements RowSource {
     const guess = this.guess?.(row);
     if (guess === undefined) {
       (this.missed ??= new Set()).add(row);
-      throw new Miss(() => Promise.reject(new Error('a row that was not given is asked for by its name')));
+      throw new Miss(() => Promise.reject(new Error('the command accessed a key that was not read for it')));
     }
     this.hasGuessed = true;
     this.give(row, guess.value);

@@ -79,17 +79,17 @@ export function readDelta(value: Uint8Array, end: number): Delta {
   let at = end + 4;
   const block = (): Uint8Array => {
     const start = at + 4;
-    if (start > value.length) throw new DamagedError('changes that are cut');
+    if (start > value.length) throw new DamagedError('a delta is truncated');
     at = start + readU32(value, at);
-    if (at > value.length) throw new DamagedError('changes that are cut');
+    if (at > value.length) throw new DamagedError('a delta is truncated');
     return value.subarray(start, at);
   };
-  if (at + 4 > value.length) throw new DamagedError('changes that are cut');
+  if (at + 4 > value.length) throw new DamagedError('a delta is truncated');
   let ranges = readU32(value, at);
   at += 4;
   const dropped: DeltaRange[] = [];
   for (; ranges > 0; ranges--) {
-    if (at + 5 > value.length) throw new DamagedError('changes that are cut');
+    if (at + 5 > value.length) throw new DamagedError('a delta is truncated');
     const tag = value[at] as number;
     const bytes = readU32(value, at + 1);
     at += 5;
@@ -98,7 +98,7 @@ export function readDelta(value: Uint8Array, end: number): Delta {
   }
   const staged: DeltaChange[] = [];
   while (at < value.length) {
-    if (at + 6 > value.length) throw new DamagedError('changes that are cut');
+    if (at + 6 > value.length) throw new DamagedError('a delta is truncated');
     const tag = value[at] as number;
     const flags = value[at + 1] as number;
     const sizeBefore = readU32(value, at + 2);
@@ -131,7 +131,7 @@ export function deltaState(
   parts: Omit<RowState, 'value' | 'cells'>,
 ): Uint8Array {
   const { cells, value } = decodeRowState(before);
-  if (cells === undefined) throw new DamagedError('a state that is told against no base');
+  if (cells === undefined) throw new DamagedError('a row state refers to cells but has no base version');
   const { count, end } = readCollectionHead(value);
   const baseCount = countBefore(value, count, end);
   const earlier = readDelta(value, end).staged;
@@ -196,7 +196,7 @@ function withBytes(base: ElementBase, range: DroppedRange, before: readonly Drop
   const { bytes } = range;
   if (bytes !== undefined) return { ...range, bytes };
   // Ranges are dropped only in collections in cells.
-  assert(base instanceof CellElements, 'a range of cells');
+  assert(base instanceof CellElements, 'only a collection stored in cells can drop a range');
   return { ...range, bytes: base.bytesIn(range, before) };
 }
 

@@ -162,21 +162,21 @@ export function deletedRowState(modified: Version, lock?: Uint8Array): Uint8Arra
 /** The parts; `value` is a view into `bytes`. Throws `DamagedError`. */
 export function decodeRowState(bytes: Uint8Array): RowState {
   if (bytes.length < STATE_HEADER_BYTES || bytes[0] !== FORMAT)
-    throw new DamagedError('a row’s state of no known format');
+    throw new DamagedError('a row state has an unknown format');
   const type = bytes[1] as number;
   const flags = bytes[2] as number;
-  if (!isRowType(type) || flags > ALL_FLAGS) throw new DamagedError('a row’s state of no known type');
+  if (!isRowType(type) || flags > ALL_FLAGS) throw new DamagedError('a row state has an unknown type');
   const expires = (flags & EXPIRES) !== 0;
   const siblings = (flags & SIBLINGS) !== 0;
   const start = valueStartOf(flags);
-  if (bytes.length < start) throw new DamagedError('a row’s state without its deadline or lock');
+  if (bytes.length < start) throw new DamagedError('a row state is truncated before its expiry or lock');
   const stamp = readStamp(bytes, 3);
   const expiresAtMs = expires ? readStamp(bytes, STATE_HEADER_BYTES) : 0;
   if (!Number.isSafeInteger(stamp) || !Number.isSafeInteger(expiresAtMs) || (expires && expiresAtMs === 0)) {
-    throw new DamagedError('a row’s state with a number out of range');
+    throw new DamagedError('a row state has a number out of range');
   }
   if (type === rowType.DELETED && (expires || bytes.length !== start)) {
-    throw new DamagedError('a deleted row with a value');
+    throw new DamagedError('a tombstone has a value');
   }
   const value = bytes.length === start ? EMPTY : bytes.subarray(start);
   const modified = { stamp, actor: readU32(bytes, 11) };
@@ -184,7 +184,7 @@ export function decodeRowState(bytes: Uint8Array): RowState {
   const lock = (flags & LOCKED) === 0 ? undefined : bytes.subarray(lockEnd - LOCK_BYTES, lockEnd);
   const cells = (flags & CELLS) === 0 ? undefined : readCells(bytes, lockEnd);
   if (cells !== undefined && (type <= rowType.STRING || !isInRange(cells))) {
-    throw new DamagedError('a row’s state that is told against no base');
+    throw new DamagedError('a row state refers to cells but has no base version');
   }
   return { type, expiresAtMs, modified, siblings, lock, cells, value };
 }
@@ -198,12 +198,12 @@ function isInRange({ base, generation, sizeBefore, size }: CellsBase): boolean {
 export function readRowState(bytes: Uint8Array, head: Head): void {
   const flags = bytes[2] as number;
   if (bytes.length < STATE_HEADER_BYTES || bytes[0] !== FORMAT || flags > ALL_FLAGS) {
-    throw new DamagedError('a row’s state of no known format');
+    throw new DamagedError('a row state has an unknown format');
   }
   const expires = (flags & EXPIRES) !== 0;
   const start = valueStartOf(flags);
   const type = bytes[1] as number;
-  if (!isRowType(type) || bytes.length < start) throw new DamagedError('a row’s state of no known type');
+  if (!isRowType(type) || bytes.length < start) throw new DamagedError('a row state has an unknown type');
   const stamp = readStamp(bytes, 3);
   const actor = readU32(bytes, 11);
   head.type = type;
@@ -304,7 +304,7 @@ function flagsOf(state: Uint8Array): number {
     flags > ALL_FLAGS ||
     state.length < valueStartOf(flags)
   ) {
-    throw new DamagedError('a row’s state of no known format');
+    throw new DamagedError('a row state has an unknown format');
   }
   return flags;
 }

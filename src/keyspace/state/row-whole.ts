@@ -22,7 +22,7 @@ export function markerOf(state: Uint8Array): Uint8Array {
 /** The elements of a delta whose base this store holds. */
 export function elementsOf(store: Store, row: RowName, state: RowState): Elements {
   const { cells, value } = state;
-  if (cells === undefined) throw new DamagedError('a state that is told against no base');
+  if (cells === undefined) throw new DamagedError('a row state refers to cells but has no base version');
   const head = Buffer.from(row, 'latin1');
   const base = new CellElements(store, head, head.length, cells.generation, ignore);
   const { count, meta, end } = readCollectionHead(value);
@@ -44,7 +44,7 @@ export function wholeState(store: Store, row: RowName, state: Uint8Array): Uint8
 export function packWhole(count: number, meta: Uint8Array, elements: readonly PackedElement[]): Uint8Array {
   let counted = 0;
   for (const { tag } of elements) if (tag === ELEMENT) counted++;
-  if (counted !== count) throw new EngineError('corruption', 'elements of this key were lost with a damaged table');
+  if (counted !== count) throw new EngineError('corruption', 'elements of this key were lost with a damaged SSTable');
   return packCollection(count, meta, elements);
 }
 

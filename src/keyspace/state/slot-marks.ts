@@ -137,11 +137,11 @@ export function encodeMarks(marks: readonly DatabaseMark[]): Uint8Array {
 
 /** Throws `DamagedError`. */
 export function decodeMarks(bytes: Uint8Array): DatabaseMark[] {
-  if (bytes.length % MARK_BYTES !== 0) throw new DamagedError('flush marks of half a length');
+  if (bytes.length % MARK_BYTES !== 0) throw new DamagedError('a list of flush markers is truncated');
   const marks: DatabaseMark[] = [];
   for (let at = 0; at < bytes.length; at += MARK_BYTES) {
     const mark = readVersion(bytes, at + 1);
-    if (!Number.isSafeInteger(mark.stamp)) throw new DamagedError('a flush mark above 2^53');
+    if (!Number.isSafeInteger(mark.stamp)) throw new DamagedError('a flush marker exceeds 2^53');
     marks.push({ database: bytes[at] as number, mark });
   }
   return marks;
@@ -165,7 +165,8 @@ export function encodeMarkRecord(marks: readonly DatabaseMark[], left: readonly 
 /** Throws `DamagedError`. */
 export function decodeMarkRecord(bytes: Uint8Array): { marks: DatabaseMark[]; left: RowsLeft[] } {
   const end = 2 + (((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0));
-  if (bytes.length < end || (bytes.length - end) % LEFT_BYTES !== 0) throw new DamagedError('a record of flush marks');
+  if (bytes.length < end || (bytes.length - end) % LEFT_BYTES !== 0)
+    throw new DamagedError('malformed flush marker record');
   const left: RowsLeft[] = [];
   for (let at = end; at < bytes.length; at += LEFT_BYTES) {
     left.push({ database: bytes[at] as number, count: readU32(bytes, at + 1) });

@@ -105,7 +105,8 @@ export class Hlc {
     const stamp = Math.max(Math.min(wall, this.ceiling - this.reserved), this.last + 1);
     if (stamp > this.ceiling) {
       this.tryToRaise();
-      if (stamp > this.ceiling) throw new EngineError('refused', 'the ceiling of the clock cannot be made durable');
+      if (stamp > this.ceiling)
+        throw new EngineError('refused', 'failed to persist the upper bound of the hybrid logical clock');
     }
     this.last = stamp;
     return stamp;

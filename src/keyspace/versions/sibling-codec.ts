@@ -44,7 +44,7 @@ export function decodeSiblings(bytes: Uint8Array): SiblingRow {
     values.push({ dot, expiresAtMs: from.u64(), value: from.block() });
   }
   from.finish();
-  if (values.length === 0) throw new DamagedError('siblings without a value');
+  if (values.length === 0) throw new DamagedError('a sibling set has no value');
   return { vector, values };
 }
 

@@ -331,8 +331,7 @@ export class AclUser {
     const lower = rule.toLowerCase();
     // Valkey shows the latter with each user that may select every database, as all may here.
     if (rule === '' || lower === 'alldbs') return;
-    if (lower === 'resetdbs' || lower.startsWith('db='))
-      throw new CommandError('there are no rules for databases here');
+    if (lower === 'resetdbs' || lower.startsWith('db=')) throw new CommandError('per-database rules are not supported');
     if (lower === 'on' || lower === 'off') this.isOn = lower === 'on';
     else if (lower === 'nopass') {
       this.isOpen = true;

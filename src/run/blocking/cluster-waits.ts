@@ -311,12 +311,18 @@ export class ClusterWaits implements SharedWaits {
       const reply = await this.rows.runUncounted(client, words);
       if (!(reply instanceof ErrorReply)) return;
       if (!isPassing(reply)) {
-        log.error('an element of a client that is gone may not be back', { key: args.text(at), reason: reply.message });
+        log.error('an element popped for a disconnected client may not have been pushed back', {
+          key: args.text(at),
+          reason: reply.message,
+        });
         return;
       }
       await sleep(timers, UNDO_WAIT_MS);
     }
-    log.error('an element of a client that is gone is not back', { key: args.text(at), tries: UNDO_TRIES });
+    log.error('failed to push back an element that was popped for a disconnected client', {
+      key: args.text(at),
+      tries: UNDO_TRIES,
+    });
   }
 
   // --- polls -------------------------------------------------------------------------------------------------------

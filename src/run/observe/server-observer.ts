@@ -113,7 +113,9 @@ export class ServerObserver implements CommandObserver {
 
   /** A web page open on this machine can send POST requests to this port: their lines must not be run as commands. */
   private refuseHttp(client: Client): void {
-    this.server.env.log.warn('an HTTP request came in; the connection is closed', { client: client.connection.peer });
+    this.server.env.log.warn('closed a connection that sent an HTTP request to the client port', {
+      client: client.connection.peer,
+    });
     client.connection.close();
   }
 

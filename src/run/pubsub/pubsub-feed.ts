@@ -26,7 +26,7 @@ const MESSAGE = Buffer.from('message');
 const PATTERN_MESSAGE = Buffer.from('pmessage');
 const SHARD_MESSAGE = Buffer.from('smessage');
 
-const TOO_LONG = 'ERR a message of this length cannot be sent to the other nodes';
+const TOO_LONG = 'ERR the message is too long to be sent to the other nodes';
 
 export class PubSubFeed {
   readonly topics = new Topics<Client>();
@@ -80,7 +80,8 @@ export class PubSubFeed {
   arrived(payload: Uint8Array): void {
     const reader = new ByteReader(payload);
     const kind = reader.u8();
-    if (kind !== topicKind.CHANNEL && kind !== topicKind.SHARD) throw new DamagedError('a kind of channel');
+    if (kind !== topicKind.CHANNEL && kind !== topicKind.SHARD)
+      throw new DamagedError('unknown channel kind in a pub/sub message');
     const channel = reader.block();
     this.deliver(kind, channel, reader.raw(reader.left));
   }

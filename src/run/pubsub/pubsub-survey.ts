@@ -67,7 +67,7 @@ export function answerSurvey(topics: Topics<Client>, payload: Uint8Array): Uint8
   const what = reader.u8();
   const kind = reader.u8();
   if (kind !== topicKind.CHANNEL && kind !== topicKind.PATTERN && kind !== topicKind.SHARD) {
-    throw new DamagedError('a kind of channel');
+    throw new DamagedError('unknown channel kind in a pub/sub message');
   }
   const writer = new ByteWriter();
   if (what === question.NAMES) {
@@ -77,6 +77,6 @@ export function answerSurvey(topics: Topics<Client>, payload: Uint8Array): Uint8
     for (let left = reader.u32(); left > 0; left--) {
       writer.u32(topics.subscribersOf(kind, reader.block())?.size ?? 0);
     }
-  } else throw new DamagedError('a question about subscribers');
+  } else throw new DamagedError('malformed subscriber query');
   return writer.finish();
 }

@@ -26,8 +26,8 @@ import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 const BUSY_SCRIPT = 'BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.';
 const BUSY_FUNCTION = 'BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.';
 const NOT_BUSY = 'NOTBUSY No scripts in execution right now.';
-const ENDED_WITH_NODE = 'ERR the server shuts down; nothing that the script has written stays';
-const ENDED_BY_USER = 'ERR Script killed by user with KV.KILL; nothing that it has written stays';
+const ENDED_WITH_NODE = "ERR the server is shutting down; the script's writes were discarded";
+const ENDED_BY_USER = 'ERR Script killed by user with KV.KILL; its writes were discarded';
 const UNKILLABLE =
   'UNKILLABLE Sorry the script already executed write commands against the dataset. ' +
   'You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.';

@@ -111,7 +111,7 @@ export class FunctionLibraries {
       } catch (thrown) {
         if (thrown instanceof Miss) await thrown.load();
         else if (thrown instanceof CommandError) {
-          log.error('a library of functions does not load', { reason: thrown.message });
+          log.error('failed to load a function library', { reason: thrown.message });
           return;
         } else throw thrown;
       }

@@ -156,7 +156,7 @@ export class LuaHost {
 
   /** Only code of a running script gets here. */
   private get running(): LuaRunState {
-    assert(this.state !== undefined, 'a script runs');
+    assert(this.state !== undefined, 'a script must be running');
     return this.state;
   }
 

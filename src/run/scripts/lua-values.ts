@@ -104,7 +104,7 @@ function richValue(reply: Reply): LuaValue {
     parts.setField('string', textOf(reply.text));
     return marked('verbatim_string', parts);
   }
-  throw new Error('a reply that scripts do not know');
+  throw new Error('this reply type cannot be converted to a Lua value');
 }
 
 /** An undefined value becomes true, as in a set. */
@@ -125,7 +125,7 @@ function asResp2(reply: Reply): Reply {
   if (reply instanceof DecimalReply) return reply.text;
   if (reply instanceof BigNumberReply) return reply.digits;
   if (reply instanceof VerbatimReply) return reply.text;
-  throw new Error('a reply that scripts do not know');
+  throw new Error('this reply type cannot be converted to a Lua value');
 }
 
 // --- back ----------------------------------------------------------------------------------------------------------

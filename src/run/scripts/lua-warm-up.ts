@@ -30,5 +30,5 @@ export function warmUpLua(clock: Clock): void {
   const limits = { limitMs: () => 0, maxStringBytes: () => SAMPLE.length, machine: NO_MACHINE };
   const host = new LuaHost({ ...limits, clock, version: '0', seed: 0 });
   const reply = host.run(host.compile(utf8(SAMPLE)), ['key'], [], NOWHERE);
-  assert(Array.isArray(reply), 'the sample runs to its end');
+  assert(Array.isArray(reply), 'the warm-up script must run to completion');
 }

@@ -34,7 +34,7 @@ const STUCK_MS = 5_000;
 const MEMORY_US = 16_000;
 
 export const SCRIPT_LIMIT_EXCEEDED =
-  'ERR the script ran for longer than busy-reply-threshold and was ended; nothing was changed';
+  'ERR the script ran for longer than busy-reply-threshold and was aborted; nothing was changed';
 
 export interface WatchOptions {
   readonly clock: Clock;

@@ -117,7 +117,7 @@ export class ScriptExchange {
     if (what === question.LOAD) this.take(rest, 'keep');
     else if (what === question.FLUSH) this.scripts.flush();
     else if (what > question.EXIST || rest.length % NAME_BYTES !== 0)
-      throw new DamagedError('a question about scripts');
+      throw new DamagedError('malformed script request from peer');
     else return this.tell(what === question.FETCH, rest);
     return EMPTY;
   }

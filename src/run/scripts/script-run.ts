@@ -339,6 +339,6 @@ class CallingScript implements ScriptWorld {
   }
 
   log(level: number, text: string): void {
-    this.context.server.env.log[LOG_LEVELS[level] ?? 'info']('a script says', { text });
+    this.context.server.env.log[LOG_LEVELS[level] ?? 'info']('message from a script', { text });
   }
 }

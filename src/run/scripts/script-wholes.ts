@@ -30,7 +30,7 @@ export class WholeWanted extends Error {
     answers: Map<string, Reply>;
     question: string;
   }) {
-    super('a script asks about a whole database');
+    super('a script needs the result of a command over a whole database');
     this.command = options.command;
     this.args = options.args;
     this.database = options.database;

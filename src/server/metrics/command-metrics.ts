@@ -43,7 +43,7 @@ export function commandMetrics(all: Iterable<CommandStat>, percentiles: readonly
     {
       name: 'kvorum_slow_commands_seconds_total',
       type: 'counter',
-      help: 'time during which commands of the slow log kept all others waiting',
+      help: 'time for which commands in the slow log blocked all other commands',
       samples: slow,
     },
     {

@@ -63,7 +63,7 @@ export function metricsPage(server: Server, loopDelay: LoopDelay): string {
     ...commandMetrics(server.commandStats.all(), config.get('latency-tracking-info-percentiles')),
     ...slowlogMetrics(server.slowlog),
     ...kvorumMetrics(own, members),
-    single('kvorum_event_loop_delay_seconds', 'gauge', loopDelay.highSeconds, '99th percentile since the last page'),
-    single('kvorum_event_loop_longest_delay_seconds', 'gauge', loopDelay.longestSeconds, 'since the last page'),
+    single('kvorum_event_loop_delay_seconds', 'gauge', loopDelay.highSeconds, '99th percentile since the last scrape'),
+    single('kvorum_event_loop_longest_delay_seconds', 'gauge', loopDelay.longestSeconds, 'since the last scrape'),
   ]);
 }

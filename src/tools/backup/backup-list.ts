@@ -101,7 +101,7 @@ export async function readList(place: BackupPlace, name: string): Promise<Backup
   const text = textOf(await place.read(listFile(name)));
   const end = text.indexOf('\n');
   const body = text.slice(end + 1);
-  const damaged = `the list of backup ${name} is damaged`;
+  const damaged = `the file list of backup ${name} is damaged`;
   if (!text.startsWith('kvorum-backup ')) throw new Error(damaged);
   if (!text.startsWith(`${FORMAT} `)) throw new Error(`backup ${name} was made by a newer release`);
   if (text.slice(FORMAT.length + 1, end) !== checksum(body)) throw new Error(damaged);

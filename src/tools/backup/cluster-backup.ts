@@ -65,7 +65,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
     parts.print(`${counted(links.length, 'node')}: ${links.map(({ address }) => address).join(', ')}`);
     await Promise.all(links.map((link) => awaitQuiet(link, parts.timers)));
     const moment = await takeMoment(links, parts);
-    parts.print(`the moment of this backup is fixed; writes were held for ${moment.heldMs.toFixed(1)} ms`);
+    parts.print(`the backup's point in time is fixed; writes were paused for ${moment.heldMs.toFixed(1)} ms`);
     keeping = keepAll(moment.taken, parts.timers);
     let nodes: TakenTables[];
     try {
@@ -78,19 +78,20 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
     const strangers = (topology?.members ?? []).filter(({ identity }) => !nodes.some(({ node }) => node === identity));
     if (strangers.some(({ identity }) => !members.has(identity))) {
       await letGo(moment.taken);
-      throw new Error('a node has joined meanwhile, and writes of its clients were not held back: try again');
+      throw new Error("a node joined during the backup, and its clients' writes were not paused: try again");
     }
     const copy = new TableCopy({ ...parts, rate: options.rate }, place);
     const copied = await copy.run(nodes);
     if (copied.length === 0) throw new Error('no node could be copied');
     for (const { link, mayLackWrites } of nodes) {
-      if (mayLackWrites) parts.print(`${link.address} has not got back yet what it may have lost in a crash`);
+      if (mayLackWrites) parts.print(`${link.address} is still recovering writes that it may have lost in a crash`);
     }
     const sound = copied.filter(({ from }) => !from.mayLackWrites).map(({ from }) => from.node);
     const unsure = topology === undefined ? [] : unsureSlots(topology, new Set(sound));
     if (unsure.length > 0) {
-      const what = `of ${counted(unsure.length, 'slot')} there is no majority of the owners in it: ${slotsText(unsure)}`;
-      if (!force) throw new Error(`${what}; --force makes a backup all the same, which may lack their newest writes`);
+      const what = `the backup lacks a majority of the replicas of ${counted(unsure.length, 'slot')}: ${slotsText(unsure)}`;
+      if (!force)
+        throw new Error(`${what}; --force makes the backup anyway, but it may lack the newest writes to these slots`);
       parts.print(`THIS BACKUP IS NOT COMPLETE: ${what}`);
     }
     const list = listOf({ copied, topology: topologyBytes(nodes), moment, sentBytes: copy.sentBytes, unsure });
@@ -141,7 +142,7 @@ async function linksToAll(options: ClusterBackupOptions): Promise<Nodes> {
       links.push(link);
       const gone = isGone(member) ? member.status : await whyGone({ parts, first, link, member, force });
       if (gone === undefined) continue;
-      parts.print(`${member.address} is ${gone}: it is left out`);
+      parts.print(`${member.address} is ${gone}: skipping it`);
       links.pop();
       link.close();
     }
@@ -200,7 +201,7 @@ async function whyGone(asked: {
       if (now === undefined) return 'forgotten';
       if (isGone(now)) return now.status;
       if (monotonicMs(parts.clock) - startMs >= NOTICE_MS) {
-        if (force) return 'out of reach, and writes of its clients are not held back';
+        if (force) return "unreachable, and its clients' writes are not paused";
         throw explained(error, now);
       }
     }
@@ -215,14 +216,14 @@ function whenAlone(error: unknown): Answer {
 }
 
 function explained(error: unknown, { status }: Member): Error {
-  const why = `it is ${status} as the others see it, and writes of its clients must be held back for a moment`;
+  const why = `the other nodes report it as ${status}, and its clients' writes must be paused briefly`;
   return new Error(`${messageOf(error)}; ${why}`, { cause: error });
 }
 
 /** A node that has not joined has no members either, and its backup would be an empty one that looks complete. */
 async function refuseNotJoined(link: NodeLink): Promise<void> {
   if (fieldsIn(await link.call('CLUSTER', 'INFO').catch(whenAlone)).get('cluster_state') !== 'fail') return;
-  throw new NodeError(link.address, 'it has not joined its cluster: name a member', true);
+  throw new NodeError(link.address, 'it has not joined its cluster: specify a member', true);
 }
 
 /** Also the first question to a node: whether it answers, and lets this tool in. */
@@ -231,7 +232,7 @@ async function refuseOlder(link: NodeLink): Promise<void> {
     await link.call('KV.BACKUP', 'RELEASE');
   } catch (error) {
     if (!(error instanceof NodeError && /unknown command/i.test(error.message))) throw error;
-    throw new NodeError(link.address, 'it runs an older release, which knows no backups of clusters: upgrade it', true);
+    throw new NodeError(link.address, 'it runs an older release without cluster backups: upgrade it', true);
   }
 }
 
@@ -280,10 +281,13 @@ async function refuseWhatWasRemoved(place: BackupPlace, name: string, list: Back
   const there = await place.list(TABLES);
   if (list.nodes.every(({ tables }) => tables.every(({ file }) => there.has(file)))) return;
   await place.remove(listFile(name));
-  throw new Error(`another backup to ${place.name} has removed tables meanwhile: try again, and run one at a time`);
+  throw new Error(
+    `another backup to ${place.name} has removed tables in the meantime: try again, and run one backup at a time`,
+  );
 }
 
 async function tellAll(links: readonly NodeLink[], momentMs: number, print: (line: string) => void): Promise<void> {
   const told = await Promise.allSettled(links.map((link) => link.call('KV.BACKUP', 'DONE', String(momentMs))));
-  for (const each of told) if (each.status === 'rejected') print(`not told of this backup: ${messageOf(each.reason)}`);
+  for (const each of told)
+    if (each.status === 'rejected') print(`failed to record this backup on a node: ${messageOf(each.reason)}`);
 }

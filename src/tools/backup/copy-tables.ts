@@ -96,7 +96,7 @@ export class TableCopy {
           return messageOf(error);
         }
         if (!(piece instanceof Uint8Array) || piece.length === 0)
-          return `${from.link.address}: table ${number} is cut short`;
+          return `${from.link.address}: table ${number} is truncated`;
         await to.write(piece, at);
         at += piece.length;
         this.sentBytes += piece.length;

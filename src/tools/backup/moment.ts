@@ -52,7 +52,7 @@ export async function takeMoment<L extends Asked>(
     if (typeof tried !== 'string') return tried;
     reason = tried;
   }
-  throw new Error(`no moment was found at which no write is under way: ${reason}; try again at a quieter time`);
+  throw new Error(`failed to find a point in time with no write in progress: ${reason}; try again under less load`);
 }
 
 /** Returns why it did not succeed, if another attempt may. */
@@ -93,7 +93,7 @@ async function tryMoment<L extends Asked>(
   const broken = [...names, ...released].find((each) => each.status === 'rejected');
   if (broken !== undefined) throw broken.reason;
   const early = links[times.findIndex((us) => us < 0)];
-  return early === undefined ? 'slots are changing owners' : `${early.address} has gone on too early`;
+  return early === undefined ? 'slots are moving between nodes' : `${early.address} resumed writes too early`;
 }
 
 /** Nodes that do not answer let go by themselves. */

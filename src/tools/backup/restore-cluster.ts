@@ -132,7 +132,7 @@ export class ClusterRestore {
       await state.load(engine);
       const rows = new RestoredRows(engine, state, env.timers, databasesOf(sources));
       const total = bytesOfList(this.list);
-      progress.begin('putting together', total);
+      progress.begin('merging', total);
       let done = 0;
       const locked = await mergeRows(sources, rows, (slot) => {
         progress.advance(((slot - done) * total) / SLOT_COUNT);

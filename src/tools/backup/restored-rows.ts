@@ -78,7 +78,7 @@ export class RestoredRows {
 
   private async copyElement(source: RowSource, key: Uint8Array): Promise<void> {
     const value = await readNow(source.store, key);
-    if (value === undefined) throw new Error('a value that stands apart from its head is missing in the backup');
+    if (value === undefined) throw new Error('the value of a long string is missing from the backup');
     this.cells.clear();
     this.cells.put(this.renamed(key), value);
     this.write(this.cells);

@@ -50,7 +50,7 @@ export function isBucket(target: string): boolean {
 
 function bucketPlace(target: string, { disk, env, openBucket, temporary }: ClusterToolParts): BackupPlace {
   const [bucket = '', ...folders] = target.slice(BUCKET.length).replace(/\/+$/, '').split('/');
-  if (bucket === '') throw new Error(`${target} names no bucket: say s3://bucket/folder`);
+  if (bucket === '') throw new Error(`${target} names no bucket: use s3://bucket/folder`);
   const directory = `${temporary}/kvorum-backup-${Buffer.from(env.random.bytes(6)).toString('hex')}`;
   return new BucketPlace({ name: target, disk, bucket: openBucket(bucket, folders.join('/')), directory });
 }
@@ -91,7 +91,7 @@ export async function restoreCluster(
       print(`THIS BACKUP IS NOT COMPLETE: the newest writes of ${counted(list.unsureSlots, 'slot')} may be missing`);
     }
     const { rows, bytes } = await new ClusterRestore(parts, place, list, target).run();
-    print(`${counted(rows, 'row')}, ${bytesText(bytes)}, in ${target}`);
+    print(`${counted(rows, 'key')}, ${bytesText(bytes)}, in ${target}`);
     const replicas = topologyOf(list)?.replicas;
     if (replicas === undefined) print(`start a server with --dir ${target}`);
     else {
@@ -119,13 +119,11 @@ async function inPlace<T>(
   const path = resolve(target);
   const place = new FolderPlace(disk, path);
   if (!isWritten) {
-    if (!hasClusterBackups(parts, path)) throw new Error(`there are no backups of a cluster in ${path}`);
+    if (!hasClusterBackups(parts, path)) throw new Error(`there are no cluster backups in ${path}`);
     return work(place);
   }
   if (disk.exists(path) && disk.list(path).length > 0 && !hasClusterBackups(parts, path)) {
-    throw new Error(
-      `${path} has something else in it: name a new or empty directory, or one with backups of a cluster`,
-    );
+    throw new Error(`${path} contains other files: specify a new or empty directory, or one with cluster backups`);
   }
   disk.makeDirectory(path);
   const lock = await parts.lock(path);

@@ -92,7 +92,7 @@ export class LockEnding {
     let value = (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
     if ((head.flags & headFlag.APART) !== 0) {
       const element = await readNow(source.store, elementKey(key, key.length));
-      if (element === undefined) throw new Error(`the decision ${printable(key)} is missing in the backup`);
+      if (element === undefined) throw new Error(`the transaction record ${printable(key)} is missing from the backup`);
       value = element.subarray(ELEMENT_HEADER);
     }
     const modified = { stamp: head.modifiedStamp, actor: head.modifiedActor };

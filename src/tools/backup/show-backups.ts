@@ -70,8 +70,8 @@ export async function verifyBackups(
   }
   for (const [name, { nodes }] of lists) {
     const damaged = nodes.filter((node) => node.tables.some(({ file }) => bad.has(file)));
-    if (damaged.length === 0) print(`${name}: in order`);
-    else print(`${name}: damaged, in what it has of ${damaged.map(({ address }) => address).join(', ')}`);
+    if (damaged.length === 0) print(`${name}: OK`);
+    else print(`${name}: damaged, in the data from ${damaged.map(({ address }) => address).join(', ')}`);
     problems += damaged.length;
   }
   return problems;

@@ -26,7 +26,7 @@ export function checkFollows({ masters, target }: Goal, names: readonly Address[
   checkLink(target);
   for (const { address, info } of masters) {
     if (info.get('role') !== 'slave') continue;
-    throw new Error(`${address} is a replica: name its master ${sourceOf(info)}, which takes the writes`);
+    throw new Error(`${address} is a replica: specify its master ${sourceOf(info)}, which accepts the writes`);
   }
   const source = sourceOf(target.info);
   if (names.some((name) => formatHostPort(name) === source)) return;
@@ -44,7 +44,7 @@ export function backlogOf({ masters, target, rounds }: Goal, info: Info): string
   if (state !== 'following') return `its link is down (${info.get('master_link_error') ?? 'connecting'})`;
   if (info.has('rounds')) {
     const left = rounds - numberIn(info, 'rounds');
-    return left > 0 ? `it has to read the source ${left === 1 ? 'once' : 'twice'} more` : undefined;
+    return left > 0 ? `it has to scan the source ${left === 1 ? 'once' : 'twice'} more` : undefined;
   }
   const offsets = offsetsOf(info);
   let bytes = 0;
@@ -62,12 +62,14 @@ export function backlogOf({ masters, target, rounds }: Goal, info: Info): string
 function checkLink({ address, info }: Server): void {
   const state = linkStateOf(info);
   if (info.has('following_node')) {
-    throw new Error(`the node of this cluster that follows the source is ${info.get('following_node')}: name that one`);
+    throw new Error(
+      `the node of this cluster that follows the source is ${info.get('following_node')}: specify that one`,
+    );
   }
-  if (state === undefined) throw new Error(`${address} follows no server: begin with REPLICAOF`);
+  if (state === undefined) throw new Error(`${address} follows no server: run REPLICAOF first`);
   if (state === 'link stopped') throw new Error(`${address} has stopped following: ${info.get('master_link_error')}`);
   if (!info.has('master_link_stopped')) {
-    throw new Error(`${address} does not report how far it has followed: it is an earlier release, or no Kvorum`);
+    throw new Error(`${address} does not report its replication progress: it is an earlier release, or not Kvorum`);
   }
 }
 

@@ -222,7 +222,7 @@ class Cutover {
         { cause: error },
       );
     }
-    this.deps.print(`${address} is promoted and takes writes: give the applications its address now`);
+    this.deps.print(`${address} is promoted and accepts writes: point your applications at it now`);
     if (!this.hasBegunToClose) return;
     this.deps.print('The source stays closed to writes until it restarts, or until you reopen it with:');
     this.deps.print(`    ${this.request.reopenCommand}`);

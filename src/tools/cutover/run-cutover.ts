@@ -21,11 +21,11 @@ import { CLOSE_METHODS } from './write-gate.ts';
 const DEFAULT_TIMEOUT_SECONDS = 300;
 
 const cutoverHelp = `kvorum cutover SOURCE TARGET [options]
-    Ends a migration that began with REPLICAOF. SOURCE is the HOST:PORT of the Redis or Valkey that takes the writes, or of
+    Completes a migration that began with REPLICAOF. SOURCE is the HOST:PORT of the Redis or Valkey that takes the writes, or of
     any node of a Redis Cluster. TARGET is the node of Kvorum that follows it. The command closes the source to writes,
     waits until the target has applied all of them, compares both, and promotes the target. The source then stays
     closed, however long it takes to give the applications the new address.
-    If a step fails or you press Ctrl-C, the source is reopened and the target goes on following it.
+    If a step fails or you press Ctrl-C, the source is reopened and the target keeps following it.
 kvorum cutover --reopen SOURCE [options]
     Lets the source take writes again. It does not have what was written to Kvorum in the meantime.
 
@@ -71,19 +71,19 @@ export async function runCutover(args: readonly string[], deps: CutoverLineDeps)
   const [from, to, ...more] = positionals;
   const ofSource = sourceValues(values);
   if (values.reopen === true) {
-    if (from === undefined || to !== undefined) throw new LineMistake('name one server: --reopen SOURCE');
+    if (from === undefined || to !== undefined) throw new LineMistake('specify one server: --reopen SOURCE');
     const source = serverAt(from, ofSource, deps);
     const masters = await mastersOf(deps.env.network, source);
     await reopen(source, masters.length > 0 ? masters : [{ ...source, has: () => true }], deps);
     return;
   }
   if (from === undefined || to === undefined || more.length > 0)
-    throw new LineMistake('name two servers: SOURCE TARGET');
+    throw new LineMistake('specify two servers: SOURCE TARGET');
   const closeWith = CLOSE_METHODS.find((method) => method === (values['close-with'] ?? 'auto'));
   if (closeWith === undefined) throw new LineMistake(`--close-with takes one of ${CLOSE_METHODS.join(', ')}`);
   const sample = positiveInteger('--sample', values.sample);
   const isCompared = values['no-compare'] !== true;
-  if (!isCompared && sample !== undefined) throw new LineMistake('--sample and --no-compare exclude one another');
+  if (!isCompared && sample !== undefined) throw new LineMistake('--sample and --no-compare are mutually exclusive');
   const timeoutMs = 1000 * (positiveInteger('--timeout', values.timeout) ?? DEFAULT_TIMEOUT_SECONDS);
   const source = serverAt(from, ofSource, deps);
   const login =

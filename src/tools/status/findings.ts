@@ -61,7 +61,7 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
   if (outsider !== undefined) {
     found.push(
       problem(
-        `${outsider} is not a member of this cluster: it was forgotten`,
+        `${outsider} is not a member of this cluster: it was removed with CLUSTER FORGET`,
         'stop it; it can join again with an empty dir',
       ),
     );
@@ -70,7 +70,7 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
   if (unserved > 0) {
     found.push(
       problem(
-        `${counted(unserved, 'slot')} cannot be written: a majority of their owners is out of reach`,
+        `${counted(unserved, 'slot')} cannot be written: a majority of their replicas is unreachable`,
         'start the missing nodes',
       ),
     );
@@ -82,7 +82,7 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
     found.push(
       problem(
         `${counted(short, 'slot')} have fewer copies than the ${cluster.get('cluster_replicas')} they should have`,
-        'add nodes, and stop none before',
+        'add nodes, and do not stop any until then',
       ),
     );
   }
@@ -110,7 +110,7 @@ function ofNotServing({ cluster, nodes }: ClusterFacts): Finding[] {
           )
         : problem(
             `${address} does not serve every slot: it reports cluster_state:fail`,
-            `${cli(address)} KV.MEMBERS shows which nodes it does not reach, and its log says more`,
+            `${cli(address)} KV.MEMBERS shows which nodes it cannot reach, and its log says more`,
           ),
     );
 }
@@ -129,8 +129,8 @@ function ofFewCopies({ cluster }: ClusterFacts): Finding[] {
     notice(
       `each key has only ${copies === 1 ? '1 copy' : `${copies} copies`}${instead}${risk}`,
       copies < wanted
-        ? `let ${counted(wanted - copies, 'more node')} join`
-        : `a cluster that is founded with replicas ${TOLERANT_COPIES} survives that`,
+        ? `add ${counted(wanted - copies, 'more node')}`
+        : `a cluster created with replicas ${TOLERANT_COPIES} survives that`,
     ),
   ];
 }
@@ -156,14 +156,14 @@ function ofBackups({ nodes }: ClusterFacts, nowMs: number): Finding[] {
   const command = `kvorum backup --cluster ${nodes[0]?.address} TARGET`;
   if (last === 0) {
     if (nodes.every(({ info }) => keysIn(info) === 0)) return [];
-    return [notice('there is no backup yet', `${command} makes one; let it run once a day`)];
+    return [notice('there is no backup yet', `${command} makes one; run it once a day`)];
   }
   const hours = Math.floor((nowMs / 1000 - last) / 3600);
   if (hours < OLD_BACKUP_HOURS) return [];
   return [
     problem(
       `the last good backup is ${Math.floor(hours / 24)} days old`,
-      `look why ${command} fails, or no longer runs`,
+      `check why ${command} fails, or no longer runs`,
     ),
   ];
 }
@@ -205,7 +205,7 @@ function ofNode(node: NodeFacts, nodes: readonly NodeFacts[], asked: NodeFacts |
   if (hasSuccessor(node, nodes)) {
     return [
       problem(
-        `${address} runs again without its data, under a new id; the old one is still a member`,
+        `${address} was restarted without its data and has a new id; the old id is still a member`,
         forgetWith(asked, node),
       ),
     ];
@@ -213,8 +213,8 @@ function ofNode(node: NodeFacts, nodes: readonly NodeFacts[], asked: NodeFacts |
   if (contact === 'silent') {
     return [
       problem(
-        `${address} does not answer, but takes connections: it is busy with a long command, or hangs`,
-        'ask again in a minute; start it again only if it is still silent then',
+        `${address} accepts connections but does not answer: it is busy with a long command, or hangs`,
+        'check again in a minute; restart it only if it still does not answer',
       ),
     ];
   }
@@ -233,15 +233,15 @@ function ofLostNode(node: NodeFacts): Finding[] {
   if (isBusy(node)) {
     return [
       problem(
-        `${address} is busy: it answers, but too late for other nodes`,
-        'do not start it again: it is back by itself once its slow commands have ended',
+        `${address} is busy: it answers, but too slowly for the other nodes`,
+        'do not restart it: it recovers by itself once its slow commands have finished',
       ),
     ];
   }
   return [
     problem(
-      `${address} answers, but is out of reach of the node that was asked`,
-      'ask again in a minute; if it stays so, look whether the nodes reach each other at the ports of the bus',
+      `${address} answers, but is unreachable from the node that was asked`,
+      "check again in a minute; if it persists, check that the nodes can reach each other's bus ports",
     ),
   ];
 }
@@ -249,11 +249,11 @@ function ofLostNode(node: NodeFacts): Finding[] {
 function ofGoneNode({ address, member, contact }: NodeFacts, forget: string): Finding {
   if (contact === 'replaced') {
     return problem(
-      `another node, which is no member, runs at ${address}`,
-      `if it is to take the place of the old one: ${forget}, then let it join`,
+      `another node, which is not a member, runs at ${address}`,
+      `if it should replace the old node: ${forget}, then let it join`,
     );
   }
-  const state = member?.status === 'alive' ? 'is out of reach of the node that was asked' : `is ${member?.status}`;
+  const state = member?.status === 'alive' ? 'is unreachable from the node that was asked' : `is ${member?.status}`;
   return problem(
     `${address} ${member?.status === 'left' ? 'was stopped' : state}`,
     `start it again; if its disk is lost: ${forget}, then let a new node join`,
@@ -263,14 +263,17 @@ function ofGoneNode({ address, member, contact }: NodeFacts, forget: string): Fi
 function ofFailure(address: string, failure: string): Finding {
   if (failure.startsWith('BUSY')) {
     return problem(
-      `${address} is busy with a script, and serves nobody else`,
-      `${cli(address)} SCRIPT KILL (or FUNCTION KILL) ends it; KV.KILL if it has written`,
+      `${address} is busy with a script, which blocks all other clients`,
+      `${cli(address)} SCRIPT KILL (or FUNCTION KILL) stops it; use KV.KILL if it has written`,
     );
   }
   if (/^(?:NOAUTH|WRONGPASS|NOPERM)/.test(failure)) {
-    return problem(`${address} does not let this command in: ${failure}`, 'give --user and --pass, or KVORUM_AUTH');
+    return problem(`${address} denies access: ${failure}`, 'pass --user and --pass, or set KVORUM_AUTH');
   }
-  return problem(`${address} does not answer: ${failure}`, 'look into its log; is its port open for this machine?');
+  return problem(
+    `${address} does not answer: ${failure}`,
+    'check its log, and that its port is reachable from this machine',
+  );
 }
 
 function ofDisk(address: string, info: ReadonlyMap<string, string>): Finding[] {
@@ -282,14 +285,16 @@ function ofDisk(address: string, info: ReadonlyMap<string, string>): Finding[] {
   if (refused === 'disk-full') {
     const needed = info.get('disk_needed_bytes');
     const goesOn =
-      needed === undefined ? 'it goes on by itself' : `it goes on once ${bytesText(Number(needed))} are free`;
-    return [problem(`${address} takes no writes: its disk is full${free}`, `${makeSpace}; ${goesOn}`)];
+      needed === undefined ? 'writes resume automatically' : `writes resume once ${bytesText(Number(needed))} are free`;
+    return [problem(`${address} refuses writes: its disk is full${free}`, `${makeSpace}; ${goesOn}`)];
   }
   const found: Finding[] = [];
   if (refused !== 'no') {
-    found.push(problem(`${address} takes no writes (${refused})`, 'its disk does not keep up; see its log'));
+    found.push(problem(`${address} refuses writes (${refused})`, 'its disk cannot keep up; see its log'));
   } else if (numberIn(info, 'write_delay_ms') > 0) {
-    found.push(problem(`${address} slows writes down: compaction does not keep up`, 'a faster disk, or more nodes'));
+    found.push(
+      problem(`${address} is throttling writes: compaction cannot keep up`, 'use a faster disk, or add nodes'),
+    );
   }
   if (freeBytes !== undefined && Number(freeBytes) < Math.max(LEAST_FREE_BYTES, dataBytes * FREE_SHARE)) {
     found.push(problem(`the disk of ${address} is nearly full${free}`, makeSpace));
@@ -311,8 +316,9 @@ function ofCopies(address: string, info: ReadonlyMap<string, string>): Finding[]
   if (rows <= MAY_LACK) return [];
   return [
     notice(
-      `${address} lacks rows that other nodes have: up to ${rows.toLocaleString('en')} are still copied to it`,
-      `wait, and do not stop another node meanwhile; ${cli(address)} KV.REPAIR STATUS says whom it waits for`,
+      `${address} lacks keys that other replicas have: ` +
+        `up to ${rows.toLocaleString('en')} are still being copied to it`,
+      `wait, and do not stop another node meanwhile; ${cli(address)} KV.REPAIR STATUS shows which nodes it waits for`,
     ),
   ];
 }
@@ -325,7 +331,7 @@ function ofComparing(nodes: readonly NodeFacts[]): Finding[] {
   if (comparing.length === 0) return [];
   return [
     notice(
-      `${comparing.map(({ address }) => address).join(', ')} may lack rows: copies are being compared`,
+      `${comparing.map(({ address }) => address).join(', ')} may lack keys: replicas are being compared`,
       'wait, and do not stop a node meanwhile',
     ),
   ];
@@ -350,8 +356,10 @@ function ofLoad(node: NodeFacts): Finding[] {
 function ofReader(address: string, { id, address: client, name, command, waitingBytes }: SlowReader): Finding {
   const called = name === '' ? client : `${name} at ${client}`;
   return problem(
-    `client ${called} of ${address} does not read its replies: ${bytesText(waitingBytes)} wait since ${command}`,
-    `mend or end that program; ${cli(address)} CLIENT KILL ID ${id} disconnects it, and client-output-buffer-limit can do so by itself`,
+    `client ${called} of ${address} does not read its replies: ` +
+      `${bytesText(waitingBytes)} are pending since ${command}`,
+    `fix or stop that program; ${cli(address)} CLIENT KILL ID ${id} disconnects it, ` +
+      'and client-output-buffer-limit can do so automatically',
   );
 }
 
@@ -370,9 +378,9 @@ function ofSlowCommands(node: NodeFacts): Finding[] {
   if (worst.length > 1 && share >= HOLDING_SHARE) {
     return [
       problem(
-        `${address} serves nobody else ${Math.round(share * 100)} % of the time, because of slow commands: ` +
+        `${address} is blocked ${Math.round(share * 100)} % of the time by slow commands: ` +
           `${slowest.words} (${worst.length} in ${slowSeconds} s, up to ${ms} ms)`,
-        `they come from ${slowest.client}; let each do less at a time. ${log}`,
+        `they come from ${slowest.client}; split them into smaller commands. ${log}`,
       ),
     ];
   }
@@ -381,7 +389,8 @@ function ofSlowCommands(node: NodeFacts): Finding[] {
   const asFound = isBusy(node) ? problem : notice;
   return [
     asFound(
-      `${address} ran a slow command ${slowest.secondsAgo} s ago, and served nobody else for ${ms} ms: ${slowest.words}`,
+      `${address} ran a slow command ${slowest.secondsAgo} s ago, ` +
+        `which blocked all other clients for ${ms} ms: ${slowest.words}`,
       `it came from ${slowest.client}. ${log}`,
     ),
   ];

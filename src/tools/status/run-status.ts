@@ -15,12 +15,12 @@ import { type ClusterFacts } from './node-facts.ts';
 import { statusText } from './status-text.ts';
 
 const statusHelp = `kvorum status [host:port] [--user NAME] [--pass WORD] [--tls ...] [--json] [--watch [SECONDS]]
-    Asks a node (127.0.0.1:6379) for the others, and each of them for its state; prints a line a node, then what is
-    wrong and what to do about it.
+    Discovers the cluster through one node (default: 127.0.0.1:6379) and asks every node for its state. Prints one line
+    per node, then each problem and what to do about it.
 
---user, --pass  as with AUTH; the password may also stand in the environment variable KVORUM_AUTH
---json          the same for programs: {"cluster": …, "nodes": […], "findings": […]}
---watch         again and again, every 2 seconds or as often as said, until Ctrl-C
+--user, --pass  as with AUTH; the password may also be in the environment variable KVORUM_AUTH
+--json          prints JSON instead: {"cluster": …, "nodes": […], "findings": […]}
+--watch         refreshes every 2 seconds, or every SECONDS, until Ctrl-C
 ${tlsHelp}
 
 Exit codes: 0 nothing is wrong, 1 there is a problem or no answer, 2 wrong command line.`;
@@ -99,7 +99,7 @@ function adviceFor(error: unknown, { tls }: Login): string {
       : 'check that this is a TLS port, that --cacert signed its certificate, and that it accepts --cert and --key';
   }
   return error instanceof SilentNodeError
-    ? 'it takes connections, so it is busy or hangs: ask another node of its cluster, or this one again in a minute'
+    ? 'it accepts connections, so it is busy or hangs: ask another node of its cluster, or this one again in a minute'
     : 'start that node, or ask another one of its cluster';
 }
 
@@ -123,10 +123,10 @@ function parse(argv: readonly string[], { password, disk }: StatusParts): Status
   const every = seconds < 0 ? WATCH_SECONDS : Number(words.splice(seconds, 1)[0]);
   if (every <= 0) throw new Error('--watch takes a number of seconds above 0');
   const [address = DEFAULT_ADDRESS, ...more] = words;
-  if (more.length > 0) throw new Error(`one address is enough: the node names the others (${more.join(' ')})`);
+  if (more.length > 0) throw new Error(`one address is enough: that node reports the others (${more.join(' ')})`);
   const first = addressIn(address);
   const isPort = Number.isInteger(first.port) && first.port > 0 && first.port <= MAX_PORT;
-  if (!isPort || first.host === '') throw new Error(`'${address}' is no address: say host:port`);
+  if (!isPort || first.host === '') throw new Error(`'${address}' is not an address: use host:port`);
   return {
     help: values.help === true,
     first,

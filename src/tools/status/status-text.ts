@@ -47,7 +47,7 @@ export function statusText(facts: ClusterFacts, findings: readonly Finding[]): s
 
 function headline({ cluster, nodes }: ClusterFacts): string {
   if (!cluster.has('cluster_id')) {
-    return nodes[0]?.clusterState === 'fail' ? 'a node that HAS NOT JOINED its cluster' : 'a node on its own';
+    return nodes[0]?.clusterState === 'fail' ? 'a node that HAS NOT JOINED its cluster' : 'a standalone node';
   }
   const state = cluster.get('cluster_state') === 'ok' ? 'every slot is served' : 'NOT EVERY SLOT IS SERVED';
   return `cluster ${cluster.get('cluster_id')}: ${counted(nodes.length, 'node')}, ${copiesOf(cluster)}, ${state}`;
@@ -86,7 +86,7 @@ function stateOf(node: NodeFacts): string {
   if (isBusy(node) || failure.startsWith('BUSY')) return 'busy';
   if (contact === 'silent') return 'no answer';
   const isUp = contact === 'answers' || contact === 'refuses';
-  if (!isThere(node)) return member?.status === 'alive' || isUp ? 'out of reach' : `${member?.status}`;
+  if (!isThere(node)) return member?.status === 'alive' || isUp ? 'unreachable' : `${member?.status}`;
   if (contact !== 'answers') return 'no answer';
   if (node.clusterState === 'fail') return member === undefined ? 'not joined' : 'not serving';
   return linkStateOf(node.info) ?? 'ok';

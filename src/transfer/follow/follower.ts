@@ -119,7 +119,7 @@ export class Follower implements LocalCopy {
     this.places = undefined;
     const source = formatHostPort(this.source);
     const remedy = 'REPLICAOF with the same address makes a new copy; REPLICAOF NO ONE keeps the data as it is';
-    this.deps.server.env.log.error('following the source has stopped', { source, reason, remedy });
+    this.deps.server.env.log.error('stopped following the source', { source, reason, remedy });
   }
 
   async clear(): Promise<void> {
@@ -198,7 +198,9 @@ export class Follower implements LocalCopy {
       if (this.isEnding) throw new CannotApply(messageOf(error));
       if (!(error instanceof NoReplication)) throw error;
       const reason = error.message;
-      deps.server.env.log.warn('the source refuses PSYNC: its keys are read in rounds, so this node lags', { reason });
+      deps.server.env.log.warn('the source refuses PSYNC: its keys are scanned in rounds, so this node lags', {
+        reason,
+      });
       return stream.feeds.find(({ refusal }) => refusal === error)?.address;
     } finally {
       this.stream = undefined;

@@ -66,7 +66,8 @@ export class SourceKeys {
     const results: RemoteReply[][] = [];
     let requests = keys.map((key, index): Request => ({ index, key, at: this.ownerOf(key), isAsking: false }));
     for (let redirections = 0; requests.length > 0; redirections++) {
-      if (redirections > MAX_REDIRECTIONS) throw new Error('the masters of the source disagree about who has a key');
+      if (redirections > MAX_REDIRECTIONS)
+        throw new Error('the masters of the source disagree about which of them owns a key');
       const redirected: Request[] = [];
       for (const group of byServer(requests)) {
         const commands = group.flatMap((request) => commandsOf(request, names));

@@ -194,7 +194,7 @@ export class SourceLink {
     }
     if (line.startsWith('$EOF:')) this.mark = line.slice(5);
     else if (/^\$\d+$/.test(line)) this.fileBytes = Number(line.slice(1));
-    else throw new Error(`the source could not make its file: ${line}`);
+    else throw new Error(`the source failed to create its RDB file: ${line}`);
     this.mode = 'file';
     if (rest.length > 0) this.take(rest);
   }
@@ -223,7 +223,7 @@ export class SourceLink {
     const format = formatOfMagic(latin1(start));
     if (format === undefined || formatOf(format.version)?.dialect !== format.dialect) {
       throw new Error(
-        `the source sends a file that cannot be read here: it begins with ${JSON.stringify(latin1(start))}`,
+        `the source sent a file in an unsupported format: it begins with ${JSON.stringify(latin1(start))}`,
       );
     }
   }

@@ -212,7 +212,7 @@ export class StreamFollower {
       this.ending === undefined &&
       feeds.every(({ stream }, i) => stream === streams[i] && stream?.fileBytes !== undefined);
     const check = (): void => {
-      if (!isWanted()) throw new Superseded('the file is no longer wanted');
+      if (!isWanted()) throw new Superseded('the RDB file is no longer needed');
     };
     this.loadStartMs = deps.nowMs();
     const databases: number[] = [];

@@ -69,7 +69,7 @@ export class Transfer implements TransferControl {
   resume(): void {
     const { follower } = this;
     if (follower === undefined) return;
-    this.parts.server.env.log.info('this node is a replica, and goes on following its source', { ...follower.source });
+    this.parts.server.env.log.info('this node is a replica, and resumes following its source', { ...follower.source });
     this.start(follower);
   }
 
@@ -250,15 +250,15 @@ export class Transfer implements TransferControl {
       if (this.follower !== follower) return;
       await follower.abort();
       this.resign();
-      this.parts.server.env.log.warn('another member has ended the following while this node was unreachable');
+      this.parts.server.env.log.warn('another member stopped following the source while this node was unreachable');
     }).catch(() => undefined);
-    throw new Error('another member has ended the following');
+    throw new Error('another member stopped following the source');
   }
 
   private async promote(follower: Follower): Promise<void> {
     const { log } = this.parts.server.env;
     const source = formatHostPort(follower.source);
-    if (follower.isHalted) log.warn('this node is promoted without all data of its source', { source });
+    if (follower.isHalted) log.warn('this node was promoted before it had all data of its source', { source });
     else await this.finish(follower);
     try {
       if (follower.isPartial) await this.clearPartial();
@@ -268,7 +268,7 @@ export class Transfer implements TransferControl {
       throw error;
     }
     this.resign();
-    log.info('this node no longer follows a source, and takes writes');
+    log.info('this node no longer follows a source, and accepts writes');
   }
 
   /** Applies everything that was received. Rejects if that fails, which the operator could not have seen before. */
