@@ -62,13 +62,18 @@ export async function contentsOf(servers: readonly At[], options: ReadOptions): 
 /** One entry for each key that differs. */
 export function differencesOf(expected: Contents, got: Contents): string[] {
   return [...new Set([...expected.keys(), ...got.keys()])].flatMap((name) => {
-    const [a = 'missing', b = 'missing'] = [expected.get(name), got.get(name)];
-    if (a === b) return [];
+    if (expected.get(name) === got.get(name)) return [];
+    const [a, b] = [shortened(expected.get(name)), shortened(got.get(name))];
     let at = 0;
-    while (a[at] === b[at]) at++;
+    while (at < a.length && a[at] === b[at]) at++;
     const part = (text: string): string => text.slice(Math.max(at - 120, 0), at + 200);
     return [`${name}\n    replica: ${part(a)}\n    kvorum:  ${part(b)}`];
   });
+}
+
+/** Replaces long runs of one character by their length, so that what follows them is shown too. */
+function shortened(text = 'missing'): string {
+  return text.replaceAll(/(.)\1{15,}/g, (run, character: string) => `<${run.length} × ${character}>`);
 }
 
 async function describe(call: Call, key: string, options: ReadOptions): Promise<string> {
