@@ -439,6 +439,9 @@ void test('KV.EXPLAIN tells the way, the level and what each owner holds', async
   assert.equal(told['path'], 'read');
   assert.equal(told['level'], 'quorum');
   assert.equal(told['reply'], 'value');
+  const released = ['command', 'path', 'level', 'slot', 'coordinator', 'microseconds', 'owners', 'reply'];
+  assert.deepEqual(Object.keys(told), [...released, 'route']);
+  assert.equal(told['route'], null);
   const owners = (told['owners'] as [string, unknown][][]).map((each) => Object.fromEntries(each));
   assert.equal(owners.length, 3);
   assert.equal(new Set(owners.map((owner) => owner['version'])).size, 1);

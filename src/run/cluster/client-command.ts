@@ -19,7 +19,7 @@ import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowRead, RowReader } from '../../repl/reads/row-reader.ts';
 import type { DirectTask, SeriesRead } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/forwarding/forward.ts';
-import { isPast, modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun, WriteTask } from '../../repl/eventual/level-run.ts';
 import type { SessionToken } from '../../repl/eventual/session-token.ts';
@@ -45,6 +45,9 @@ import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import { mayBeOvertaken, type Order, type OrderedCommand } from './pipeline-order.ts';
 import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
+import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
+import { assert } from '../../util/assert.ts';
+import type { MemberId } from '../../cluster/member.ts';
 
 /** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
 const MAX_TRIES = 3;
@@ -58,6 +61,7 @@ export interface RunDeps {
   readonly levelRun: LevelRun;
   readonly transactions: ClusterTransactions;
   readonly levels: ClusterLevels;
+  readonly routeView: RouteView;
   readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
   /** Writes of this node's clients, until they are answered. */
   readonly writes: { underWay: number };
@@ -78,7 +82,7 @@ export interface RunDeps {
 
 export class ClientCommand
   extends PendingReply
-  implements DirectTask, ForwardTask, OrderedCommand, SeriesRead, WriteTask
+  implements CommandWrite, DirectTask, ForwardTask, OrderedCommand, SeriesRead, WriteTask
 {
   readonly elements = 'here';
   readonly client: Client;
@@ -95,8 +99,10 @@ export class ClientCommand
   isRunning = false;
   isOvertaken = false;
   follows: OrderedCommand | undefined = undefined;
-  /** Whether its direct change has collided with another change, so that it goes to the row's coordinator. */
-  private hasCollided = false;
+  /** Set when the fast path has declined the write, or the write has collided there. */
+  isFastPathDeclined = false;
+  /** The route that it took last, for KV.EXPLAIN. Undefined if it has not been routed. */
+  lastRoute: Route | undefined = undefined;
   /** When it began; undefined: it is part of another command, which is counted as a whole. */
   private startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
@@ -152,10 +158,12 @@ export class ClientCommand
     levels.tellPolicies(host.handler);
     const mistake = levels.mistakeIn(level, row);
     if (mistake !== undefined) this.finish(new ErrorReply(mistake));
-    else if (this.hasCollided) this.changeAtCoordinator();
-    else if (this.isRead) this.read();
-    else if (level !== QUORUM && levels.mayOverwrite(level, row, this.command, this.args)) this.overwrite();
-    else this.change(nowMs);
+    else if (this.isRead && !this.isFastPathDeclined) this.read();
+    else this.followRoute(nowMs);
+  }
+
+  get kind(): 'command' {
+    return 'command';
   }
 
   private get isRead(): boolean {
@@ -172,13 +180,14 @@ export class ClientCommand
     const { host } = this;
     // Waiting for earlier commands does not count against its timeout. But without a majority each command of a
     // pipeline would then take a timeout of its own.
-    if (!this.hasCollided && (this.level !== QUORUM || host.hasMajority(this.row))) this.deadlineMs = host.deadlineMs();
+    if (!this.isFastPathDeclined && (this.level !== QUORUM || host.hasMajority(this.row)))
+      this.deadlineMs = host.deadlineMs();
     if (this.deadlineMs <= host.coordinator.nowMs()) this.failed('no-quorum');
     else this.run();
   }
 
   join(hasWaited: boolean): boolean {
-    if (this.level !== QUORUM || this.hasCollided) return false;
+    if (this.level !== QUORUM || this.isFastPathDeclined) return false;
     const { host, row } = this;
     if (hasWaited) this.deadlineMs = Math.max(this.deadlineMs, (this.before as ClientCommand).deadlineMs);
     const nowMs = hasWaited ? host.coordinator.nowMs() : (this.startUs as number) / 1_000;
@@ -186,7 +195,8 @@ export class ClientCommand
     this.follows = this.before;
     const hasJoined = this.isRead
       ? host.reader.read(row, this, (read) => this.found(read), this)
-      : this.mayBeDirect() && host.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
+      : route(this, host.routeView).path === 'fast-path' &&
+        host.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
     this.follows = undefined;
     return hasJoined;
   }
@@ -222,28 +232,41 @@ export class ClientCommand
     else host.levelRun.write(this.row, this.level, this, this.deadlineMs);
   }
 
-  /** Runs the command as a change. `nowMs`: the coordinator's clock, if it was just read. */
-  change(nowMs?: number): void {
-    const { coordinator } = this.host;
-    const isBegun = this.mayBeDirect() && coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs);
-    if (!isBegun) this.changeAtCoordinator();
+  /** Starts the command as a write, from the first rule of `route`. A read does this to delete an expired key. */
+  change(): void {
+    this.isFastPathDeclined = false;
+    this.followRoute();
   }
 
-  /** The event of a key that has expired comes from the key's coordinator, like all other events. */
-  private mayBeDirect(): boolean {
-    const { handler, coordinator } = this.host;
-    const { notify, env } = handler.server;
-    if (!handler.mayBeDirect(this.args)) return false;
-    return !notify.isOn || !isPast(coordinator.held(this.row)?.value, env.clock.wallMs());
-  }
-
-  private changeAtCoordinator(): void {
-    const { host } = this;
-    const target = host.forwarder.coordinatorOf(slotOfRow(this.row));
-    if (target === host.self) {
-      this.runHere();
-      return;
+  /** `nowMs` is the coordinator's clock, if the caller has just read it. */
+  private followRoute(nowMs?: number): void {
+    const { coordinator, routeView } = this.host;
+    const { path, forwardTo } = (this.lastRoute = route(this, routeView));
+    switch (path) {
+      case 'eventual':
+        this.overwrite();
+        return;
+      case 'fast-path':
+        if (!coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs)) this.fallBack();
+        return;
+      case 'coordinator':
+      case 'lease':
+        if (forwardTo === undefined) this.runHere();
+        else this.forward(forwardTo);
+        return;
+      case 'two-phase-commit':
+        assert(false, 'a write of one key is not routed to two-phase commit');
     }
+  }
+
+  /** Routes the write again, without the fast path. Requires: the write has had no effect so far. */
+  private fallBack(): void {
+    this.isFastPathDeclined = true;
+    this.followRoute();
+  }
+
+  private forward(target: MemberId): void {
+    const { host } = this;
     const payload = encodeForward({
       isResp3: this.client.protocol === 3,
       isExec: false,
@@ -380,7 +403,7 @@ export class ClientCommand
   }
 
   passOn(): void {
-    this.changeAtCoordinator();
+    this.fallBack();
   }
 
   get isBlind(): boolean {
@@ -389,11 +412,11 @@ export class ClientCommand
 
   collided(): void {
     if (this.before === undefined && this.after === undefined && this.place === 0) {
-      this.changeAtCoordinator();
+      this.fallBack();
       return;
     }
     // A later change of a series may have been refused only because an earlier one was.
-    this.hasCollided = this.place === 0;
+    this.isFastPathDeclined = this.place === 0;
     this.client.cluster.pipeline.dropped(this);
   }
 

@@ -1,4 +1,4 @@
-/** KV.EXPLAIN: what the owners of a row answer. */
+/** Builds the reply of KV.EXPLAIN: the route of a write, and the version of the key at each replica. */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
@@ -9,20 +9,59 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../../repl/register/quorum.ts';
 import { versionText } from '../../keyspace/versions/version.ts';
 import { MapReply, type Reply } from '../../commands/reply.ts';
+import { levelText } from '../../repl/coordinator/level.ts';
+import { whenSettled } from '../pending-reply.ts';
+import type { ClientCommand } from './client-command.ts';
+import type { Route, RouteView } from './route.ts';
 
-interface Asked {
+interface ExplainDeps {
   readonly view: ClusterView;
   readonly coordinator: Coordinator;
+  readonly routeView: RouteView;
   readonly clock: Clock;
 }
 
-/** Each owner's version of the row, and how long its answer took. */
-export function explainOwners(asked: Asked, row: RowName): Promise<Reply[]> {
-  const { members } = tallyOf(asked.view.owners(slotOfRow(row)));
-  return Promise.all(members.map((id) => explainOwner(asked, row, id)));
+/** Runs a command on one key and reports how it ran. If a write had to fall back, its last route is reported. */
+export async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Promise<Reply> {
+  const { view, routeView, clock } = deps;
+  const { row, command } = run;
+  const startUs = clock.monotonicUs();
+  const isRead = command.access === 'read';
+  const coordinator = isRead ? view.self : routeView.coordinatorOf(slotOfRow(row));
+  run.start();
+  const reply = await whenSettled(run);
+  const tookUs = clock.monotonicUs() - startUs;
+  return new MapReply([
+    ['command', command.name],
+    ['path', isRead ? 'read' : run.lastRoute?.path === 'eventual' ? 'write without asking' : 'change'],
+    ['level', levelText(run.level)],
+    ['slot', slotOfRow(row)],
+    ['coordinator', coordinator],
+    ['microseconds', Math.round(tookUs)],
+    ['owners', await explainOwners(deps, row)],
+    ['reply', reply],
+    ['route', explainRoute(view, run.lastRoute)],
+  ]);
 }
 
-function explainOwner({ view, coordinator, clock }: Asked, row: RowName, id: MemberId): Promise<Reply> {
+export function explainRoute(view: ClusterView, route: Route | undefined): Reply {
+  if (route === undefined) return null;
+  const member = route.forwardTo ?? view.self;
+  return new MapReply([
+    ['path', route.path],
+    ['member', member],
+    ['node', view.nameOf(member)],
+    ['reason', route.reason],
+  ]);
+}
+
+/** Each owner's version of the row, and how long its answer took. */
+function explainOwners(deps: ExplainDeps, row: RowName): Promise<Reply[]> {
+  const { members } = tallyOf(deps.view.owners(slotOfRow(row)));
+  return Promise.all(members.map((id) => explainOwner(deps, row, id)));
+}
+
+function explainOwner({ view, coordinator, clock }: ExplainDeps, row: RowName, id: MemberId): Promise<Reply> {
   const startUs = clock.monotonicUs();
   return new Promise((resolve) => {
     coordinator.deliver(id, { kind: 'read', row, digest: true }, priority.CLIENT, (answer) => {

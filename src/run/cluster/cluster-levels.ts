@@ -24,9 +24,7 @@ import type { LevelRun } from '../../repl/eventual/level-run.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { bitCount, tallyOf } from '../../repl/register/quorum.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
-import type { Args } from '../../commands/args.ts';
-import type { AnyCommand, Client } from '../client.ts';
-import { CommandError } from '../../commands/errors.ts';
+import type { Client } from '../client.ts';
 import { NOT_JOINED, tooManyOwners } from '../../commands/errors-cluster.ts';
 import { ErrorReply, OK, type Reply } from '../../commands/reply.ts';
 import type { RowHandler } from './row-handler.ts';
@@ -119,12 +117,6 @@ export class ClusterLevels {
     };
   }
 
-  /** Whether a command may be sent to the owners without reading the old value. */
-  mayOverwrite(level: Level, row: RowName, command: AnyCommand, args: Args): boolean {
-    // A blind write would remove siblings that its client has not seen.
-    return this.isBelow(level, row) && ignoresOldValue(command, args) && !this.keepsSiblings(row);
-  }
-
   /** Whether a write at this level needs fewer owners than a majority. */
   isBelow(level: Level, row: RowName): boolean {
     return level.writeNeeds(this.ownersOf(row)) === 'fewer';
@@ -191,18 +183,6 @@ export class ClusterLevels {
 
   private ownersOf(row: RowName): number {
     return this.view.owners(slotOfRow(row)).current.length;
-  }
-}
-
-/** Whether the command ignores the old value. */
-function ignoresOldValue(command: AnyCommand, args: Args): boolean {
-  if (command.access !== 'overwrite') return false;
-  try {
-    return command.looksAtOldValue?.(args) !== true;
-  } catch (thrown) {
-    // The words are invalid: the handler reports it.
-    if (thrown instanceof CommandError) return true;
-    throw thrown;
   }
 }
 

@@ -41,11 +41,11 @@ import type { AnyCommand, Client } from '../client.ts';
 import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import { ClusterKeyspace } from './scans/cluster-keyspace.ts';
 import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
-import { explainOwners } from './cluster-explain.ts';
+import { explainOneKey, explainRoute } from './cluster-explain.ts';
 import { type Beyond, type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from './cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
 import { FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED, WRITTEN_IN_PART } from '../../commands/errors-cluster.ts';
-import { AFTERWARDS, planExec } from './exec-run.ts';
+import { AFTERWARDS, planExec } from './exec-plan.ts';
 import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
@@ -65,6 +65,9 @@ import { SystemChanges } from './system/system-change.ts';
 import { SystemRows } from './system/system-rows.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { forgetTransaction } from '../transaction.ts';
+import { route, type RouteView, type Write } from './route.ts';
+import { NodeRouteView } from './route-view.ts';
+import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 
 /** A row in the first slot. */
 const ANY_ROW: RowName = '\0\0\0';
@@ -76,6 +79,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   readonly reader: RowReader;
   readonly levelRun: LevelRun;
   readonly transactions: ClusterTransactions;
+  readonly routeView: RouteView;
   readonly systemRows: SystemRows;
   private readonly systemChanges: SystemChanges;
   readonly server: Server;
@@ -121,7 +125,18 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     this.levelRun = options.levelRun;
     const { view, levelRun: runs, changePolicies } = options;
     const { forwarder } = options;
-    const transactions = new ClusterTransactions({ env: server.env, coordinator, forwarder, view });
+    this.levels = new ClusterLevels({ view, runs, config: server.config, changePolicies });
+    const affinity = new RowAffinity();
+    const routeView = new NodeRouteView({ view, coordinator, forwarder, affinity, levels: this.levels, server });
+    this.routeView = routeView;
+    const transactions = new ClusterTransactions({
+      env: server.env,
+      coordinator,
+      forwarder,
+      view,
+      affinity,
+      routeView,
+    });
     this.transactions = transactions;
     lists.locks = transactions;
     const reader = new RowReader({ view, coordinator, levelRun: runs, transactions: transactions.protocol });
@@ -136,7 +151,6 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       libraries: () => this.systemRows.libraries(),
       known: () => this.systemRows.known,
     });
-    this.levels = new ClusterLevels({ view, runs, config: server.config, changePolicies });
     server.config.follow('cluster-pipeline-order', (order) => {
       this.order = order;
     });
@@ -160,7 +174,9 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       standIn: standInFor(server, { isResp3: false, database: 0 }),
       coordinator,
       levels: this.levels,
-      several: this.several,
+      routeView,
+      runner: this.several.runner,
+      forwardedReads: this.several.forwardedReads,
       table: options.host.table,
       isMember: () => view.topology !== undefined,
     });
@@ -228,7 +244,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
         return this.counted(client, command, args, startUs, (words) => this.runOnWhole(client, command, words));
       case plan.ROWS:
         if (isPipelined(command)) return this.scripts.start(client, command, args, startUs);
-        if (command.eachPairAs !== undefined && args.count % 2 === 1 && this.isWeak(client, args)) {
+        if (this.isSplit(client, command, args)) {
           return this.counted(client, command, args, startUs, (words) =>
             this.runEach(client, command.eachPairAs as string, words),
           );
@@ -303,7 +319,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 
   /** Whether it may be split into one write per key, since for each of them the last write wins anyway. */
-  private isWeak(client: Client, args: Args): boolean {
+  private isSplit(client: Client, command: AnyCommand, args: Args): boolean {
+    if (command.eachPairAs === undefined || args.count % 2 === 0) return false;
     for (let i = 1; i < args.count; i += 2) {
       const row = this.rowAt(client.database, args, i);
       if (!this.levels.isBelow(this.levels.levelOf(client, row, false), row)) return false;
@@ -367,33 +384,28 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     if (refusal !== undefined || command === undefined) return refusal ?? unknownCommand(args);
     const planned = new Planned();
     planOf(command, args, planned);
-    const entries: [string, Reply][] = [['command', command.name]];
-    if (planned.kind !== plan.ROW || !this.takes(command) || this.view.topology === undefined) {
-      entries.push(['path', planned.kind === plan.LOCAL ? 'this node' : 'several rows: not run, see each key']);
-      return new MapReply(entries);
+    const { view, coordinator, routeView } = this;
+    const isRouted = this.takes(command) && view.topology !== undefined;
+    if (planned.kind === plan.ROW && isRouted) {
+      const deps = { view, coordinator, routeView, clock: this.server.env.clock };
+      return explainOneKey(deps, this.part(client, command, args, planned.keyAt));
     }
-    const { levels, view, coordinator } = this;
-    const { clock } = this.server.env;
-    const startUs = clock.monotonicUs();
-    const run = this.part(client, command, args, planned.keyAt);
-    const { row } = run;
-    const isRead = command.access === 'read';
-    const coordinatedBy = isRead ? this.self : this.forwarder.coordinatorOf(slotOfRow(row));
-    run.start();
-    const { level } = run;
-    const isWeak = !isRead && levels.mayOverwrite(level, row, command, args);
-    const reply = await whenSettled(run);
-    const tookUs = clock.monotonicUs() - startUs;
-    entries.push(
-      ['path', isRead ? 'read' : isWeak ? 'write without asking' : 'change'],
-      ['level', levelText(level)],
-      ['slot', slotOfRow(row)],
-      ['coordinator', coordinatedBy],
-      ['microseconds', Math.round(tookUs)],
-      ['owners', await explainOwners({ view, coordinator, clock }, row)],
-      ['reply', reply],
-    );
-    return new MapReply(entries);
+    const write = planned.kind === plan.ROWS && isRouted ? this.firstWriteOf(client, command, args) : undefined;
+    return new MapReply([
+      ['command', command.name],
+      ['path', planned.kind === plan.LOCAL ? 'this node' : 'several rows: not run, see each key'],
+      ['route', explainRoute(view, write && route(write, routeView))],
+    ]);
+  }
+
+  /** Returns the first write that a command on several keys would make, or undefined if it would make none. */
+  private firstWriteOf(client: Client, command: AnyCommand, args: Args): Write | undefined {
+    if (!this.isSplit(client, command, args))
+      return this.several.writeOf(client, command, args, this.levels.beyondOf(client));
+    const name = command.eachPairAs as string;
+    const run = this.part(client, this.host.table.get(name) as AnyCommand, Args.of(name, args.at(1), args.at(2)), 1);
+    run.level = this.levels.levelOf(client, run.row, false);
+    return run;
   }
 
   metrics(): Readonly<Record<string, number>> {

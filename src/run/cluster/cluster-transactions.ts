@@ -11,10 +11,10 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, turnEnd, type Env } from '../../env/env.ts';
-import type { Coordinator, ReadOutcome, RowTask, Whole } from '../../repl/coordinator/coordinator.ts';
+import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
-import type { Forwarder, ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.ts';
-import { type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
+import type { Forwarder } from '../../repl/forwarding/forward.ts';
+import { onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import type { ListedLocks } from '../../repl/reads/row-lists.ts';
 import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
@@ -24,11 +24,8 @@ import type { OutcomeRegisters } from '../../repl/forwarding/outcomes.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import {
-  applyRowOp,
   decodeRowOp,
-  decodeRowOpResult,
   encodeRowOp,
-  encodeRowOpResult,
   LOOK,
   LOOK_BY_REFERENCE,
   type RowOp,
@@ -36,17 +33,15 @@ import {
 } from '../../repl/transactions/row-op.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
-import { wholeLength } from '../../keyspace/state/row-delta.ts';
-import { isDelta, isLockedState, lockOfState, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
-import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
+import { isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
+import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import { Transactions, type TransactionDeps } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './codecs/forward-codec.ts';
+import { NOT_BEGUN } from './codecs/forward-codec.ts';
 import { LockHolders } from './lock-holders.ts';
-
-/** How long, in ms, a busy row's coordinator waits for its lock before the lock's transaction is looked up. */
-const LOCK_WAIT_MS = 30;
+import { route, type RouteView } from './route.ts';
+import { answerTo, LOCK_WAIT_MS, OpTask } from './row-op-task.ts';
 
 /** How long the end of a lock may take that nobody waits for. */
 const END_LOCK_MS = 2_000;
@@ -59,13 +54,16 @@ export interface ClusterTransactionsOptions {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly view: ClusterView;
+  readonly affinity: RowAffinity;
+  readonly routeView: RouteView;
 }
 
 export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
   readonly protocol: Transactions;
   readonly holders: LockHolders;
   private readonly waiters: LockWaiters;
-  private readonly places = new RowAffinity();
+  private readonly affinity: RowAffinity;
+  private readonly routeView: RouteView;
   /** Operations that begin at the end of this turn. */
   private soon: OpTask[] = [];
   private readonly env: ClusterTransactionsOptions['env'];
@@ -78,6 +76,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.coordinator = options.coordinator;
     this.forwarder = options.forwarder;
     this.view = options.view;
+    this.affinity = options.affinity;
+    this.routeView = options.routeView;
     this.waiters = new LockWaiters(options.env.timers);
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
@@ -95,11 +95,11 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       const passOn = (): void => void this.change(row, op, deadlineMs).then(resolve);
       const { clock } = this.env;
       const task = new OpTask({ op, row, deadlineMs, coordinator, waiters, clock, ended: resolve, passOn });
-      const target = forwarder.coordinatorOf(slotOfRow(row));
-      if (target === this.view.self) this.runSoon(task);
+      const { forwardTo } = route({ kind: 'step', row }, this.routeView);
+      if (forwardTo === undefined) this.runSoon(task);
       else {
         const payload = encodeRowOp(row, op, deadlineMs - this.nowMs(), forwarder.learnerFor(slotOfRow(row)));
-        forwarder.forward(target, row, payload, task, deadlineMs);
+        forwarder.forward(forwardTo, row, payload, task, deadlineMs);
       }
     });
   }
@@ -157,22 +157,11 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   met(row: RowName, lock: RowLock): void {
     const holder = this.holders.nodeOf(lock) ?? this.forwarder.coordinatorOf(lock.slot);
-    this.places.met(row, this.view.self, holder, this.nowMs());
+    this.affinity.met(row, this.view.self, holder, this.nowMs());
   }
 
   isGone(lock: RowLock): boolean {
     return this.holders.isGone(lock);
-  }
-
-  /** The node where transactions on some of these rows meet, if it can run one on all of them; undefined: any may. */
-  placeFor(rows: Iterable<RowName>): MemberId | undefined {
-    const { view, coordinator } = this;
-    const names = [...rows];
-    const writer = coordinator.leases?.leaseholderFor(names);
-    if (writer !== undefined) return writer;
-    const place = this.places.of(names, this.nowMs());
-    if (place === undefined || !view.isHealthy(place)) return undefined;
-    return names.every((row) => view.owners(slotOfRow(row)).current.includes(place)) ? place : undefined;
   }
 
   newId(): Version {
@@ -301,126 +290,5 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       await this.sleep(this.protocol.waitMs());
     }
     return undefined;
-  }
-}
-
-function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
-  if (outcome.kind !== 'done') return encodeForwardAnswer(outcome);
-  const reply = encodeRowOpResult(outcome.reply, op.lock.id);
-  return encodeForwardAnswer({ kind: 'done', version: outcome.version, reply });
-}
-
-/** One operation under way. `ended` is called once. */
-class OpTask implements RowTask, ForwardTask {
-  readonly elements: ElementsNeeded;
-  readonly looks: boolean;
-  private readonly op: RowOp;
-  private readonly row: RowName;
-  private readonly deadlineMs: number;
-  private readonly coordinator: Coordinator;
-  private readonly clock: Env['clock'];
-  private readonly waiters: LockWaiters;
-  private hasWaited = false;
-  /** The node that forwarded it, if it may be told as a learner, and the reply to it. */
-  learners: readonly MemberId[] = [];
-  asked: LearnerReply | undefined = undefined;
-  private readonly ended: (outcome: ChangeOutcome<RowOpResult>) => void;
-  readonly passOn: () => void;
-  private result: RowOpResult | undefined = undefined;
-
-  constructor(options: {
-    op: RowOp;
-    row: RowName;
-    deadlineMs: number;
-    coordinator: Coordinator;
-    clock: Env['clock'];
-    waiters: LockWaiters;
-    passOn(): void;
-    ended(outcome: ChangeOutcome<RowOpResult>): void;
-  }) {
-    this.op = options.op;
-    this.looks = options.op.kind === 'look';
-    const tellsElements = (options.op.kind === 'look' || options.op.kind === 'lock') && options.op.byReference !== true;
-    this.elements = tellsElements ? 'here' : 'none';
-    this.row = options.row;
-    this.deadlineMs = options.deadlineMs;
-    this.coordinator = options.coordinator;
-    this.clock = options.clock;
-    this.waiters = options.waiters;
-    this.ended = (outcome) => options.ended(outcome);
-    this.passOn = () => options.passOn();
-  }
-
-  nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
-    const { op } = this;
-    this.asked?.noteRun();
-    const after = applyRowOp(op, state, ballot, this.clock.wallMs(), whole);
-    const { result } = after;
-    // A lock changes only the head of a large collection; the elements are needed only if they were asked for.
-    const isTold = result.kind === 'locked' && isDelta(result.state) && this.elements !== 'none';
-    const mayBeLarge = op.kind !== 'lock' || op.whole === true;
-    // What would not fit into a message stays as it is: whoever asked cannot have it.
-    const isWhole =
-      isTold &&
-      wholeLength(result.state) <= MAX_STATE_BYTES &&
-      (mayBeLarge || !this.coordinator.isCopied(result.state));
-    this.result = isWhole ? { kind: 'locked', state: whole(result.state) } : result;
-    return after.state;
-  }
-
-  tellLearner(version: Version, _learner: MemberId, home?: number): void {
-    const { op, result } = this;
-    // The answer has the row's version, which the journal's does not tell.
-    if (home !== undefined) return;
-    if (result === undefined || (op.kind === 'lock' && op.waits && this.mayWait())) return;
-    this.asked?.tellLearner(version, () => answerTo(op, { kind: 'done', version, reply: result }));
-  }
-
-  done(outcome: ChangeOutcome<undefined>): void {
-    const { op, row, waiters } = this;
-    if (op.kind === 'apply') waiters.wake(row);
-    if (outcome.kind !== 'done') this.ended(outcome);
-    else if (op.kind === 'lock' && op.waits && this.mayWait()) void this.wait();
-    else this.ended({ kind: 'done', version: outcome.version, reply: this.result as RowOpResult });
-  }
-
-  private mayWait(): boolean {
-    return this.result?.kind === 'busy' && !this.hasWaited && this.coordinator.nowMs() < this.deadlineMs;
-  }
-
-  /** Another transaction has the row: tries again when its lock is gone, as long as waits are short. */
-  private async wait(): Promise<void> {
-    this.hasWaited = !(await this.waiters.wait(this.row, LOCK_WAIT_MS));
-    this.runHere();
-  }
-
-  /** As `runHere`, but a lock does not overtake those who wait for the last one to go: they might wait for ever. */
-  runInLine(): void {
-    if (this.op.kind === 'lock' && this.waiters.has(this.row)) void this.wait();
-    else this.runHere();
-  }
-
-  runHere(): void {
-    this.coordinator.submit(this.row, this, this.deadlineMs);
-  }
-
-  answered(payload: Uint8Array, start: number, end: number): void {
-    const outcome = outcomeOf(payload, start, end);
-    if (outcome.kind !== 'done') {
-      this.ended(outcome);
-      return;
-    }
-    try {
-      const reply = decodeRowOpResult(outcome.reply as Uint8Array);
-      this.ended({ kind: 'done', version: outcome.version, reply });
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      this.ended({ kind: 'uncertain' });
-    }
-  }
-
-  failed(reason: ForwardFailure): void {
-    // An operation on a row names no command.
-    this.ended({ kind: reason === 'unknown-command' ? 'uncertain' : reason });
   }
 }

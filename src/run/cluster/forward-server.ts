@@ -42,11 +42,12 @@ import {
   readSingle,
 } from './codecs/forward-codec.ts';
 import { SEVERAL_FORMAT } from './codecs/transaction-codec.ts';
-import { READ_FORMAT } from './forwarded-reads.ts';
+import { type ForwardedReads, READ_FORMAT } from './forwarded-reads.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import { type ServedDeps, ForwardedChange } from './forwarded-change.ts';
-import type { SeveralRows } from './several-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';
+import { route, type RouteView } from './route.ts';
+import type { TransactionRunner } from './transaction-runner.ts';
 
 /** Idle runs kept for reuse, about half a kilobyte each. */
 const MAX_FREE_RUNS = 1024;
@@ -60,7 +61,9 @@ export interface ForwardServerOptions {
   readonly standIn: Client;
   readonly coordinator: Coordinator;
   readonly levels: ClusterLevels;
-  readonly several: SeveralRows;
+  readonly routeView: RouteView;
+  readonly runner: TransactionRunner;
+  readonly forwardedReads: ForwardedReads;
   readonly table: CommandTable<ClientContext>;
   /** Whether this node knows a topology. */
   isMember(): boolean;
@@ -191,8 +194,9 @@ export class ForwardServer implements ServedDeps {
     }
     levels.tellPolicies(this.handler);
     run.deadlineMs = coordinator.nowMs() + run.leftMs;
-    const mayBeDirect = run.exec === undefined && this.handler.mayBeDirect(run.args);
-    if (!mayBeDirect || !coordinator.changeDirectly(run.row, run, run.deadlineMs)) this.submit(run);
+    // A forwarded write is never forwarded again. If another node holds the lease, the coordinator sends the write back.
+    const isFastPath = run.exec === undefined && route(run, this.options.routeView).path === 'fast-path';
+    if (!isFastPath || !coordinator.changeDirectly(run.row, run, run.deadlineMs)) this.submit(run);
   }
 
   /** Fills `run` from the request in payload[start, end). False: it was handled otherwise, or refused. */
@@ -229,11 +233,11 @@ export class ForwardServer implements ServedDeps {
       return false;
     }
     if (payload[0] === READ_FORMAT) {
-      this.options.several.forwardedReads.serve(payload, resolve, answer);
+      this.options.forwardedReads.serve(payload, resolve, answer);
       return false;
     }
     if (payload[0] === SEVERAL_FORMAT) {
-      this.options.several.serve(payload, resolve, answer, run.tracked);
+      this.options.runner.serve(payload, resolve, answer, run.tracked);
       return false;
     }
     const { isResp3, isExec, leftMs, learner, row, marks, commands } = decodeForward(payload);

@@ -28,6 +28,8 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { areTraces } from '../scripts/script-trace.ts';
 import { ownBytes, type Reply } from '../../commands/reply.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
+import type { CommandWrite } from './route.ts';
+import { QUORUM } from '../../repl/coordinator/level.ts';
 
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
@@ -52,8 +54,12 @@ export interface ServedExec {
   readonly marks: readonly RowMark[];
 }
 
-export class ForwardedChange implements DirectTask, RowCommand, SingleCommand {
+export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, SingleCommand {
   readonly elements = 'here';
+  readonly kind = 'command';
+  /** The origin confirms a higher level itself, and does not forward eventual writes. */
+  readonly level = QUORUM;
+  readonly isFastPathDeclined = false;
   row: RowName = '';
   isResp3 = false;
   leftMs = 0;

@@ -49,8 +49,6 @@ export interface RowCommand {
 /** States of rows by their names. */
 export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
-const DIRECT_WORD_BYTES = MAX_INLINE_BYTES + 256;
-
 /** A collection whose whole state is shorter has too few elements for slices. */
 const MIN_LARGE_BYTES = 8192;
 
@@ -124,16 +122,6 @@ export class RowHandler {
   /** The changes are made: publishes what was noted. */
   publish(notes: readonly Note[]): void {
     if (notes.length > 0) this.server.notify.publish(notes);
-  }
-
-  /**
-   * Whether any owner may make a change with these words (repl/coordinator/fast-path.ts). Events of a row are published in their order by
-   * one node, its coordinator; and long words would make a state that is too long.
-   */
-  mayBeDirect({ starts, ends, count }: Args): boolean {
-    return (
-      !this.server.notify.isOnForCommands && (ends[count - 1] as number) - (starts[0] as number) <= DIRECT_WORD_BYTES
-    );
   }
 
   /** Whether the last run met a row past its deadline that has to be deleted. */

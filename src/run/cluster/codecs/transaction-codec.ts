@@ -22,7 +22,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-curs
 import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
 import type { MemberId } from '../../../cluster/member.ts';
 import { recurringText } from '../../../util/recurring-text.ts';
-import { isRowName, slotOfRow, type RowName } from '../../../keyspace/rows/row-name.ts';
+import { isRowName, type RowName } from '../../../keyspace/rows/row-name.ts';
 import { type Version, ZERO_VERSION } from '../../../keyspace/versions/version.ts';
 import type { RowMark } from '../../../keyspace/rows/row.ts';
 import {
@@ -62,14 +62,6 @@ export interface TransactionReply {
 
 export function isForwardable(rows: MarkedRows, commands: number): boolean {
   return rows.size > 0 && rows.size <= 0xffff && commands <= MAX_FORWARDED_COMMANDS;
-}
-
-/** Whether all these rows are in one slot. Requires: at least one. */
-export function isOneSlot(rows: MarkedRows): boolean {
-  const [first] = rows.keys() as Iterable<RowName> as [RowName];
-  const slot = slotOfRow(first);
-  for (const row of rows.keys()) if (slotOfRow(row) !== slot) return false;
-  return true;
 }
 
 /** Returns a new array. */

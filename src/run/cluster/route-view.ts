@@ -1,0 +1,64 @@
+/** Answers the questions of `route` from the state of this node. */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { isPast } from '../../keyspace/state/given-rows.ts';
+import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
+import type { Forwarder } from '../../repl/forwarding/forward.ts';
+import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
+import type { ClusterLevels } from './cluster-levels.ts';
+import type { RouteView } from './route.ts';
+import type { HandlingServer } from './row-handler.ts';
+
+export interface RouteViewDeps {
+  readonly view: ClusterView;
+  readonly coordinator: Coordinator;
+  readonly forwarder: Forwarder;
+  readonly affinity: RowAffinity;
+  readonly levels: ClusterLevels;
+  readonly server: Pick<HandlingServer, 'notify' | 'env'>;
+}
+
+export class NodeRouteView implements RouteView {
+  private readonly deps: RouteViewDeps;
+
+  constructor(deps: RouteViewDeps) {
+    this.deps = deps;
+  }
+
+  get self(): MemberId {
+    return this.deps.view.self;
+  }
+
+  replicasOf(slot: number): readonly MemberId[] {
+    return this.deps.view.owners(slot).current;
+  }
+
+  isHealthy(member: MemberId): boolean {
+    return this.deps.view.isHealthy(member);
+  }
+
+  leaseholderOf(slot: number): MemberId | undefined {
+    return this.deps.coordinator.leases?.leaseholderOf(slot);
+  }
+
+  coordinatorOf(slot: number): MemberId {
+    return this.deps.forwarder.coordinatorOf(slot);
+  }
+
+  affinityOf(rows: readonly RowName[]): MemberId | undefined {
+    return this.deps.affinity.of(rows, this.deps.coordinator.nowMs());
+  }
+
+  keepsSiblings(row: RowName): boolean {
+    return this.deps.levels.keepsSiblings(row);
+  }
+
+  mayNotify(row: RowName): boolean {
+    const { notify, env } = this.deps.server;
+    if (notify.isOnForCommands) return true;
+    // A write of a key that has expired publishes the `expired` event.
+    return notify.isOn && isPast(this.deps.coordinator.held(row)?.value, env.clock.wallMs());
+  }
+}

@@ -1,0 +1,184 @@
+/**
+ * Chooses the path of a write. All rules are in `route`, in order, and the first one that matches wins. Reasons for the
+ * rules are in docs/design/routing.md.
+ *
+ * A route is based on what this node knows now, so a lower layer may still decline it. A declined write has had no
+ * effect, and falls back as follows:
+ *
+ * ```
+ * the fast path declines, or collides    routed again with `isFastPathDeclined`    ClientCommand.fallBack
+ * the chosen node does not start it      sent to the next healthy replica          Forwarder.declined
+ * the lease has ended on arrival         two-phase commit at that node             Transactions.run
+ * ```
+ *
+ * The opposite also happens: a write that reaches a node which has just acquired a lease runs under that lease.
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import type { Args } from '../../commands/args.ts';
+import type { CommandRow } from '../../commands/command.ts';
+import { CommandError } from '../../commands/errors.ts';
+import { MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { type Level, QUORUM } from '../../repl/coordinator/level.ts';
+
+/** Longer arguments would produce a state that is too large for the fast path. */
+const MAX_FAST_PATH_BYTES = MAX_INLINE_BYTES + 256;
+
+/** The fast path needs this node and any one other replica to be a majority. */
+const MAX_FAST_PATH_REPLICAS = 3;
+
+/** One command that writes one key. */
+export interface CommandWrite {
+  readonly kind: 'command';
+  readonly row: RowName;
+  readonly command: Pick<CommandRow, 'access' | 'looksAtOldValue'>;
+  readonly args: Args;
+  readonly level: Level;
+  readonly isFastPathDeclined: boolean;
+}
+
+/** An EXEC on one key, or one step of two-phase commit, such as locking a key. */
+export interface KeyWrite {
+  readonly kind: 'exec' | 'step';
+  readonly row: RowName;
+}
+
+/** Commands that must change several keys atomically. */
+export interface TransactionWrite {
+  readonly kind: 'transaction';
+  /** All its declared keys. A script may declare none. */
+  readonly rows: readonly RowName[];
+  /** False if it needs this node's functions or ACL user, or does not fit into a message. */
+  readonly isForwardable: boolean;
+  /** A large collection that an earlier attempt needed, and of which the node that ran it had no copy. */
+  readonly missingRow: RowName | undefined;
+}
+
+export type Write = CommandWrite | KeyWrite | TransactionWrite;
+
+/** What `route` may ask about the cluster. No method changes anything. */
+export interface RouteView {
+  readonly self: MemberId;
+  replicasOf(slot: number): readonly MemberId[];
+  isHealthy(member: MemberId): boolean;
+  /** Returns undefined if the slot has no lease, or its leaseholder is unreachable. */
+  leaseholderOf(slot: number): MemberId | undefined;
+  /** Returns the slot's leaseholder, else its first healthy replica, else this node. */
+  coordinatorOf(slot: number): MemberId;
+  /** Returns the node that runs transactions on these keys, if their locks were recently contended. */
+  affinityOf(rows: readonly RowName[]): MemberId | undefined;
+  keepsSiblings(row: RowName): boolean;
+  /** Whether a write of the key could publish a keyspace notification. */
+  mayNotify(row: RowName): boolean;
+}
+
+export type Path = 'eventual' | 'fast-path' | 'coordinator' | 'lease' | 'two-phase-commit';
+
+export interface Route {
+  readonly path: Path;
+  /** The node to forward the write to. Undefined if it runs at this node. */
+  readonly forwardTo: MemberId | undefined;
+  /** The rule that matched, as KV.EXPLAIN shows it. */
+  readonly reason: string;
+}
+
+// These two are constants, so that routing a SET allocates nothing.
+const EVENTUAL: Route = { path: 'eventual', forwardTo: undefined, reason: 'an overwrite at a level below quorum' };
+const FAST_PATH: Route = { path: 'fast-path', forwardTo: undefined, reason: 'a short write at a replica of the key' };
+
+export function route(write: Write, view: RouteView): Route {
+  if (write.kind === 'transaction') {
+    const { rows, missingRow } = write;
+    const leaseholder = commonLeaseholder(rows, view);
+    if (missingRow !== undefined)
+      return twoPhase(
+        view,
+        view.coordinatorOf(slotOfRow(missingRow)),
+        'that node has a large collection that it needs',
+      );
+    if (leaseholder !== undefined && (write.isForwardable || leaseholder === view.self))
+      return leased(view, leaseholder, 'one node holds a lease on all its keys');
+    if (!write.isForwardable) return twoPhase(view, view.self, 'it cannot be forwarded');
+    const slot = commonSlot(rows);
+    if (slot !== undefined) return twoPhase(view, view.coordinatorOf(slot), 'all its keys are in one slot');
+    const preferred = view.affinityOf(rows);
+    if (preferred !== undefined && view.isHealthy(preferred) && isReplicaOfAll(preferred, rows, view))
+      return twoPhase(view, preferred, 'transactions of several nodes contend for its keys');
+    return twoPhase(view, view.self, 'its keys are in several slots');
+  }
+
+  const slot = slotOfRow(write.row);
+  const replicas = view.replicasOf(slot);
+  if (write.kind === 'command' && isWeakOverwrite(write, replicas.length, view)) return EVENTUAL;
+  const leaseholder = view.leaseholderOf(slot);
+  if (leaseholder !== undefined) return leased(view, leaseholder, "one node holds a lease on the key's slot");
+  if (write.kind !== 'command') return coordinated(view, slot, 'it is an EXEC or a step of a transaction');
+  if (write.isFastPathDeclined) return coordinated(view, slot, 'the fast path declined the write');
+  if (!replicas.includes(view.self)) return coordinated(view, slot, 'this node is not a replica of the key');
+  if (replicas.length > MAX_FAST_PATH_REPLICAS) return coordinated(view, slot, 'the key has more than three replicas');
+  if (spanOf(write.args) > MAX_FAST_PATH_BYTES) return coordinated(view, slot, 'the arguments are too long');
+  if (view.mayNotify(write.row)) return coordinated(view, slot, 'it may publish a keyspace notification');
+  return FAST_PATH;
+}
+
+// --- results ---------------------------------------------------------------------------------------------------------
+
+function coordinated(view: RouteView, slot: number, reason: string): Route {
+  return routeAt(view, 'coordinator', view.coordinatorOf(slot), reason);
+}
+
+function leased(view: RouteView, leaseholder: MemberId, reason: string): Route {
+  return routeAt(view, 'lease', leaseholder, reason);
+}
+
+function twoPhase(view: RouteView, node: MemberId, reason: string): Route {
+  return routeAt(view, 'two-phase-commit', node, reason);
+}
+
+function routeAt(view: RouteView, path: Path, node: MemberId, reason: string): Route {
+  return { path, forwardTo: node === view.self ? undefined : node, reason };
+}
+
+// --- conditions ------------------------------------------------------------------------------------------------------
+
+function isWeakOverwrite({ level, command, args, row }: CommandWrite, replicas: number, view: RouteView): boolean {
+  if (level === QUORUM || level.writeNeeds(replicas) !== 'fewer') return false;
+  // A blind write would remove siblings that its client has not seen.
+  return ignoresOldValue(command, args) && !view.keepsSiblings(row);
+}
+
+function ignoresOldValue(command: CommandWrite['command'], args: Args): boolean {
+  if (command.access !== 'overwrite') return false;
+  try {
+    return command.looksAtOldValue?.(args) !== true;
+  } catch (thrown) {
+    // The arguments are invalid. The handler will report that without reading the key.
+    if (thrown instanceof CommandError) return true;
+    throw thrown;
+  }
+}
+
+/** Returns the number of bytes from the start of the first argument to the end of the last. */
+function spanOf({ starts, ends, count }: Args): number {
+  return (ends[count - 1] as number) - (starts[0] as number);
+}
+
+function commonLeaseholder(rows: readonly RowName[], view: RouteView): MemberId | undefined {
+  let common: MemberId | undefined;
+  for (const row of rows) {
+    const leaseholder = view.leaseholderOf(slotOfRow(row));
+    if (leaseholder === undefined || (common ?? leaseholder) !== leaseholder) return undefined;
+    common = leaseholder;
+  }
+  return common;
+}
+
+function commonSlot(rows: readonly RowName[]): number | undefined {
+  const slot = rows[0] === undefined ? undefined : slotOfRow(rows[0]);
+  return rows.every((row) => slotOfRow(row) === slot) ? slot : undefined;
+}
+
+function isReplicaOfAll(member: MemberId, rows: readonly RowName[], view: RouteView): boolean {
+  return rows.every((row) => view.replicasOf(slotOfRow(row)).includes(member));
+}

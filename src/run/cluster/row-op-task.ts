@@ -1,0 +1,147 @@
+/** One step of two-phase commit on one key (repl/transactions/row-op.ts), run at this node or forwarded. */
+
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Env } from '../../env/env.ts';
+import type { Coordinator, RowTask, Whole } from '../../repl/coordinator/coordinator.ts';
+import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
+import type { ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.ts';
+import type { ElementsNeeded } from '../../repl/coordinator/row-tasks.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
+import {
+  applyRowOp,
+  decodeRowOpResult,
+  encodeRowOpResult,
+  type RowOp,
+  type RowOpResult,
+} from '../../repl/transactions/row-op.ts';
+import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
+import { wholeLength } from '../../keyspace/state/row-delta.ts';
+import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import { encodeForwardAnswer, outcomeOf } from './codecs/forward-codec.ts';
+
+/** How long, in ms, a busy row's coordinator waits for its lock before the lock's transaction is looked up. */
+export const LOCK_WAIT_MS = 30;
+
+export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
+  if (outcome.kind !== 'done') return encodeForwardAnswer(outcome);
+  const reply = encodeRowOpResult(outcome.reply, op.lock.id);
+  return encodeForwardAnswer({ kind: 'done', version: outcome.version, reply });
+}
+
+/** One operation under way. `ended` is called once. */
+export class OpTask implements RowTask, ForwardTask {
+  readonly elements: ElementsNeeded;
+  readonly looks: boolean;
+  private readonly op: RowOp;
+  private readonly row: RowName;
+  private readonly deadlineMs: number;
+  private readonly coordinator: Coordinator;
+  private readonly clock: Env['clock'];
+  private readonly waiters: LockWaiters;
+  private hasWaited = false;
+  /** The node that forwarded it, if it may be told as a learner, and the reply to it. */
+  learners: readonly MemberId[] = [];
+  asked: LearnerReply | undefined = undefined;
+  private readonly ended: (outcome: ChangeOutcome<RowOpResult>) => void;
+  readonly passOn: () => void;
+  private result: RowOpResult | undefined = undefined;
+
+  constructor(options: {
+    op: RowOp;
+    row: RowName;
+    deadlineMs: number;
+    coordinator: Coordinator;
+    clock: Env['clock'];
+    waiters: LockWaiters;
+    passOn(): void;
+    ended(outcome: ChangeOutcome<RowOpResult>): void;
+  }) {
+    this.op = options.op;
+    this.looks = options.op.kind === 'look';
+    const tellsElements = (options.op.kind === 'look' || options.op.kind === 'lock') && options.op.byReference !== true;
+    this.elements = tellsElements ? 'here' : 'none';
+    this.row = options.row;
+    this.deadlineMs = options.deadlineMs;
+    this.coordinator = options.coordinator;
+    this.clock = options.clock;
+    this.waiters = options.waiters;
+    this.ended = (outcome) => options.ended(outcome);
+    this.passOn = () => options.passOn();
+  }
+
+  nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
+    const { op } = this;
+    this.asked?.noteRun();
+    const after = applyRowOp(op, state, ballot, this.clock.wallMs(), whole);
+    const { result } = after;
+    // A lock changes only the head of a large collection; the elements are needed only if they were asked for.
+    const isTold = result.kind === 'locked' && isDelta(result.state) && this.elements !== 'none';
+    const mayBeLarge = op.kind !== 'lock' || op.whole === true;
+    // What would not fit into a message stays as it is: whoever asked cannot have it.
+    const isWhole =
+      isTold &&
+      wholeLength(result.state) <= MAX_STATE_BYTES &&
+      (mayBeLarge || !this.coordinator.isCopied(result.state));
+    this.result = isWhole ? { kind: 'locked', state: whole(result.state) } : result;
+    return after.state;
+  }
+
+  tellLearner(version: Version, _learner: MemberId, home?: number): void {
+    const { op, result } = this;
+    // The answer has the row's version, which the journal's does not tell.
+    if (home !== undefined) return;
+    if (result === undefined || (op.kind === 'lock' && op.waits && this.mayWait())) return;
+    this.asked?.tellLearner(version, () => answerTo(op, { kind: 'done', version, reply: result }));
+  }
+
+  done(outcome: ChangeOutcome<undefined>): void {
+    const { op, row, waiters } = this;
+    if (op.kind === 'apply') waiters.wake(row);
+    if (outcome.kind !== 'done') this.ended(outcome);
+    else if (op.kind === 'lock' && op.waits && this.mayWait()) void this.wait();
+    else this.ended({ kind: 'done', version: outcome.version, reply: this.result as RowOpResult });
+  }
+
+  private mayWait(): boolean {
+    return this.result?.kind === 'busy' && !this.hasWaited && this.coordinator.nowMs() < this.deadlineMs;
+  }
+
+  /** Another transaction has the row: tries again when its lock is gone, as long as waits are short. */
+  private async wait(): Promise<void> {
+    this.hasWaited = !(await this.waiters.wait(this.row, LOCK_WAIT_MS));
+    this.runHere();
+  }
+
+  /** As `runHere`, but a lock does not overtake those who wait for the last one to go: they might wait for ever. */
+  runInLine(): void {
+    if (this.op.kind === 'lock' && this.waiters.has(this.row)) void this.wait();
+    else this.runHere();
+  }
+
+  runHere(): void {
+    this.coordinator.submit(this.row, this, this.deadlineMs);
+  }
+
+  answered(payload: Uint8Array, start: number, end: number): void {
+    const outcome = outcomeOf(payload, start, end);
+    if (outcome.kind !== 'done') {
+      this.ended(outcome);
+      return;
+    }
+    try {
+      const reply = decodeRowOpResult(outcome.reply as Uint8Array);
+      this.ended({ kind: 'done', version: outcome.version, reply });
+    } catch (thrown) {
+      if (!(thrown instanceof DamagedError)) throw thrown;
+      this.ended({ kind: 'uncertain' });
+    }
+  }
+
+  failed(reason: ForwardFailure): void {
+    // An operation on a row names no command.
+    this.ended({ kind: reason === 'unknown-command' ? 'uncertain' : reason });
+  }
+}

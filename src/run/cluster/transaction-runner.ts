@@ -1,0 +1,295 @@
+/**
+ * Runs a transaction at the node that `route` chooses: forwards it there, or runs it here. It also serves transactions
+ * that other nodes have forwarded.
+ */
+
+import type { Answer } from '../../cluster/bus.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { type Level, levelText } from '../../repl/coordinator/level.ts';
+import type { TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
+import type { TransactionOutcome, TransactionRun } from '../../repl/transactions/transaction-run.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
+import type { AnyCommand as Command, Client } from '../client.ts';
+import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
+import type { Beyond } from './cluster-levels.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
+import {
+  type Failure,
+  failureText,
+  notEverywhere,
+  TOO_MANY_KEYS,
+  TOO_MANY_ROUNDS,
+  UNCERTAIN,
+} from '../../commands/errors-cluster.ts';
+import { type ForwardedCommand, outcomeOf } from './codecs/forward-codec.ts';
+import {
+  decodeTransaction,
+  encodeTransaction,
+  isForwardable,
+  type MarkedRows,
+  readTransactionReply,
+  type TransactionReply,
+} from './codecs/transaction-codec.ts';
+import { standInFor } from '../no-connection.ts';
+import { isScript, LocalTransaction } from './local-transaction.ts';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
+import type { RowCommand } from './row-handler.ts';
+import type { RoamingScripts } from '../scripts/roaming-scripts.ts';
+import { ServedTransaction } from './served-transaction.ts';
+import type { SentScripts } from './sent-scripts.ts';
+import type { Server } from '../server-state.ts';
+import { route, type TransactionWrite } from './route.ts';
+
+export const NO_MARKS: readonly RowMark[] = [];
+
+const NOTHING: ReadonlyMap<RowName, Version> = new Map();
+
+/** Looks commands up in the table; undefined: one of them is unknown. */
+type Resolve = (commands: readonly ForwardedCommand[]) => readonly RowCommand[] | undefined;
+
+type Lacked = TransactionRun['lacked'];
+
+/** A transaction of one of this node's clients. */
+interface Request {
+  readonly client: Client;
+  readonly rows: MarkedRows;
+  readonly calls: readonly RowCommand[];
+  readonly deadlineMs: number;
+}
+
+export interface TransactionRunnerDeps {
+  readonly runs: SeveralRowsDeps;
+  readonly server: Server;
+  readonly keyspace: ClusterKeyspace;
+  readonly roaming: RoamingScripts;
+  readonly sent: SentScripts;
+}
+
+export class TransactionRunner {
+  private readonly runs: SeveralRowsDeps;
+  private readonly server: Server;
+  private readonly keyspace: ClusterKeyspace;
+  private readonly roaming: RoamingScripts;
+  private readonly sent: SentScripts;
+
+  constructor(deps: TransactionRunnerDeps) {
+    this.runs = deps.runs;
+    this.server = deps.server;
+    this.keyspace = deps.keyspace;
+    this.roaming = deps.roaming;
+    this.sent = deps.sent;
+  }
+
+  /**
+   * Runs commands on several rows, all or nothing: returns their replies, a null array if a mark no longer holds, or
+   * an error.
+   */
+  async transact(client: Client, rows: MarkedRows, calls: readonly RowCommand[], beyond: Beyond): Promise<Reply> {
+    const deadlineMs = this.runs.deadlineMs();
+    const { reply, written } = await this.run({ client, rows, calls, deadlineMs });
+    return this.confirmed(reply, written.keys(), beyond, deadlineMs);
+  }
+
+  /** Runs a transaction at level `quorum`. Returns its reply and the keys that it has written. */
+  async run(request: Request): Promise<TransactionReply> {
+    const { client, rows, calls } = request;
+    const { writes } = this.runs;
+    // CLIENT PAUSE WRITE waits for the writes in flight, but not for transactions that only read.
+    const isWrite = !this.onlyReads(calls);
+    if (isWrite) {
+      writes.transactions++;
+      writes.underWay++;
+    }
+    try {
+      const write = transactionWrite(client, rows, calls);
+      let missingRow: RowName | undefined;
+      const lacked = (row: RowName): void => {
+        missingRow = row;
+      };
+      let done = await this.followRoute(write, request, write.isForwardable ? lacked : undefined);
+      // The attempt stopped without effect, because this node has no copy of a large collection.
+      if (missingRow !== undefined) done = await this.followRoute({ ...write, missingRow }, request);
+      // The session must read its own writes. Any state that now replaces them is newer than the lock.
+      for (const [row, version] of done.written) client.cluster.noteRead(row, version, false);
+      return done;
+    } finally {
+      if (isWrite) writes.underWay--;
+    }
+  }
+
+  onlyReads(calls: readonly RowCommand[]): boolean {
+    return calls.every((call) => this.runs.onlyReads(call));
+  }
+
+  /**
+   * The paths `lease` and `two-phase-commit` start alike: the chosen node runs the transaction under its lease if it
+   * holds one when the transaction arrives, and by two-phase commit otherwise (`Transactions.run`).
+   */
+  private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<TransactionReply> {
+    const { client, rows, calls, deadlineMs } = request;
+    const { forwardTo } = route(write, this.runs.routeView);
+    if (forwardTo === undefined) return this.transactHere(client, rows, calls, deadlineMs, { lacked });
+    return this.forward(forwardTo, write.missingRow ?? firstRowOf(rows), request);
+  }
+
+  /**
+   * The reply, once as many owners have these rows as the level asks for; else an error saying that they were
+   * written.
+   */
+  async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
+    const { levelRun, transactions } = this.runs;
+    const wanting: { row: RowName; level: Level }[] = [];
+    for (const row of rows) {
+      const level = beyond(row);
+      if (level !== undefined) wanting.push({ row, level });
+    }
+    if (wanting.length === 0) return reply;
+    const missing = await Promise.all(
+      wanting.map(async ({ row, level }) => {
+        const version = await transactions.appliedVersion(row, deadlineMs);
+        if (version === undefined) return level;
+        const isConfirmed = await new Promise<boolean>((resolve) => {
+          levelRun.confirm(row, level, version, deadlineMs, resolve);
+        });
+        return isConfirmed ? undefined : level;
+      }),
+    );
+    const level = missing.find((each) => each !== undefined);
+    return level === undefined ? reply : new ErrorReply(notEverywhere(levelText(level)));
+  }
+
+  /** If `target` does not start the transaction, the forwarder tries the other replicas of `row`. */
+  private forward(target: MemberId, row: RowName, request: Request): Promise<TransactionReply> {
+    const { client, rows, calls, deadlineMs } = request;
+    const { forwarder, coordinator } = this.runs;
+    const commands = this.sent.callsFor(target, calls);
+    const leftMs = deadlineMs - coordinator.nowMs();
+    const learner = coordinator.leases?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
+    const payload = encodeTransaction({ isResp3: client.protocol === 3, leftMs, learner, rows, commands });
+    const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
+    return new Promise((resolve, reject) => {
+      const failed = (reason: Failure): void =>
+        resolve({ reply: new ErrorReply(failureText(reason)), written: NOTHING });
+      const answered = (bytes: Uint8Array, start: number, end: number): void => {
+        const outcome = outcomeOf(bytes, start, end);
+        if (outcome.kind !== 'done') {
+          failed(outcome.kind);
+          return;
+        }
+        try {
+          const done = readTransactionReply(outcome.reply);
+          const isMissing = done.written.size === 0 && this.sent.isMissing(target, done.reply);
+          // A node of an earlier release calls a transaction uncertain even if it only reads.
+          const isUnread = recovery === 'read' && done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
+          if (isUnread && coordinator.nowMs() >= deadlineMs) {
+            failed('no-quorum');
+            return;
+          }
+          if (isMissing || isUnread) {
+            resolve(this.forward(target, row, request));
+            return;
+          }
+          this.sent.ran(target, calls, done.reply);
+          resolve(done);
+        } catch (thrown) {
+          if (thrown instanceof DamagedError) failed('uncertain');
+          else reject(thrown);
+        }
+      };
+      const runHere = (): void => {
+        this.transactHere(client, rows, calls, deadlineMs).then(resolve, reject);
+      };
+      const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
+      forwarder.forward(target, row, payload, task, deadlineMs);
+    });
+  }
+
+  /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
+  serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
+    const { isResp3, leftMs, learner, rows, commands } = decodeTransaction(payload);
+    const calls = resolve(commands);
+    if (calls === undefined) throw new DamagedError('a command that this node does not know');
+    const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
+    const { coordinator, forwarder } = this.runs;
+    const { outcomes } = forwarder;
+    const deadlineMs = coordinator.nowMs() + leftMs;
+    const told = new ServedTransaction({ coordinator, outcomes, tracked, firstRow: firstRowOf(rows), learner, answer });
+    if (!told.mayRun()) {
+      told.postpone();
+      return;
+    }
+    const run = async (): Promise<void> => {
+      // Whoever sent only the name of a script has it.
+      await this.server.scripts.exchange.bring(calls);
+      told.end(await this.transactHere(standIn, rows, calls, deadlineMs, { told }));
+    };
+    void run();
+  }
+
+  /**
+   * `told`: the reply is sent to another node, perhaps as a learner's; if it is too long for that, nothing is changed. `lacked`: as in
+   * `TransactionRun`.
+   */
+  private async transactHere(
+    client: Client,
+    rows: MarkedRows,
+    calls: readonly RowCommand[],
+    deadlineMs: number,
+    { told, lacked }: { told?: ServedTransaction; lacked?: Lacked } = {},
+  ): Promise<TransactionReply> {
+    if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
+    if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
+    const { roaming } = this;
+    const local = new LocalTransaction({ host: this.runs, roaming, client, calls, deadlineMs, told, lacked });
+    const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
+      const ended = await local.run(rows);
+      // A script that walks through a list of keys would ask for one after the other.
+      return ended === 'rows' && likely.length > 0 ? local.run(new Map([...likely.map(unmarked), ...rows])) : ended;
+    });
+    client.wholeAnswers = undefined;
+    switch (outcome) {
+      case 'committed':
+        if (told !== undefined) told.isCommitted = true;
+        this.server.keyspace.changes += local.last.changed.size;
+        this.server.notify.publish(local.last.notes);
+        return local.reply();
+      case 'stale':
+        return { reply: NULL_ARRAY, written: NOTHING };
+      case 'rows':
+        return { reply: new ErrorReply(TOO_MANY_ROUNDS), written: NOTHING };
+      case 'too-many':
+        return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
+      default:
+        return { reply: new ErrorReply(failureText(outcome)), written: NOTHING };
+    }
+  }
+}
+
+/** Describes a transaction for `route`. */
+export function transactionWrite(client: Client, rows: MarkedRows, calls: readonly RowCommand[]): TransactionWrite {
+  const mayForward = isForwardable(rows, calls.length) && !mustRunHere(client, calls);
+  return { kind: 'transaction', rows: [...rows.keys()], isForwardable: mayForward, missingRow: undefined };
+}
+
+/** Whether the calls need this node: only it is known to have the functions, and the ACL user that restricts a script. */
+export function mustRunHere(client: Client, calls: readonly RowCommand[]): boolean {
+  const isRestricted = client.permissions !== undefined;
+  return calls.some(({ command }) => callsFunctions(command) || (isRestricted && isScript(command)));
+}
+
+function firstRowOf(rows: MarkedRows): RowName {
+  return rows.keys().next().value as RowName;
+}
+
+export function unmarked(row: RowName): [RowName, readonly RowMark[]] {
+  return [row, NO_MARKS];
+}
+
+/** FCALL and FCALL_RO: only this node is known to have the functions. */
+export function callsFunctions({ runs }: Command): boolean {
+  return runs === 'function';
+}
