@@ -144,14 +144,14 @@ export const transactionMutants = {
   },
   forgetsForwardedMarks: {
     why: 'the node that coordinates a slot does not look at the marks of WATCH of a transaction that is forwarded to it',
-    file: 'run/cluster/several-rows.js',
+    file: 'run/cluster/transaction-runner.js',
     find: 'this.transactHere(standIn, rows, calls, deadlineMs, { told })',
     replace: 'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)), calls, deadlineMs, { told })',
     seed: 19,
   },
   runsUncertainHere: {
     why: 'a forwarded transaction whose outcome is unknown is run by the node of the client',
-    file: 'run/cluster/several-rows.js',
+    file: 'run/cluster/transaction-runner.js',
     find: 'forwarder.forward(target, row, payload, task, deadlineMs);',
     replace: 'forwarder.forward(target, row, payload, { answered, runHere, failed: runHere }, deadlineMs);',
     seed: 8,
