@@ -8,7 +8,6 @@ import type { Answer } from '../../cluster/bus.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, turnEnd, type Env } from '../../env/env.ts';
 import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
