@@ -43,7 +43,7 @@ interface Pair {
   readonly kvorum: ServerProcess;
 }
 
-/** Ratios of throughput that shared/design.md and issue 2 ask for. */
+/** Target throughput, as a fraction of that of redis-server. */
 function goal(row: BenchRow): number | undefined {
   if (row.workload !== 'set' && row.workload !== 'get') return undefined;
   if (row.fsync === 'always') return 0.9;

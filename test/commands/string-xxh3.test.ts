@@ -44,7 +44,7 @@ test('the place of the bytes in memory does not matter', () => {
   for (const [length, hash] of VECTORS) assert.equal(xxh3(shifted.subarray(1, 1 + length)), hash);
 });
 
-test('the examples of redis.io/commands/digest and of redis issue 14496', () => {
+test('the digests that Redis has published as examples', () => {
   assert.equal(xxh3(Buffer.from('Hello world')), 'b6acb9d84a38ff74');
   const zeros = 'v8lf0c11xh8ymlqztfd3eeq16kfn4sspw7fqmnuuq3k3t75em5wdizgcdw7uc26nnf961u2jkfzkjytls2kwlj7626sd';
   assert.equal(xxh3(Buffer.from(zeros)), '00006c38adf31777');

@@ -218,7 +218,7 @@ test('a table that says other than its description is refused', () => {
   const says = (changed: Partial<TableMeta>, what: RegExp): void =>
     assert.throws(() => verifyTable(disk, directory, { ...meta, ...changed }), what);
   says({ records: 3 }, /2 records, but 3/);
-  says({ maxSequence: 3 }, /sequences/);
+  says({ maxSequence: 3 }, /sequence numbers/);
   says({ lower: utf8('bb') }, /outside the key range/);
   says({ upper: utf8('c') }, /outside the key range/);
 });

@@ -105,7 +105,7 @@ test('backups share what has not changed, are listed, verified, restored by name
   const kept = await runs(...backup, '--pass', PASSWORD, '--keep', '1');
   assert.match(kept, /removed 3 old backups and 1 table$/m);
   assert.equal(existsSync(join(place, 'tables', 'unfinished.sst')), false);
-  assert.match(await runs('backup', 'verify', place), /in order/);
+  assert.match(await runs('backup', 'verify', place), /: OK/);
   await client.close();
   await server.stop();
 

@@ -193,7 +193,7 @@ void test('a client that does not read its replies is found in CLIENT LIST', () 
   const [finding] = findingsOf(cluster([node('a:1', {}, { slowReaders })]), NOW_MS);
   assert.match(
     finding?.what ?? '',
-    /client 10\.0\.0\.9:6 of a:1 does not read its replies: 8\.6 MiB wait since SUBSCRIBE/,
+    /client 10\.0\.0\.9:6 of a:1 does not read its replies: 8\.6 MiB are pending since SUBSCRIBE/,
   );
   assert.match(finding?.remedy ?? '', /redis-cli -h a -p 1 CLIENT KILL ID 8/);
 });
