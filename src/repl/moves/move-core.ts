@@ -31,6 +31,7 @@
  * another one starts over from the document.
  */
 
+import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
@@ -180,6 +181,7 @@ export class MoveCore {
         this.take(event.id, event.answer, nowMs);
         break;
       case 'settled':
+    assert(this.settling > 0, 'a move must get one result for each row that it copies');
         this.settling--;
         if (event.done) this.settledRows += Number(this.open.delete(event.row));
         else this.alarms.add(nowMs + this.limits.retryMs, event.row);
@@ -236,6 +238,7 @@ export class MoveCore {
     this.settleWaiting();
     const isListed = this.isMajority(({ state }) => state === 'listed');
     if (isListed && this.open.size === 0 && this.ahead.size === 0) {
+    assert(this.settling === 0 && this.waiting.length === 0, 'a move must not end while rows are being copied');
       this.over = true;
       this.effects.push({ kind: 'done' });
       return;
@@ -265,6 +268,7 @@ export class MoveCore {
       if (this.isMajority(isThere) && this.sources.every((each) => isThere(each) || !isAwaited(each))) horizon = place;
     }
     if (horizon === this.horizon) return;
+    assert(this.isMajority(({ state }) => state !== 'unknown'), 'a move must not copy rows before a majority is fenced');
     this.horizon = horizon;
     for (const [row, listed] of this.ahead) {
       if (isBefore(horizon, row)) continue;

@@ -43,7 +43,7 @@ export interface AcceptRequestsOptions {
   /** Whether this node may vote on the slot in a request of this epoch. */
   votesOn(slot: number, epoch: number): boolean;
   /** Answers once this sequence is durable; with a group at once, and the group waits. */
-  give(sequence: number, told: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup): void;
+  readonly give: (sequence: number, told: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup) => void;
 }
 
 export class AcceptRequests {

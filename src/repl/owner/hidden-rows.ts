@@ -4,6 +4,7 @@
  * does not know of this change includes this node. Quorum reads, lists and counts therefore wait here.
  */
 
+import { assert } from '../../util/assert.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { type Chained, RowTable } from '../register/row-table.ts';
@@ -33,6 +34,7 @@ export class HiddenRows {
 
   /** To be called once for each result of `hide`. */
   show(hidden: HiddenRow): void {
+    assert(this.hasAnyIn(slotOfRow(hidden.row)), 'a hidden row must be shown only once');
     this.rows.delete(hidden);
     this.countIn(slotOfRow(hidden.row), -1);
     if (hidden.waiting !== undefined) for (const run of hidden.waiting) run();

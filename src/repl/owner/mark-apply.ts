@@ -8,6 +8,7 @@
  * may have cells from before it. They stay until the row goes or the next flush.
  */
 
+import { assert } from '../../util/assert.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import type { Timers } from '../../env/env.ts';
 import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
@@ -95,6 +96,7 @@ export class MarkApply {
 
   /** Writes what `prepare` has read; the mark's row was looked up in this turn. See `OwnerRows.apply`. */
   apply(version: Version, state: RowState | undefined): number {
+    assert(this.loading === undefined, 'the rows above a flush marker must be counted before it is written');
     const { slot, marks, left } = this;
     const key = slotMarkKey(slot);
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });

@@ -6,6 +6,7 @@
  * Only the promise is needed for the safety of a register, and the hidden rows for the order of a series.
  */
 
+import { assert } from '../../util/assert.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup } from '../../engine/store.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
@@ -72,6 +73,7 @@ export class OwnProposals {
   /** This node has taken the change, or will not. */
   conclude(slot: number): void {
     const left = (this.open[slot] as number) - 1;
+    assert(left >= 0, 'a fast-path proposal must be concluded only once');
     this.open[slot] = left;
     const waiting = left > 0 || this.waiting.size === 0 ? undefined : this.waiting.get(slot);
     if (waiting === undefined) return;

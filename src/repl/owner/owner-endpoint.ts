@@ -11,7 +11,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { copyOf, utf8 } from '../../util/bytes.ts';
+import { utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { busMethod, METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -28,22 +28,9 @@ import type { OwnerAnswer } from '../register/owner-message.ts';
 import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import type { OwnerRequest } from '../register/owner-message.ts';
 import type { Answered, Owner } from './owner.ts';
-import { decodeRecall, encodeHomes, encodeRaised } from './recall-message.ts';
-import {
-  ANY_DATABASE,
-  decodeCountRequest,
-  decodeListRequest,
-  encodeCounts,
-  encodeList,
-  type CountRequest,
-  type RowList,
-  type SlotRange,
-} from './slot-list.ts';
 import { answerMove } from './move-message.ts';
-import { listRows } from './slot-walk.ts';
-
-/** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
-const MAX_LISTS = 64;
+import type { SlotRange } from './slot-list.ts';
+import { type Failed, SlotQueries } from './slot-queries.ts';
 
 const REFUSED_BYTES = encodeAnswer({ kind: 'unable', reason: 'refused' });
 
@@ -62,25 +49,19 @@ export interface OwnerEndpointOptions {
   heard(from: NodeName, epoch: number): void;
 }
 
-/** What went wrong with a request, as told to the asker. */
-export type Failed = { readonly failed: string };
-
 export class OwnerEndpoint {
   private readonly env: OwnerEndpointOptions['env'];
   private readonly owner: Owner;
   private readonly parked: OwnerEndpointOptions['parked'];
-  private readonly store: Store;
-  private readonly state: KeyspaceState;
+  private readonly queries: SlotQueries;
   private readonly view: ClusterView;
   private readonly heard: (from: NodeName, epoch: number) => void;
-  private lists = 0;
 
   constructor(options: OwnerEndpointOptions) {
     this.env = options.env;
     this.owner = options.owner;
     this.parked = options.parked;
-    this.store = options.store;
-    this.state = options.state;
+    this.queries = new SlotQueries(options);
     this.view = options.view;
     this.heard = (from, epoch) => options.heard(from, epoch);
   }
@@ -93,27 +74,27 @@ export class OwnerEndpoint {
       this.meet(arrival, answer, (payload, epoch) => answerMove(payload, epoch, this.epoch, this.owner));
     });
     bus.onRequest(busMethod.RECALL, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.recall(payload, epoch, true));
+      this.meet(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, true));
     });
     bus.onRequest(busMethod.RECALL_HELD, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.recall(payload, epoch, false));
+      this.meet(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, false));
     });
     bus.onRequest(busMethod.COPY, (arrival, answer) => {
       this.meet(arrival, answer, (payload) => this.owner.source.answer(payload));
     });
     bus.onRequest(busMethod.COUNT, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.countBytes(payload, epoch));
+      this.meet(arrival, answer, (payload, epoch) => this.queries.count(payload, epoch));
     });
     bus.onRequest(busMethod.LIST, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.listBytes(payload, epoch));
+      this.meet(arrival, answer, (payload, epoch) => this.queries.list(payload, epoch));
     });
   }
 
   /** Answers MOVE, LIST and COUNT for this node itself. Rejects with a `DamagedError` or `EngineError`. */
   async answerSelf(method: number, payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
     if (method === busMethod.MOVE) return answerMove(payload, epoch, this.epoch, this.owner);
-    if (method === busMethod.LIST) return await this.listBytes(payload, epoch);
-    return await this.countBytes(payload, epoch);
+    if (method === busMethod.LIST) return await this.queries.list(payload, epoch);
+    return await this.queries.count(payload, epoch);
   }
 
   private get epoch(): number {
@@ -230,109 +211,6 @@ export class OwnerEndpoint {
     answer(utf8(error.message), METHOD_FAILED);
   }
 
-  /** Why this node does not answer for these slots in this epoch; undefined: it does. */
-  private refusalOf(slots: readonly SlotRange[], epoch: number, isRecall = false): Failed | undefined {
-    const { topology } = this.view;
-    if (topology === undefined || topology.epoch < epoch) return { failed: 'the epoch is not known yet' };
-    for (const { from, end } of slots) {
-      for (let slot = from; slot < end; slot++) {
-        const isTold = isRecall ? this.owner.isThere(slot) : this.owner.owns(slot);
-        if (!isTold || !isCurrent(topology, slot, epoch)) {
-          return { failed: `slot ${slot} is not owned here` };
-        }
-      }
-    }
-    return undefined;
-  }
-
-  private async countBytes(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
-    const request = decodeCountRequest(payload);
-    await this.owner.proposals.hidden.whenAllShown();
-    const refusal = this.refusalOf(request.slots, epoch);
-    return refusal ?? encodeCounts(this.count(request), request.bySlot);
-  }
-
-  /** `waits`: rows are shown only once no entry of a journal is pending for them. */
-  private recall(
-    payload: Uint8Array,
-    epoch: number,
-    waits: boolean,
-  ): Uint8Array | Failed | Promise<Uint8Array | Failed> {
-    const { owner } = this;
-    const request = decodeRecall(payload);
-    if (request.kind === 'list') return this.listBytes(copyOf(request.request), epoch, true, waits);
-    if (request.kind === 'read') {
-      const { row } = request;
-      return new Promise((resolve) => {
-        owner.recall.tell(row, waits, (told) => {
-          const isLost = told.kind === 'unable' && told.reason === 'amnesia';
-          resolve(told.kind === 'held' || isLost ? encodeAnswer(told) : { failed: told.kind });
-        });
-      });
-    }
-    const refusal = this.refusalOf(request.slots, epoch, true);
-    if (refusal !== undefined) return refusal;
-    if (request.kind === 'journals') return this.openJournals(request.slots);
-    if (!owner.raisePromises(request.slots, request.version)) return { failed: 'it cannot promise that yet' };
-    let isTrusted = true;
-    for (const { from, end } of request.slots) {
-      for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) isTrusted = false;
-    }
-    if (!request.floors) return encodeRaised(isTrusted);
-    const floors = request.slots.flatMap(({ from, end }) => [...this.state.floors.subarray(from, end)]);
-    return encodeRaised(isTrusted, floors);
-  }
-
-  /** The homes of the open journals of these slots, and of all wide ones. */
-  private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
-    const { journals } = this.owner;
-    // No entry is older than the stamp -1, so this only finds out which journals are open.
-    await journals.stillness(slots, -1);
-    const isAsked = (home: number): boolean => slots.some(({ from, end }) => from <= home && home < end);
-    const homes = journals.opened.map(({ home }) => home);
-    return encodeHomes(homes.filter((home) => isAsked(home) || (journals.isWide(home) && !journals.isCovered(home))));
-  }
-
-  private async listBytes(
-    payload: Uint8Array,
-    epoch: number,
-    isRecall = false,
-    waits = true,
-  ): Promise<Uint8Array | Failed> {
-    const request = decodeListRequest(payload);
-    const refusal = this.refusalOf(request.slots, epoch, isRecall);
-    if (refusal !== undefined) return refusal;
-    if (!isRecall) await this.owner.proposals.hidden.whenAllShown();
-    const isSettled = !waits || (await this.owner.journals.stillness(request.slots));
-    if (!isSettled) return { failed: 'changes of the rows are not settled' };
-    if (this.lists >= MAX_LISTS) return { failed: 'too many lists are under way' };
-    this.lists++;
-    let list: RowList;
-    const sequence = this.store.lastSequence;
-    try {
-      list = await listRows({ store: this.store, state: this.state, timers: this.env.timers }, request);
-    } finally {
-      this.lists--;
-    }
-    await new Promise<void>((resolve) => this.owner.whenDurable(sequence, resolve));
-    // Rows of a slot that was moved away meanwhile are not listed: they may be gone from here.
-    return this.refusalOf(request.slots, epoch, isRecall) ?? encodeList(list);
-  }
-
-  /** Live rows of each slot in these ranges, as this node has them. */
-  count(request: CountRequest): number[] {
-    const { counts } = this.state;
-    const databases = request.database === ANY_DATABASE ? counts.databases : [request.database];
-    const told: number[] = [];
-    for (const { from, end } of request.slots) {
-      for (let slot = from; slot < end; slot++) {
-        let count = 0;
-        for (const database of databases) count += counts.inSlot(database, slot);
-        told.push(count);
-      }
-    }
-    return told;
-  }
 }
 
 /** Whether this node answers for all these slots, for who knows the document of this epoch. */

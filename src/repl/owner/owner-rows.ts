@@ -18,6 +18,7 @@
  * after the write: `write` may freeze the memtable, and the counts are its last record.
  */
 
+import { assert } from '../../util/assert.ts';
 import { type Bytes, copyInto, writeLatin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Lookup, type Store } from '../../engine/store.ts';
@@ -388,6 +389,7 @@ export class OwnerRows {
     along?: { key: Uint8Array; value: Uint8Array },
     from?: BaseSource,
   ): number {
+    assert(this.lookedUp !== '', 'a row must be looked up before it is written');
     const { writer, before, key, keyLength, memory } = this;
     const { batch } = writer;
     batch.clear();

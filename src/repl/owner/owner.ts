@@ -25,13 +25,13 @@
  *   promised.
  */
 
+import { assert } from '../../util/assert.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { isCurrent } from '../../cluster/topology.ts';
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
-import { lookup, type Lookup, type Store } from '../../engine/store.ts';
+import { lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
-import { AcceptRequests } from './accept-requests.ts';
 import { Acceptor } from '../register/acceptor.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
@@ -40,8 +40,8 @@ import { DurableAnswers, type DurableGroup } from './durable-answers.ts';
 import { HeldRows } from './held-rows.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
-import { isJournalRow, isMarkRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer, OwnerRequest, PrepareRequest, ReadRequest } from '../register/owner-message.ts';
+import { isMarkRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import { ACCEPTED_BYTES, slotOfRequest } from '../register/owner-codec.ts';
 import { OwnerJournals } from './owner-journals.ts';
 import { MarkApply } from './mark-apply.ts';
@@ -54,7 +54,7 @@ import { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-deps.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
-import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
+import { RowRequests } from './row-requests.ts';
 import { RowsAhead } from './rows-ahead.ts';
 import { wholeState } from '../../keyspace/state/row-whole.ts';
 import type { SlotRange } from './slot-list.ts';
@@ -125,7 +125,7 @@ export class Owner {
     this.told = told;
   };
   private readonly deferred: DeferredRequests;
-  private readonly accepts: AcceptRequests;
+  private readonly requests: RowRequests;
   private readonly stops: (() => void)[];
   /** Since the start. */
   readonly counts = { prepares: 0, accepts: 0, reads: 0, conflicts: 0, stale: 0, refused: 0, amnesia: 0, fetches: 0 };
@@ -186,8 +186,9 @@ export class Owner {
       ask: (request, epoch, answer) => this.ask(request, epoch, answer),
       unableFor: (error) => this.unableFor(error),
     });
-    this.accepts = new AcceptRequests({
+    this.requests = new RowRequests({
       store,
+      proposals,
       rows: this.rows,
       promises: this.promises,
       acceptor: this.acceptor,
@@ -249,7 +250,7 @@ export class Owner {
   /** Calls `run` once every record up to this sequence is durable, at once if it is. */
   whenDurable(sequence: number, run: () => void): void {
     if (this.isDurable(sequence)) run();
-    else this.answers.hold(sequence, ACCEPTED, run);
+    else this.hold(sequence, ACCEPTED, run);
   }
 
   /** Calls `run` once everything that was written until now is durable. */
@@ -318,7 +319,7 @@ export class Owner {
       return;
     }
     try {
-      this.take(request, epoch, answer);
+      this.requests.take(request, epoch, answer);
     } catch (error) {
       answer(this.unableFor(error));
     }
@@ -336,7 +337,7 @@ export class Owner {
     if (refusal !== undefined) return refusal;
     this.told = undefined;
     try {
-      this.take(request, epoch, this.noteTold, group);
+      this.requests.take(request, epoch, this.noteTold, group);
     } catch (error) {
       return this.unableFor(error);
     }
@@ -493,86 +494,18 @@ export class Owner {
     return !this.slots.isOwned(slotOfRow(request.row)) && this.deferred.forEpoch(request, epoch, answer);
   }
 
-  /** `group`: as in `answerNow`; without one each answer waits until it is durable. */
-  private take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
-    if (!this.journals.isFree(slotOfRow(request.row)) && this.deferred.forJournal(request, epoch, answer, group))
-      return;
-    // A coordinator has usually just looked at its own copy of what it changes.
-    const isLookedUp = request.kind === 'accept' && this.rows.isLookedUp(request.row);
-    if (!isLookedUp && this.lookUp(request) === lookup.MISS) {
-      if (group === undefined) this.deferred.fetch(request, epoch, answer);
-      return;
-    }
-    if (
-      this.proposals.holdsBack(request) &&
-      (group !== undefined || this.deferred.forProposals(request, epoch, answer))
-    )
-      return;
-    if (this.deferred.isAnyMarkAwaited && request.kind !== 'read') {
-      if (group !== undefined || this.deferred.forMark(request, epoch, answer)) return;
-    }
-    switch (request.kind) {
-      case 'prepare':
-        this.prepare(request, epoch, answer, group);
-        break;
-      case 'accept':
-        this.accepts.take(request, epoch, answer, group);
-        break;
-      case 'read':
-        this.read(request, epoch, answer, group);
-        break;
-    }
-  }
-
-  private lookUp(request: OwnerRequest<Uint8Array>): Lookup {
-    const isWhole = request.kind === 'read' && !request.digest;
-    return isWhole ? this.rows.lookUpWhole(request.row) : this.rows.lookUp(request.row);
-  }
-
-  private prepare(request: PrepareRequest, epoch: number, answer: Answered, group?: DurableGroup): void {
-    const { rows } = this;
-    const same = equalVersions(rows.held, request.have);
-    if (!same && !rows.readToSend(this.copies?.limit ?? Infinity)) {
-      if (group === undefined) this.deferred.fetch(request, epoch, answer);
-      return;
-    }
-    // A change that could not be written here had better not begin: its outcome would be unknown.
-    const abstains = isJournalRow(request.row) && this.journals.abstaining.has(slotOfRow(request.row));
-    if (this.store.refusal !== undefined || abstains) {
-      this.counts.refused++;
-      answer(REFUSED);
-      return;
-    }
-    this.counts.prepares++;
-    const verdict = this.acceptor.prepare(request.row, request.ballot, rows.floor);
-    if (verdict.kind !== 'promise') {
-      if (verdict.kind === 'conflict') this.counts.conflicts++;
-      answer(verdict);
-      return;
-    }
-    if (isMarkRow(request.row)) this.deferred.marks.begin(slotOfRow(request.row));
-    const value = same ? undefined : rows.stateRead;
-    this.give(rows.sequence, { kind: 'promised', version: rows.held, value }, answer, group);
-  }
-
-  private read(request: ReadRequest, epoch: number, answer: Answered, group?: DurableGroup): void {
-    const { rows } = this;
-    if (!request.digest && !(request.byReference === true ? rows.readHere() : rows.readToSend(MAX_STATE_BYTES))) {
-      if (group === undefined) this.deferred.fetch(request, epoch, answer);
-      return;
-    }
-    this.counts.reads++;
-    const value = request.digest ? undefined : rows.stateRead;
-    this.give(rows.sequence, { kind: 'held', version: rows.held, value }, answer, group);
-  }
-
   /** Answers once this sequence is durable; with a group at once, and the group waits. */
   private give(sequence: number, told: Answer, answer: Answered, group?: DurableGroup): void {
     if (group !== undefined) {
       if (sequence > group.sequence) group.sequence = sequence;
       answer(told);
     } else if (this.isDurable(sequence)) answer(told);
-    else this.answers.hold(sequence, told, answer);
+    else this.hold(sequence, told, answer);
+  }
+
+  private hold(sequence: number, told: Answer, answer: Answered): void {
+    assert(sequence <= this.store.lastSequence, 'an answer must wait only for a record that has been written');
+    this.answers.hold(sequence, told, answer);
   }
 
   /** Fetches what is needed to look the row up. */

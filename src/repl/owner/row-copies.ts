@@ -24,6 +24,7 @@
  * garbage record until they become a row's: cells-ahead.ts).
  */
 
+import { assert } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
@@ -36,7 +37,7 @@ import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { putCellChanges } from '../../keyspace/cells/element-cells.ts';
 import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type CopyPart, decodeOpened, decodePart, encodeCopyRequest, type OpenedCopy } from './copy-source.ts';
 import { DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { BaseSource } from './owner-rows.ts';
@@ -275,7 +276,8 @@ export class RowCopies {
     }
   }
 
-  private apply(copy: RowCopy, copied: CopiedRow, { version, state: bytes }: KeptDelta): void {
+  private apply(copy: RowCopy, copied: CopiedRow, { base, version, state: bytes }: KeptDelta): void {
+    assert(equalVersions(base, copied.version), 'a delta must be applied to exactly its base version');
     const { store, memory } = this.options;
     const cells = copy.cells as CellsAhead;
     const state = decodeRowState(bytes);

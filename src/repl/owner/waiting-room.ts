@@ -3,6 +3,7 @@
  * full, requests are refused for now.
  */
 
+import { assert } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { OwnerRequest } from '../register/owner-message.ts';
 
@@ -45,6 +46,7 @@ export class WaitingRoom {
   leave(request: OwnerRequest<Uint8Array>): void {
     this.count--;
     this.bytes -= bytesOf(request);
+    assert(this.count >= 0, 'a deferred request must leave the waiting room only once');
   }
 }
 

@@ -1,0 +1,165 @@
+/**
+ * Answers the requests that concern whole slots: LIST and COUNT (slot-list.ts), and the RECALL requests of a replica
+ * that is recovering (recall-message.ts).
+ *
+ * Invariant: a replica gives a list or count only if it uses the request's epoch, or a later one in which the slots
+ * have the same replicas. A list for a slot move is therefore always taken after the move's fence.
+ */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { isCurrent } from '../../cluster/topology.ts';
+import type { Store } from '../../engine/store.ts';
+import type { Env, Timers } from '../../env/env.ts';
+import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { copyOf } from '../../util/bytes.ts';
+import { encodeAnswer } from '../register/owner-codec.ts';
+import type { Owner } from './owner.ts';
+import { decodeRecall, encodeHomes, encodeRaised } from './recall-message.ts';
+import {
+  ANY_DATABASE,
+  decodeCountRequest,
+  decodeListRequest,
+  encodeCounts,
+  encodeList,
+  type CountRequest,
+  type RowList,
+  type SlotRange,
+} from './slot-list.ts';
+import { listRows } from './slot-walk.ts';
+
+/** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
+const MAX_LISTS = 64;
+
+/** What went wrong with a request, as told to the asker. */
+export type Failed = { readonly failed: string };
+
+export interface SlotQueriesOptions {
+  readonly env: Pick<Env, 'timers'>;
+  readonly owner: Owner;
+  readonly store: Store;
+  readonly state: KeyspaceState;
+  readonly view: Pick<ClusterView, 'topology'>;
+}
+
+export class SlotQueries {
+  private readonly timers: Timers;
+  private readonly owner: Owner;
+  private readonly store: Store;
+  private readonly state: KeyspaceState;
+  private readonly view: SlotQueriesOptions['view'];
+  private lists = 0;
+
+  constructor(options: SlotQueriesOptions) {
+    this.timers = options.env.timers;
+    this.owner = options.owner;
+    this.store = options.store;
+    this.state = options.state;
+    this.view = options.view;
+  }
+
+  /** Why this node does not answer for these slots in this epoch; undefined: it does. */
+  private refusalOf(slots: readonly SlotRange[], epoch: number, isRecall = false): Failed | undefined {
+    const { topology } = this.view;
+    if (topology === undefined || topology.epoch < epoch) return { failed: 'the epoch is not known yet' };
+    for (const { from, end } of slots) {
+      for (let slot = from; slot < end; slot++) {
+        const isTold = isRecall ? this.owner.isThere(slot) : this.owner.owns(slot);
+        if (!isTold || !isCurrent(topology, slot, epoch)) {
+          return { failed: `slot ${slot} is not owned here` };
+        }
+      }
+    }
+    return undefined;
+  }
+
+  /** Answers COUNT. */
+  async count(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
+    const request = decodeCountRequest(payload);
+    await this.owner.proposals.hidden.whenAllShown();
+    const refusal = this.refusalOf(request.slots, epoch);
+    return refusal ?? encodeCounts(this.countRows(request), request.bySlot);
+  }
+
+  /** `waits`: rows are shown only once no entry of a journal is pending for them. */
+  recall(
+    payload: Uint8Array,
+    epoch: number,
+    waits: boolean,
+  ): Uint8Array | Failed | Promise<Uint8Array | Failed> {
+    const { owner } = this;
+    const request = decodeRecall(payload);
+    if (request.kind === 'list') return this.list(copyOf(request.request), epoch, true, waits);
+    if (request.kind === 'read') {
+      const { row } = request;
+      return new Promise((resolve) => {
+        owner.recall.tell(row, waits, (told) => {
+          const isLost = told.kind === 'unable' && told.reason === 'amnesia';
+          resolve(told.kind === 'held' || isLost ? encodeAnswer(told) : { failed: told.kind });
+        });
+      });
+    }
+    const refusal = this.refusalOf(request.slots, epoch, true);
+    if (refusal !== undefined) return refusal;
+    if (request.kind === 'journals') return this.openJournals(request.slots);
+    if (!owner.raisePromises(request.slots, request.version)) return { failed: 'it cannot promise that yet' };
+    let isTrusted = true;
+    for (const { from, end } of request.slots) {
+      for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) isTrusted = false;
+    }
+    if (!request.floors) return encodeRaised(isTrusted);
+    const floors = request.slots.flatMap(({ from, end }) => [...this.state.floors.subarray(from, end)]);
+    return encodeRaised(isTrusted, floors);
+  }
+
+  /** The homes of the open journals of these slots, and of all wide ones. */
+  private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
+    const { journals } = this.owner;
+    // No entry is older than the stamp -1, so this only finds out which journals are open.
+    await journals.stillness(slots, -1);
+    const isAsked = (home: number): boolean => slots.some(({ from, end }) => from <= home && home < end);
+    const homes = journals.opened.map(({ home }) => home);
+    return encodeHomes(homes.filter((home) => isAsked(home) || (journals.isWide(home) && !journals.isCovered(home))));
+  }
+
+  /** Answers LIST. With `isRecall`, it also answers for slots that this node is recovering. */
+  async list(
+    payload: Uint8Array,
+    epoch: number,
+    isRecall = false,
+    waits = true,
+  ): Promise<Uint8Array | Failed> {
+    const request = decodeListRequest(payload);
+    const refusal = this.refusalOf(request.slots, epoch, isRecall);
+    if (refusal !== undefined) return refusal;
+    if (!isRecall) await this.owner.proposals.hidden.whenAllShown();
+    const isSettled = !waits || (await this.owner.journals.stillness(request.slots));
+    if (!isSettled) return { failed: 'changes of the rows are not settled' };
+    if (this.lists >= MAX_LISTS) return { failed: 'too many lists are under way' };
+    this.lists++;
+    let list: RowList;
+    const sequence = this.store.lastSequence;
+    try {
+      list = await listRows({ store: this.store, state: this.state, timers: this.timers }, request);
+    } finally {
+      this.lists--;
+    }
+    await new Promise<void>((resolve) => this.owner.whenDurable(sequence, resolve));
+    // Rows of a slot that was moved away meanwhile are not listed: they may be gone from here.
+    return this.refusalOf(request.slots, epoch, isRecall) ?? encodeList(list);
+  }
+
+  /** Live rows of each slot in these ranges, as this node has them. */
+  private countRows(request: CountRequest): number[] {
+    const { counts } = this.state;
+    const databases = request.database === ANY_DATABASE ? counts.databases : [request.database];
+    const told: number[] = [];
+    for (const { from, end } of request.slots) {
+      for (let slot = from; slot < end; slot++) {
+        let count = 0;
+        for (const database of databases) count += counts.inSlot(database, slot);
+        told.push(count);
+      }
+    }
+    return told;
+  }
+}
