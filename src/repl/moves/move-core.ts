@@ -52,7 +52,7 @@ const MOVE_RETRY_MS = 50;
  * Nothing is settled that the list of another owner may show to be settled already, unless that owner has been silent
  * for so many timeouts.
  */
-const PATIENCE_TIMEOUTS = 3;
+const MAX_SILENT_TIMEOUTS = 3;
 
 export interface MovingRow {
   readonly name: RowName;
@@ -181,7 +181,7 @@ export class MoveCore {
         this.take(event.id, event.answer, nowMs);
         break;
       case 'settled':
-    assert(this.settling > 0, 'a move must get one result for each row that it copies');
+        assert(this.settling > 0, 'a move must get one result for each row that it copies');
         this.settling--;
         if (event.done) this.settledRows += Number(this.open.delete(event.row));
         else this.alarms.add(nowMs + this.limits.retryMs, event.row);
@@ -190,7 +190,7 @@ export class MoveCore {
         this.wake(nowMs);
         break;
     }
-    this.goOn(nowMs);
+    this.proceed(nowMs);
     const effects = this.effects;
     this.effects = [];
     return effects;
@@ -233,12 +233,12 @@ export class MoveCore {
   }
 
   /** Asks and settles as much as the limits allow; ends when nothing is left. */
-  private goOn(nowMs: number): void {
+  private proceed(nowMs: number): void {
     this.advance(nowMs);
     this.settleWaiting();
     const isListed = this.isMajority(({ state }) => state === 'listed');
     if (isListed && this.open.size === 0 && this.ahead.size === 0) {
-    assert(this.settling === 0 && this.waiting.length === 0, 'a move must not end while rows are being copied');
+      assert(this.settling === 0 && this.waiting.length === 0, 'a move must not end while rows are being copied');
       this.over = true;
       this.effects.push({ kind: 'done' });
       return;
@@ -257,9 +257,9 @@ export class MoveCore {
 
   /** Moves the horizon as far as the lists allow, and judges the rows that it passes. */
   private advance(nowMs: number): void {
-    const patienceMs = PATIENCE_TIMEOUTS * this.limits.timeoutMs;
+    const maxSilenceMs = MAX_SILENT_TIMEOUTS * this.limits.timeoutMs;
     const isAwaited = ({ member, wantedMs = nowMs }: Source): boolean =>
-      this.incoming.includes(member) && nowMs - wantedMs < patienceMs;
+      this.incoming.includes(member) && nowMs - wantedMs < maxSilenceMs;
     let { horizon } = this;
     for (const source of this.sources) {
       const place = placeOf(source);
@@ -268,7 +268,10 @@ export class MoveCore {
       if (this.isMajority(isThere) && this.sources.every((each) => isThere(each) || !isAwaited(each))) horizon = place;
     }
     if (horizon === this.horizon) return;
-    assert(this.isMajority(({ state }) => state !== 'unknown'), 'a move must not copy rows before a majority is fenced');
+    assert(
+      this.isMajority(({ state }) => state !== 'unknown'),
+      'a move must not copy rows before a majority is fenced',
+    );
     this.horizon = horizon;
     for (const [row, listed] of this.ahead) {
       if (isBefore(horizon, row)) continue;

@@ -9,8 +9,8 @@ import { monotonicMs, type Env } from '../../env/env.ts';
 export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
 
 /** A pause, as a share of the work before it. */
-const REST_SHARE = 0.5;
-const MIN_REST_MS = 1;
+const PAUSE_SHARE = 0.5;
+const MIN_PAUSE_MS = 1;
 
 interface Step {
   readonly cost: number;
@@ -20,7 +20,7 @@ interface Step {
 export class MovePace {
   private readonly env: Pick<Env, 'clock' | 'timers'>;
   private readonly waiting: Step[] = [];
-  private isResting = false;
+  private isPaused = false;
 
   constructor(env: Pick<Env, 'clock' | 'timers'>) {
     this.env = env;
@@ -29,21 +29,21 @@ export class MovePace {
   /** Calls `begin` after all steps that were added before, perhaps at once. */
   add(cost: number, begin: () => void): void {
     this.waiting.push({ cost, begin });
-    this.goOn();
+    this.proceed();
   }
 
-  private goOn(): void {
+  private proceed(): void {
     const { waiting } = this;
-    if (this.isResting || waiting.length === 0) return;
+    if (this.isPaused || waiting.length === 0) return;
     const { clock, timers } = this.env;
     const beganMs = monotonicMs(clock);
-    this.isResting = true;
+    this.isPaused = true;
     let count = 0;
     for (let spent = 0; spent < 1 && count < waiting.length;) spent += (waiting[count++] as Step).cost;
     for (const { begin } of waiting.splice(0, count)) begin();
-    timers.after(Math.max(MIN_REST_MS, REST_SHARE * (monotonicMs(clock) - beganMs)), () => {
-      this.isResting = false;
-      this.goOn();
+    timers.after(Math.max(MIN_PAUSE_MS, PAUSE_SHARE * (monotonicMs(clock) - beganMs)), () => {
+      this.isPaused = false;
+      this.proceed();
     });
   }
 }

@@ -93,11 +93,11 @@ export class SlotMoves {
     for (const running of this.running) {
       const { owners, slots, epoch } = running.batch;
       // A move that was cancelled and started again is another move: the owners may have gone on alone in between.
-      const goOn = slots.every((slot) => {
+      const isUnchanged = slots.every((slot) => {
         const entry = next.slots[slot] as SlotEntry;
         return entry.since <= epoch && isSameMove(entry.owners, owners);
       });
-      if (goOn) continue;
+      if (isUnchanged) continue;
       running.move.cancel();
       this.running.delete(running);
       for (const slot of slots) this.reject(slot);
@@ -105,7 +105,7 @@ export class SlotMoves {
   }
 
   private reject(slot: number): void {
-    this.asked.get(slot)?.reject(new Error('the slot does not move in this manner any more'));
+    this.asked.get(slot)?.reject(new Error('the slot move is no longer in the topology'));
     this.asked.delete(slot);
   }
 }

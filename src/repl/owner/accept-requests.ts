@@ -43,7 +43,7 @@ export interface AcceptRequestsOptions {
   /** Whether this node may vote on the slot in a request of this epoch. */
   votesOn(slot: number, epoch: number): boolean;
   /** Answers once this sequence is durable; with a group at once, and the group waits. */
-  readonly give: (sequence: number, told: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup) => void;
+  readonly give: (sequence: number, reply: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup) => void;
 }
 
 export class AcceptRequests {
@@ -168,16 +168,16 @@ export class AcceptRequests {
     const slot = slotOfRow(row);
     if (state === undefined || promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return true;
     const journal = decodeJournal(value);
-    const hindrance = journals.learn(slot)
+    const blocker = journals.learn(slot)
       ? journals.prepare(slot, journal, (each) => this.options.votesOn(each, epoch))
       : journals.load(slot);
-    if (hindrance === 'lacking') {
+    if (blocker === 'lacking') {
       if (journal !== undefined) journals.refused(slot, journal, compareVersions(state.modified, ballot) < 0);
       answer(NEED);
-    } else if (hindrance === undefined) {
+    } else if (blocker === undefined) {
       if (rows.lookUp(row) !== lookup.MISS) return true;
       if (group === undefined) deferred.fetch(request, epoch, answer);
-    } else if (group === undefined) deferred.until(request, epoch, answer, hindrance);
+    } else if (group === undefined) deferred.until(request, epoch, answer, blocker);
     return false;
   }
 }

@@ -21,14 +21,14 @@ import { type LockedRows, type Locks, readLocks, writeLocks } from '../../keyspa
 import type { Owner } from './owner.ts';
 import { ANY_DATABASE, decodeCountRequest, decodeListRequest, slotCount, type SlotRange } from './slot-list.ts';
 
-type Told = Uint8Array | { readonly failed: string };
+type Reply = Uint8Array | { readonly failed: string };
 
 export interface ClientListDeps {
   readonly owner: Pick<Owner, 'journals' | 'isThere'>;
   readonly locked: LockedRows;
   readonly trees: Pick<HashTrees, 'isKnown' | 'digest'>;
   /** Answers a plain LIST or COUNT. */
-  answer(method: number, payload: Uint8Array): Promise<Told>;
+  answer(method: number, payload: Uint8Array): Promise<Reply>;
 }
 
 export interface ClientList {
@@ -52,10 +52,11 @@ export function decodeClientList(payload: Uint8Array): ClientList {
 }
 
 /** Rejects with a `DamagedError` or an `EngineError`. */
-export async function answerClientList(deps: ClientListDeps, payload: Uint8Array): Promise<Told> {
+export async function answerClientList(deps: ClientListDeps, payload: Uint8Array): Promise<Reply> {
   const { owner, locked, trees, answer } = deps;
   const [method] = payload;
-  if (method !== busMethod.LIST && method !== busMethod.COUNT) throw new DamagedError('neither a list nor a count');
+  if (method !== busMethod.LIST && method !== busMethod.COUNT)
+    throw new DamagedError('CLIENT_LIST request contains neither a LIST nor a COUNT');
   // The payload is valid only during the call.
   const request = Uint8Array.from(payload.subarray(1));
   const { slots, database } = method === busMethod.LIST ? decodeListRequest(request) : decodeCountRequest(request);
@@ -69,8 +70,8 @@ export async function answerClientList(deps: ClientListDeps, payload: Uint8Array
   );
   const writer = writeLocks(new ByteWriter(), locks);
   writeDigests(writer, trees, method === busMethod.COUNT ? slots : []);
-  const told = await answer(method, request);
-  return 'failed' in told ? told : writer.raw(told).finish();
+  const reply = await answer(method, request);
+  return 'failed' in reply ? reply : writer.raw(reply).finish();
 }
 
 function writeDigests(writer: ByteWriter, trees: ClientListDeps['trees'], slots: readonly SlotRange[]): void {

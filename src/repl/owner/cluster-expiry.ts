@@ -27,7 +27,7 @@ import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/
 const SWEPT_ROWS = 200;
 
 /** Expiries under way at a time, so that clients get their share of the owners. */
-const MAX_UNDER_WAY = 256;
+const MAX_IN_FLIGHT = 256;
 
 /** Time limit of one expiry; a later sweep tries again. */
 const EXPIRY_TIMEOUT_MS = 2_000;
@@ -67,7 +67,7 @@ export class ClusterExpiry {
   private readonly options: ClusterExpiryOptions;
   private readonly rows: DueWalk;
   private readonly hashes: DueWalk;
-  private readonly underWay = new Set<RowName>();
+  private readonly inFlight = new Set<RowName>();
 
   constructor(options: ClusterExpiryOptions) {
     this.options = options;
@@ -96,16 +96,16 @@ export class ClusterExpiry {
 
   /** Begins the expiry, if that is up to this node. */
   private expire(row: RowName, change: Change, expired: Expire, ended: (row: RowName) => void): Ended {
-    const { underWay, options } = this;
-    if (underWay.size >= MAX_UNDER_WAY) return 'stop';
-    if (underWay.has(row) || !isSweeper(options, slotOfRow(row))) return 'on';
-    underWay.add(row);
+    const { inFlight, options } = this;
+    if (inFlight.size >= MAX_IN_FLIGHT) return 'stop';
+    if (inFlight.has(row) || !isSweeper(options, slotOfRow(row))) return 'on';
+    inFlight.add(row);
     const apply = (state: Uint8Array | undefined): { state: Uint8Array | undefined; reply: boolean } => {
       const after = expired(state, options.nowMs());
       return after === undefined ? { state, reply: false } : { state: after, reply: true };
     };
     change(row, apply, EXPIRY_TIMEOUT_MS, (outcome) => {
-      underWay.delete(row);
+      inFlight.delete(row);
       if (outcome.kind === 'done' && outcome.reply) ended(row);
     });
     return 'on';

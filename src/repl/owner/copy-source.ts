@@ -47,7 +47,7 @@ const PART_ELEMENTS = 500;
 const PART_BYTES = 64 * 1024;
 
 /** Copies shown at a time. */
-const MAX_SHOWN = 16;
+const MAX_OPEN_COPIES = 16;
 
 /** A cursor that nobody asks for this long is closed. */
 const IDLE_MS = 10_000;
@@ -98,18 +98,18 @@ export function decodeCopyRequest(payload: Uint8Array): CopyRequest {
     reader.finish();
     return request;
   }
-  if (kind !== OPEN) throw new DamagedError('a request for a copy of no known kind');
+  if (kind !== OPEN) throw new DamagedError('COPY request has an unknown kind');
   const version = versionOf(reader);
   const have = versionOf(reader);
   const row = latin1(reader.raw(reader.left));
-  if (!isRowName(row)) throw new DamagedError('a request to copy no row');
+  if (!isRowName(row)) throw new DamagedError('COPY request has an invalid row name');
   return { kind: 'open', row, version, have };
 }
 
 /** Throws `DamagedError`. */
 function versionOf(reader: ByteReader): Version {
   const version = readVersion(reader.raw(VERSION_BYTES), 0);
-  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
+  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('version timestamp exceeds 2^53');
   return version;
 }
 
@@ -122,14 +122,14 @@ export function decodeOpened(payload: Uint8Array): OpenedCopy | CopiedChanges {
     while (reader.left > 0) changes.push({ version: versionOf(reader), state: deltaOf(reader) });
     return { changes };
   }
-  if (kind !== ELEMENTS) throw new DamagedError('a copy of no known kind');
+  if (kind !== ELEMENTS) throw new DamagedError('COPY answer has an unknown kind');
   return { copy: reader.u32(), version: versionOf(reader), state: deltaOf(reader), ...readPart(reader) };
 }
 
 /** Throws `DamagedError`. */
 function deltaOf(reader: ByteReader): Uint8Array {
   const state = reader.block();
-  if (state.length === 0 || !isDelta(state)) throw new DamagedError('a copy of no large collection');
+  if (state.length === 0 || !isDelta(state)) throw new DamagedError('COPY answer does not contain a large collection');
   return state;
 }
 
@@ -164,7 +164,7 @@ export interface SourceDeps {
   whenDurable(sequence: number, run: () => void): void;
 }
 
-interface Shown {
+interface OpenCopy {
   readonly steps: ReturnType<CellElements['everyStep']>;
   /** Number of the part that comes next. */
   part: number;
@@ -178,13 +178,13 @@ function bytesOf(changes: readonly KeptDelta[]): number {
 }
 
 export class CopySource {
-  private readonly parts: SourceDeps;
-  private readonly shown = new Map<number, Shown>();
+  private readonly deps: SourceDeps;
+  private readonly shown = new Map<number, OpenCopy>();
   private last: number;
 
-  constructor(parts: SourceDeps) {
-    this.parts = parts;
-    this.last = parts.firstNumber >>> 0;
+  constructor(deps: SourceDeps) {
+    this.deps = deps;
+    this.last = deps.firstNumber >>> 0;
   }
 
   /** Answers COPY. Throws `DamagedError`, rejects with an `EngineError`. */
@@ -202,48 +202,48 @@ export class CopySource {
     version: wanted,
     have,
   }: Extract<CopyRequest, { kind: 'open' }>): Promise<Uint8Array | Failed> {
-    const { rows, store, deltas } = this.parts;
+    const { rows, store, deltas } = this.deps;
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
-    if (!this.parts.isThere(slotOfRow(row))) return { failed: 'the row is not owned here' };
+    if (!this.deps.isThere(slotOfRow(row))) return { failed: 'this node is not a replica of the key' };
     const { held: version, sequence, stateRead: state } = rows;
     const generation = isDelta(state) ? decodeRowState(state).cells?.generation : undefined;
-    if (state === undefined || generation === undefined) return { failed: 'the row is no large collection' };
-    if (compareVersions(version, wanted) < 0) return { failed: 'the row has an older version here' };
+    if (state === undefined || generation === undefined) return { failed: 'the key is not a large collection' };
+    if (compareVersions(version, wanted) < 0) return { failed: 'this replica has only an older version of the key' };
     const changes = have.stamp === 0 ? undefined : deltas?.path(row, have, version, MAX_CHANGES);
     // A small collection is quicker to copy than many changes.
     if (changes !== undefined && bytesOf(changes) <= Math.min(MAX_CHANGES_BYTES, wholeLength(state) / 2)) {
-      await new Promise<void>((resolve) => this.parts.whenDurable(sequence, resolve));
+      await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
       const writer = new ByteWriter().u8(CHANGES);
       for (const change of changes) writer.raw(versionBytes(change.version)).block(change.state);
       return writer.finish();
     }
-    if (this.shown.size >= MAX_SHOWN) return { failed: 'too many copies are under way' };
+    if (this.shown.size >= MAX_OPEN_COPIES) return { failed: 'too many collection copies are in progress' };
     const head = Buffer.from(row, 'latin1');
     const steps = new CellElements(store, head, head.length, generation, () => {}).everyStep();
     this.last = (this.last + 1) >>> 0;
     const copy = this.last;
     const shown = { steps, part: 1, idle: this.idleTimer(copy) };
     this.shown.set(copy, shown);
-    await new Promise<void>((resolve) => this.parts.whenDurable(sequence, resolve));
+    await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
     const writer = new ByteWriter().u8(ELEMENTS).u32(copy).raw(versionBytes(version)).block(state);
     return await this.writePart(copy, shown, writer);
   }
 
   private async next({ copy, part }: Extract<CopyRequest, { kind: 'next' }>): Promise<Uint8Array | Failed> {
     const shown = this.shown.get(copy);
-    if (shown?.part !== part) return { failed: 'there is no such part' };
+    if (shown?.part !== part) return { failed: 'unknown copy or part number' };
     shown.part++;
     shown.idle.cancel();
     shown.idle = this.idleTimer(copy);
     return await this.writePart(copy, shown, new ByteWriter());
   }
 
-  private async writePart(copy: number, { steps }: Shown, writer: ByteWriter): Promise<Uint8Array | Failed> {
+  private async writePart(copy: number, { steps }: OpenCopy, writer: ByteWriter): Promise<Uint8Array | Failed> {
     const start = writer.length;
     writer.u8(0);
     for (let count = 0; count < PART_ELEMENTS && writer.length - start < PART_BYTES;) {
       // The disk may have been slow.
-      if (!this.shown.has(copy)) return { failed: 'the copy was given up' };
+      if (!this.shown.has(copy)) return { failed: 'the copy was cancelled' };
       let isThere: boolean;
       try {
         isThere = steps.next();
@@ -265,7 +265,7 @@ export class CopySource {
   }
 
   private idleTimer(copy: number): Timer {
-    return this.parts.timers.after(IDLE_MS, () => this.end(copy));
+    return this.deps.timers.after(IDLE_MS, () => this.end(copy));
   }
 
   private end(copy: number): void {

@@ -149,12 +149,12 @@ export class DeltaLog {
    * The deltas that lead from one version to another, the first one first; undefined: not all of them are kept, or there
    * are more than `most`.
    */
-  path(row: RowName, from: Version, to: Version, most = Infinity): KeptDelta[] | undefined {
+  path(row: RowName, from: Version, to: Version, limit = Infinity): KeptDelta[] | undefined {
     const deltas = this.rows.get(row)?.deltas;
     const path: KeptDelta[] = [];
     for (let at = to; !equalVersions(at, from);) {
       const delta = compareVersions(at, from) < 0 ? undefined : deltas?.get(versionText(at));
-      if (delta === undefined || path.length >= most) return undefined;
+      if (delta === undefined || path.length >= limit) return undefined;
       path.push(delta);
       at = delta.base;
     }

@@ -44,7 +44,7 @@ const DELETED_AT = 8 + KNOWN_BYTES + SLOTS_IN_CHUNK * SLOT_WORDS * 4;
 const CHUNK_BYTES = DELETED_AT + SLOTS_IN_CHUNK * 4;
 
 /** Changes of leaves that are made together: one by one each would wait for its memory, together they wait once. */
-const GATHERED = 128;
+const BUFFERED_CHANGES = 128;
 
 const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
 
@@ -52,7 +52,7 @@ const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
 export class RowHasher {
   private readonly leaves: Uint32Array;
   /** Changes that are not in the leaves yet: place, and what to XOR its two words with. */
-  private readonly changes = new Int32Array(3 * GATHERED);
+  private readonly changes = new Int32Array(3 * BUFFERED_CHANGES);
   private end = 0;
 
   constructor(words: Uint32Array) {

@@ -18,11 +18,11 @@ import type { RowRecords } from '../register/row-records.ts';
 /** Fields of a record. `TYPE`: the row's type plus 1; 0: nothing is remembered. */
 const heldField = { STAMP: HELD_FIELD, ACTOR: HELD_FIELD + 1, SEQUENCE: HELD_FIELD + 2, TYPE: HELD_FIELD + 3 } as const;
 
-const LOOKED_AT = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
+const NEEDS_MORE_THAN_HEAD = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
 
 /** Whether a new head is all that has to be written in its place: no other record and no lock belongs to it. */
-export function standsAlone(head: Head): boolean {
-  return (head.flags & LOOKED_AT) === 0 && fieldDeadlines.dueMs(head) === 0;
+export function isSelfContained(head: Head): boolean {
+  return (head.flags & NEEDS_MORE_THAN_HEAD) === 0 && fieldDeadlines.dueMs(head) === 0;
 }
 
 export class HeldRows {
@@ -31,7 +31,7 @@ export class HeldRows {
   /** The store's write count when all writes were last accounted for. */
   private seenAt = 0;
   /** What was written up to here may have been overwritten by others. */
-  private foreignAt = 0;
+  private otherWritesAt = 0;
 
   /**
    * Results of `recall`: type and version, which is taken for that of the last modification too, as it mostly is; and
@@ -48,12 +48,12 @@ export class HeldRows {
 
   /** Whether the row with this record (-1: it has none) is remembered; then the fields describe it. */
   recall(at: number): boolean {
-    this.noteForeign();
+    this.noteOtherWrites();
     if (at < 0) return false;
     const { numbers } = this.records;
     const type = numbers[at + heldField.TYPE] as number;
     const sequence = numbers[at + heldField.SEQUENCE] as number;
-    if (type === 0 || sequence <= this.foreignAt) return false;
+    if (type === 0 || sequence <= this.otherWritesAt) return false;
     const { head } = this;
     head.type = (type - 1) as RowType;
     head.stamp = head.modifiedStamp = numbers[at + heldField.STAMP] as number;
@@ -63,16 +63,16 @@ export class HeldRows {
   }
 
   /** To be called before a write that is reported here: notices writes of others since the last one. */
-  noteForeign(): void {
+  noteOtherWrites(): void {
     const { writeCount } = this.store;
     if (writeCount === this.seenAt) return;
     this.seenAt = writeCount;
-    this.foreignAt = this.store.lastSequence;
+    this.otherWritesAt = this.store.lastSequence;
   }
 
   /** Writes records that belong to no row of a slot, so that all stays remembered. Throws `EngineError`. */
   writeBeside(batch: Batch): void {
-    this.noteForeign();
+    this.noteOtherWrites();
     this.store.write(batch);
     this.seenAt = this.store.writeCount;
   }
@@ -85,6 +85,6 @@ export class HeldRows {
     numbers[at + heldField.STAMP] = head.stamp;
     numbers[at + heldField.ACTOR] = head.actor;
     numbers[at + heldField.SEQUENCE] = sequence;
-    numbers[at + heldField.TYPE] = standsAlone(head) ? head.type + 1 : 0;
+    numbers[at + heldField.TYPE] = isSelfContained(head) ? head.type + 1 : 0;
   }
 }

@@ -29,7 +29,7 @@ const MIN_RUN_SLOTS = 64;
 const QUIET_MS = 1_000;
 
 /** Slots whose system rows are read in one turn: about a millisecond. */
-const SLOTS_IN_TURN = 64;
+const SLOTS_PER_TICK = 64;
 
 interface Cell {
   readonly key: Uint8Array;
@@ -112,7 +112,7 @@ export class MarkReclaim {
     const cursor = store.cursor({ lower: databaseStart(0, 0), upper: databaseStart(SLOT_COUNT, 0) });
     try {
       for (const [i, slot] of slots.entries()) {
-        if (i % SLOTS_IN_TURN === SLOTS_IN_TURN - 1) await turnEnd(timers);
+        if (i % SLOTS_PER_TICK === SLOTS_PER_TICK - 1) await turnEnd(timers);
         if (this.isClosed) break;
         const found = await systemCellsOf(cursor, slot);
         if (found.length > 0) cells.set(slot, found);

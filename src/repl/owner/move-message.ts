@@ -44,9 +44,9 @@ export function encodeMoveRequest(request: MoveQuestion): Uint8Array {
 export function decodeMoveRequest(payload: Uint8Array): MoveQuestion {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind !== FENCE && kind !== RAISE) throw new DamagedError('a move’s request of no known kind');
+  if (kind !== FENCE && kind !== RAISE) throw new DamagedError('MOVE request has an unknown kind');
   const version = kind === RAISE ? readVersion(reader.raw(VERSION_BYTES), 0) : ZERO_VERSION;
-  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
+  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('version timestamp exceeds 2^53');
   const slots = readSlots(reader);
   reader.finish();
   return kind === FENCE ? { kind: 'fence', slots } : { kind: 'raise', slots, version };

@@ -50,7 +50,7 @@ export class OwnProposals {
   baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
-    if (rows.lookUpWhole(row) === lookup.MISS || rows.standsApart || rows.isLocked) return undefined;
+    if (rows.lookUpWhole(row) === lookup.MISS || rows.hasSeparateRecords || rows.isLocked) return undefined;
     if (promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return undefined;
     const reservedFor = promises.reserved(row, rows.held);
     if (reservedFor === 0 ? isReserved : reservedFor !== ballot.actor || this.isBusy(row, ballot)) return undefined;

@@ -71,22 +71,22 @@ export class OwnerEndpoint {
     bus.onRequest(busMethod.OWNER, this.onOwner);
     bus.onBatch(busMethod.OWNER, this.onOwners);
     bus.onRequest(busMethod.MOVE, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => answerMove(payload, epoch, this.epoch, this.owner));
+      this.serveRequest(arrival, answer, (payload, epoch) => answerMove(payload, epoch, this.epoch, this.owner));
     });
     bus.onRequest(busMethod.RECALL, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, true));
+      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, true));
     });
     bus.onRequest(busMethod.RECALL_HELD, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, false));
+      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, false));
     });
     bus.onRequest(busMethod.COPY, (arrival, answer) => {
-      this.meet(arrival, answer, (payload) => this.owner.source.answer(payload));
+      this.serveRequest(arrival, answer, (payload) => this.owner.source.answer(payload));
     });
     bus.onRequest(busMethod.COUNT, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.queries.count(payload, epoch));
+      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.count(payload, epoch));
     });
     bus.onRequest(busMethod.LIST, (arrival, answer) => {
-      this.meet(arrival, answer, (payload, epoch) => this.queries.list(payload, epoch));
+      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.list(payload, epoch));
     });
   }
 
@@ -103,7 +103,7 @@ export class OwnerEndpoint {
 
   private readonly onOwner = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
-    this.hear(arrival);
+    this.noteEpoch(arrival);
     const { owner } = this;
     const group = { sequence: 0 };
     try {
@@ -114,7 +114,7 @@ export class OwnerEndpoint {
       }
       const request = decodeRequest(payload);
       const asked = this.parked?.concerns(request) === true ? this.parked : owner;
-      asked.ask(request, epoch, (told) => answer(bytesOf(told)));
+      asked.ask(request, epoch, (reply) => answer(bytesOf(reply)));
     } catch (error) {
       this.fail(arrival, answer, error);
     }
@@ -124,26 +124,26 @@ export class OwnerEndpoint {
   private readonly onOwners = (arrival: Arrival, batch: ArrivedBatch): void => {
     const { owner } = this;
     const { epoch, payload } = arrival.message;
-    this.hear(arrival);
+    this.noteEpoch(arrival);
     const { count } = batch;
     const group = { sequence: 0 };
-    const told: (Uint8Array | undefined)[] = [];
+    const reply: (Uint8Array | undefined)[] = [];
     let accepted = 0;
     // The last request that was served at once. Only the one right behind it may continue its series.
     let served: number | undefined;
     for (let place = 0; place < count; place++) {
       if (place % EXPECTED_ROWS === 0 && count - place >= EXPECTED_MIN) this.expect(payload, batch, place);
-      told.push(undefined);
+      reply.push(undefined);
       const start = batch.start(place);
       const end = batch.end(place);
       if (isFollowing(payload, start) && served !== place - 1) {
-        told[place] = REFUSED_BYTES;
+        reply[place] = REFUSED_BYTES;
         continue;
       }
       try {
         const plain = owner.answerPlain(payload, start, end, epoch, group);
         if (plain !== undefined) {
-          told[place] = plain;
+          reply[place] = plain;
           served = place;
           if (plain === ACCEPTED_BYTES) accepted++;
           continue;
@@ -152,7 +152,7 @@ export class OwnerEndpoint {
         const asked = this.parked?.concerns(request) === true ? this.parked : owner;
         const answer = asked === owner ? owner.answerNow(request, epoch, group) : undefined;
         if (answer === undefined) asked.ask(request, epoch, (late) => batch.answer(place, bytesOf(late)));
-        else told[place] = bytesOf(answer);
+        else reply[place] = bytesOf(answer);
         if (answer?.kind === 'accepted' || answer?.kind === 'held') served = place;
       } catch (error) {
         this.fail(arrival, (text, method) => batch.answer(place, text, method), error);
@@ -163,8 +163,8 @@ export class OwnerEndpoint {
         batch.answerAll(ACCEPTED_BYTES);
         return;
       }
-      for (let place = 0; place < told.length; place++) {
-        const answer = told[place];
+      for (let place = 0; place < reply.length; place++) {
+        const answer = reply[place];
         if (answer !== undefined) batch.answer(place, answer);
       }
     });
@@ -178,25 +178,25 @@ export class OwnerEndpoint {
     ahead.touchExpected();
   }
 
-  private hear(arrival: Arrival): void {
+  private noteEpoch(arrival: Arrival): void {
     const { epoch } = arrival.message;
     if (epoch > this.epoch) this.heard(arrival.from, epoch);
   }
 
-  private meet(
+  private serveRequest(
     arrival: Arrival,
     answer: Answer,
     work: (payload: Uint8Array, epoch: number) => Uint8Array | Failed | Promise<Uint8Array | Failed>,
   ): void {
-    this.hear(arrival);
-    const tell = (told: Uint8Array | Failed): void => {
-      if ('failed' in told) answer(utf8(told.failed), METHOD_FAILED);
-      else answer(told);
+    this.noteEpoch(arrival);
+    const send = (reply: Uint8Array | Failed): void => {
+      if ('failed' in reply) answer(utf8(reply.failed), METHOD_FAILED);
+      else answer(reply);
     };
     try {
-      const told = work(arrival.message.payload, arrival.message.epoch);
-      if (told instanceof Promise) told.then(tell, (error: unknown) => this.fail(arrival, answer, error));
-      else tell(told);
+      const reply = work(arrival.message.payload, arrival.message.epoch);
+      if (reply instanceof Promise) reply.then(send, (error: unknown) => this.fail(arrival, answer, error));
+      else send(reply);
     } catch (error) {
       this.fail(arrival, answer, error);
     }
@@ -206,11 +206,10 @@ export class OwnerEndpoint {
   private fail(arrival: Arrival, answer: Answer, error: unknown): void {
     if (!(error instanceof DamagedError) && !(error instanceof EngineError)) throw error;
     if (error instanceof DamagedError) {
-      this.env.log.error('a request of another node is not to be read', { from: arrival.from, cause: error.message });
+      this.env.log.error('malformed request from peer', { from: arrival.from, cause: error.message });
     }
     answer(utf8(error.message), METHOD_FAILED);
   }
-
 }
 
 /** Whether this node answers for all these slots, for who knows the document of this epoch. */
@@ -228,6 +227,6 @@ export function ownsAll(
 }
 
 function bytesOf(answer: OwnerAnswer<Uint8Array>): Uint8Array {
-  assert(answer.kind !== 'unsent', 'an owner that was asked');
+  assert(answer.kind !== 'unsent', 'a replica must not answer a request with "unsent"');
   return encodeAnswer(answer);
 }

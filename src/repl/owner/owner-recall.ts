@@ -39,16 +39,16 @@ export interface RecallDeps {
 }
 
 export class OwnerRecall {
-  private readonly parts: RecallDeps;
+  private readonly deps: RecallDeps;
   private readonly journals: JournalRecall;
   private readonly suspect = new Uint8Array(SLOT_COUNT);
   private count = 0;
-  private readonly unheard = new Uint8Array(SLOT_COUNT);
-  private unheardCount = 0;
+  private readonly unconfirmed = new Uint8Array(SLOT_COUNT);
+  private unconfirmedCount = 0;
 
-  constructor(parts: RecallDeps) {
-    this.parts = parts;
-    this.journals = new JournalRecall(parts);
+  constructor(deps: RecallDeps) {
+    this.deps = deps;
+    this.journals = new JournalRecall(deps);
   }
 
   /** Number of suspect slots. */
@@ -62,29 +62,29 @@ export class OwnerRecall {
 
   /** Whether this owner votes on the slot, if it owns it. */
   votes(slot: number): boolean {
-    return this.count + this.unheardCount === 0 || (this.suspect[slot] === 0 && this.unheard[slot] === 0);
+    return this.count + this.unconfirmedCount === 0 || (this.suspect[slot] === 0 && this.unconfirmed[slot] === 0);
   }
 
   /** Number of unheard slots. */
-  get unheardSlots(): number {
-    return this.unheardCount;
+  get unconfirmedSlots(): number {
+    return this.unconfirmedCount;
   }
 
-  isUnheard(slot: number): boolean {
-    return this.unheard[slot] === 1;
+  isUnconfirmed(slot: number): boolean {
+    return this.unconfirmed[slot] === 1;
   }
 
   /** Other owners of these slots must be heard first; `owned`: 1 for each. */
-  awaitOthers(owned: Uint8Array): void {
-    this.unheard.set(owned);
-    this.unheardCount = owned.reduce((sum, one) => sum + one, 0);
+  awaitRollCall(owned: Uint8Array): void {
+    this.unconfirmed.set(owned);
+    this.unconfirmedCount = owned.reduce((sum, one) => sum + one, 0);
   }
 
   /** Enough owners of these slots were heard, or they are no longer owned. */
   heard(slots: readonly number[]): void {
     for (const slot of slots) {
-      this.unheardCount -= this.unheard[slot] as number;
-      this.unheard[slot] = 0;
+      this.unconfirmedCount -= this.unconfirmed[slot] as number;
+      this.unconfirmed[slot] = 0;
     }
   }
 
@@ -111,15 +111,15 @@ export class OwnerRecall {
   }
 
   /** The version held of a row, and whether a part of it stands in other records; undefined: it cannot be told. */
-  async held(row: RowName): Promise<{ readonly version: Version; readonly standsApart: boolean } | undefined> {
-    const { rows } = this.parts;
+  async held(row: RowName): Promise<{ readonly version: Version; readonly hasSeparateRecords: boolean } | undefined> {
+    const { rows } = this.deps;
     try {
       while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
     } catch (error) {
-      this.parts.unableFor(error);
+      this.deps.unableFor(error);
       return undefined;
     }
-    return { version: rows.held, standsApart: rows.standsApart || isMarkRow(row) };
+    return { version: rows.held, hasSeparateRecords: rows.hasSeparateRecords || isMarkRow(row) };
   }
 
   /**
@@ -128,13 +128,13 @@ export class OwnerRecall {
    * Requires: the slot is suspect.
    */
   async restore(row: RowName, version: Version, value: Uint8Array | undefined, anew = false): Promise<boolean> {
-    const { rows, marks, acceptor } = this.parts;
+    const { rows, marks, acceptor } = this.deps;
     const isMark = isMarkRow(row);
     try {
       if (isDelta(value)) return await this.restoreCopied(row, version, anew);
       const state = value === undefined ? undefined : decodeRowState(value);
       for (;;) {
-        if (this.parts.isStopped()) return false;
+        if (this.deps.isStopped()) return false;
         const isKept = rows.lookUpWhole(row) === lookup.MISS ? undefined : this.isKept(version, anew);
         if (isKept === undefined) await rows.fetch(row);
         else if (isKept) return true;
@@ -144,10 +144,10 @@ export class OwnerRecall {
       const { kind } = acceptor.accept(row, version, version, rows.floor);
       if (kind !== 'apply' && kind !== 'conflict' && kind !== 'repeat') return false;
       const sequence = isMark ? marks.apply(version, state) : rows.apply(version, state);
-      await new Promise<void>((resolve) => this.parts.whenDurable(sequence, resolve));
+      await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
       return true;
     } catch (error) {
-      this.parts.unableFor(error);
+      this.deps.unableFor(error);
       return false;
     }
   }
@@ -162,7 +162,7 @@ export class OwnerRecall {
     others: readonly JournalCopy[],
     { anew, isWritten }: { readonly anew: boolean; isWritten: (id: Version, row: RowName) => boolean },
   ): Promise<boolean> {
-    const { journals, parts } = this;
+    const { journals, deps } = this;
     try {
       const own = await journals.own(home).catch((error: unknown) => {
         if (anew && isCorruption(error)) return undefined;
@@ -178,14 +178,14 @@ export class OwnerRecall {
       }
       return true;
     } catch (error) {
-      parts.unableFor(error);
+      deps.unableFor(error);
       return false;
     }
   }
 
   /** Whether the row that was looked up last stays in place of this version; undefined: fetch it. */
   private isKept(version: Version, anew: boolean): boolean | undefined {
-    const { rows, copies } = this.parts;
+    const { rows, copies } = this.deps;
     const order = compareVersions(rows.floor, version);
     if (!anew) return order >= 0;
     if (order <= 0) return false;
@@ -199,13 +199,13 @@ export class OwnerRecall {
 
   /** As `restore`, for a large collection: copies this version of it, or a newer one. */
   private async restoreCopied(row: RowName, version: Version, anew: boolean): Promise<boolean> {
-    const { rows, copies, acceptor } = this.parts;
+    const { rows, copies, acceptor } = this.deps;
     const copied = await copies?.bring(row, version);
     // What nobody else has whole is left as it is.
     if (copied === 'lost') return anew;
     if (copied === undefined) return false;
     while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
-    if (this.parts.isStopped()) return false;
+    if (this.deps.isStopped()) return false;
     if (compareVersions(rows.floor, copied.version) >= (anew ? 1 : 0)) return true;
     // It may have been dropped meanwhile.
     if (copies?.at(row, copied.version) !== copied) return false;
@@ -213,7 +213,7 @@ export class OwnerRecall {
     if (kind !== 'apply' && kind !== 'conflict' && kind !== 'repeat') return false;
     const sequence = rows.apply(copied.version, decodeRowState(copied.state), undefined, copied);
     copies.taken(row);
-    await new Promise<void>((resolve) => this.parts.whenDurable(sequence, resolve));
+    await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
     return true;
   }
 
@@ -221,26 +221,26 @@ export class OwnerRecall {
    * Answers with the version held of a row, for an owner that has forgotten it, once it is durable; also for suspect
    * slots. `waits`: a pending entry of a journal is written to the row first.
    */
-  tell(row: RowName, waits: boolean, answer: (told: OwnerAnswer<Uint8Array>) => void): void {
-    const { rows } = this.parts;
-    if (!this.parts.isThere(slotOfRow(row))) {
+  tell(row: RowName, waits: boolean, answer: (reply: OwnerAnswer<Uint8Array>) => void): void {
+    const { rows } = this.deps;
+    if (!this.deps.isThere(slotOfRow(row))) {
       answer({ kind: 'unable', reason: 'refused' });
       return;
     }
     try {
       const giveUp = (): void => answer({ kind: 'unable', reason: 'refused' });
-      if (waits && this.parts.waits(row, { again: () => this.tell(row, waits, answer), giveUp })) return;
-      if (rows.lookUp(row) !== lookup.MISS && rows.readToSend(this.parts.copies?.limit ?? Infinity)) {
-        const told: OwnerAnswer<Uint8Array> = { kind: 'held', version: rows.held, value: rows.stateRead };
-        this.parts.whenDurable(rows.sequence, () => answer(told));
+      if (waits && this.deps.waits(row, { again: () => this.tell(row, waits, answer), giveUp })) return;
+      if (rows.lookUp(row) !== lookup.MISS && rows.readToSend(this.deps.copies?.limit ?? Infinity)) {
+        const reply: OwnerAnswer<Uint8Array> = { kind: 'held', version: rows.held, value: rows.stateRead };
+        this.deps.whenDurable(rows.sequence, () => answer(reply));
         return;
       }
       rows.fetch(row).then(
         () => this.tell(row, waits, answer),
-        (error: unknown) => answer(this.parts.unableFor(error)),
+        (error: unknown) => answer(this.deps.unableFor(error)),
       );
     } catch (error) {
-      answer(this.parts.unableFor(error));
+      answer(this.deps.unableFor(error));
     }
   }
 }

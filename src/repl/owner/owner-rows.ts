@@ -150,7 +150,7 @@ export class OwnerRows {
   lookUp(row: RowName): Lookup {
     this.writeKey(row);
     if (this.recall(row)) {
-      this.judge(row);
+      this.resolveVersion(row);
       return lookup.FOUND;
     }
     return this.lookUpStore(row);
@@ -172,7 +172,7 @@ export class OwnerRows {
     this.sequence = found.sequence;
     this.hasRecord = outcome === lookup.FOUND;
     if (this.hasRecord) readHead(before, found.bytes, found.start, found.end);
-    this.judge(row);
+    this.resolveVersion(row);
     return outcome;
   }
 
@@ -192,7 +192,7 @@ export class OwnerRows {
   }
 
   /** Sets the fields from the record that was found, and the marks. */
-  private judge(row: RowName): void {
+  private resolveVersion(row: RowName): void {
     const { before } = this;
     this.exists = this.hasRecord;
     this.flushed = false;
@@ -317,7 +317,7 @@ export class OwnerRows {
   }
 
   /** Whether a part of the row that was looked up last stands apart from its head. */
-  get standsApart(): boolean {
+  get hasSeparateRecords(): boolean {
     // No remembered row has such parts (LOOKED_AT).
     return this.exists && (this.before.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
   }
@@ -364,7 +364,7 @@ export class OwnerRows {
       const outcome = this.store.get(element, element.length, elementFound);
       if (outcome === lookup.MISS) return false;
       if (outcome === lookup.ABSENT)
-        throw new EngineError('corruption', 'a value that stands apart from its head is missing');
+        throw new EngineError('corruption', 'the value record of a long string is missing');
       if (elementFound.sequence > this.sequence) this.sequence = elementFound.sequence;
       bytes = elementFound.bytes;
       start = elementFound.start + ELEMENT_HEADER;
@@ -409,7 +409,7 @@ export class OwnerRows {
     const changes = state !== undefined && isLive ? this.putValue(state, from) : undefined;
     writer.end();
     if (along !== undefined) batch.put(along.key, along.value);
-    this.remembered.noteForeign();
+    this.remembered.noteOtherWrites();
     const sequence = this.store.write(batch);
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);
     if ((before.flags & headFlag.CELLS) !== 0) {

@@ -32,7 +32,10 @@ export interface OwnerSlotsOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared'>;
-  readonly recall: Pick<OwnerRecall, 'isSuspect' | 'suspectAll' | 'trust' | 'isUnheard' | 'awaitOthers' | 'heard'>;
+  readonly recall: Pick<
+    OwnerRecall,
+    'isSuspect' | 'suspectAll' | 'trust' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
+  >;
   /** Writes of earlier processes may have been forgotten: every slot owned at the start is suspect. */
   readonly mayHaveForgotten: boolean;
   /** Other owners of the slots owned at the start must be heard first: see roll-call.ts. */
@@ -42,7 +45,7 @@ export interface OwnerSlotsOptions {
   /** It is followed. */
   onFollowed(topology: Topology): void;
   /** Notes an error of the engine. Rethrows what is a bug. */
-  noteTrouble(error: unknown): void;
+  noteError(error: unknown): void;
 }
 
 export class OwnerSlots {
@@ -137,11 +140,11 @@ export class OwnerSlots {
       }
       this.owned[slot] = Number(isOwner);
       if (!isOwner && recall.isSuspect(slot)) recall.trust([slot]);
-      if (!isOwner && recall.isUnheard(slot)) recall.heard([slot]);
+      if (!isOwner && recall.isUnconfirmed(slot)) recall.heard([slot]);
     }
     if (this.mayHaveForgotten) recall.suspectAll(this.owned);
     this.mayHaveForgotten = false;
-    if (this.awaitsOthers) recall.awaitOthers(this.owned);
+    if (this.awaitsOthers) recall.awaitRollCall(this.owned);
     this.awaitsOthers = false;
     for (const slot of fresh) this.blocked.add(slot);
     this.drop.add(left, fresh, () => this.unblock(topology));
@@ -170,7 +173,7 @@ export class OwnerSlots {
   /** The slots that are newly owned by this document have been emptied. */
   private unblock(topology: Topology): void {
     if (this.followed !== topology) return;
-    const { env, store, noteTrouble } = this.options;
+    const { env, store, noteError } = this.options;
     const { clusterId, epoch } = topology;
     const value = new Uint8Array(clusterId.length + 8);
     value.set(Buffer.from(clusterId, 'latin1'));
@@ -180,7 +183,7 @@ export class OwnerSlots {
     try {
       store.write(batch);
     } catch (error) {
-      noteTrouble(error);
+      noteError(error);
       env.timers.after(UNBLOCK_RETRY_MS, () => this.unblock(topology));
       return;
     }
@@ -224,10 +227,10 @@ export class OwnerSlots {
 
   /** Until it can be read, this node answers for no slot. Rethrows what is a bug. */
   private readLater(error: unknown): void {
-    const { env, noteTrouble } = this.options;
+    const { env, noteError } = this.options;
     this.isReading = true;
-    env.log.error('it cannot be told which slots are new here; trying again', { cause: String(error) });
-    noteTrouble(error);
+    env.log.error('failed to read which slots are newly assigned to this node; retrying', { cause: String(error) });
+    noteError(error);
     env.timers.after(UNBLOCK_RETRY_MS, () => this.readAgain());
   }
 }

@@ -120,9 +120,9 @@ export class Owner {
   private readonly copies: RowCopies | undefined;
   private isClosed = false;
   /** The answer that `answerNow` is waiting for. */
-  private told: Answer | undefined = undefined;
-  private readonly noteTold = (told: Answer): void => {
-    this.told = told;
+  private reply: Answer | undefined = undefined;
+  private readonly noteReply = (reply: Answer): void => {
+    this.reply = reply;
   };
   private readonly deferred: DeferredRequests;
   private readonly requests: RowRequests;
@@ -198,7 +198,7 @@ export class Owner {
       deferred: this.deferred,
       counts: this.counts,
       votesOn: (slot, epoch) => this.votesOn(slot, epoch),
-      give: (sequence, told, answer, group) => this.give(sequence, told, answer, group),
+      give: (sequence, reply, answer, group) => this.give(sequence, reply, answer, group),
     });
     const whenDurable = (sequence: number, run: () => void): void => this.whenDurable(sequence, run);
     this.source = new CopySource({
@@ -234,7 +234,7 @@ export class Owner {
         this.copies?.leave((slot) => !this.slots.isReady(slot));
         this.deferred.takeUpEpoch(epoch);
       },
-      noteTrouble: (error) => this.unableFor(error),
+      noteError: (error) => this.unableFor(error),
     });
     this.stops = [
       store.onDurable(() => this.answers.release(store.durableSequence)),
@@ -335,13 +335,13 @@ export class Owner {
     const refusal = this.refusalOf(request.row, epoch);
     if (refusal === REFUSED) return undefined;
     if (refusal !== undefined) return refusal;
-    this.told = undefined;
+    this.reply = undefined;
     try {
-      this.requests.take(request, epoch, this.noteTold, group);
+      this.requests.take(request, epoch, this.noteReply, group);
     } catch (error) {
       return this.unableFor(error);
     }
-    return this.told;
+    return this.reply;
   }
 
   /**
@@ -356,7 +356,7 @@ export class Owner {
     group: DurableGroup,
   ): Uint8Array | undefined {
     const { plain } = this;
-    if (!this.speaksFor(slotOfRequest(bytes, start), epoch)) return undefined;
+    if (!this.mayAnswerAtOnce(slotOfRequest(bytes, start), epoch)) return undefined;
     const digest = plain.digest(bytes, start, end);
     if (digest !== undefined) this.counts.reads++;
     else if (this.takesWrites && plain.accept(bytes, start, end)) this.counts.accepts++;
@@ -371,7 +371,7 @@ export class Owner {
   }
 
   /** Whether this node may answer a request of this epoch about the slot, as far as the documents say. */
-  private speaksFor(slot: number, epoch: number): boolean {
+  private mayAnswerAtOnce(slot: number, epoch: number): boolean {
     const { topology } = this.view;
     if (topology === undefined || topology !== this.slots.topology) return false;
     return this.journals.isFree(slot) && this.votesOn(slot, epoch);
@@ -495,17 +495,17 @@ export class Owner {
   }
 
   /** Answers once this sequence is durable; with a group at once, and the group waits. */
-  private give(sequence: number, told: Answer, answer: Answered, group?: DurableGroup): void {
+  private give(sequence: number, reply: Answer, answer: Answered, group?: DurableGroup): void {
     if (group !== undefined) {
       if (sequence > group.sequence) group.sequence = sequence;
-      answer(told);
-    } else if (this.isDurable(sequence)) answer(told);
-    else this.hold(sequence, told, answer);
+      answer(reply);
+    } else if (this.isDurable(sequence)) answer(reply);
+    else this.hold(sequence, reply, answer);
   }
 
-  private hold(sequence: number, told: Answer, answer: Answered): void {
+  private hold(sequence: number, reply: Answer, answer: Answered): void {
     assert(sequence <= this.store.lastSequence, 'an answer must wait only for a record that has been written');
-    this.answers.hold(sequence, told, answer);
+    this.answers.hold(sequence, reply, answer);
   }
 
   /** Fetches what is needed to look the row up. */

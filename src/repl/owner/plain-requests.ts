@@ -22,7 +22,7 @@ import {
   rowType,
   writeHead,
 } from '../../keyspace/rows/head.ts';
-import { type HeldRows, standsAlone } from './held-rows.ts';
+import { type HeldRows, isSelfContained } from './held-rows.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import {
   AcceptPlaces,
@@ -122,7 +122,7 @@ export class PlainRequests {
       if (!(thrown instanceof EngineError)) throw thrown;
       return undefined;
     }
-    return standsAlone(stored) ? stored : undefined;
+    return isSelfContained(stored) ? stored : undefined;
   }
 
   /**
@@ -163,7 +163,7 @@ export class PlainRequests {
     head.flags = before.type === rowType.DELETED ? headFlag.BORN : 0;
     if (!equalVersions(modified, ballot)) head.flags |= headFlag.MODIFIED;
     this.putHead(bytes, nameStart, nameEnd, valueStart, end);
-    remembered.noteForeign();
+    remembered.noteOtherWrites();
     try {
       this.sequence = this.store.write(this.batch);
     } catch (thrown) {

@@ -73,9 +73,9 @@ export function decodeRecall(payload: Uint8Array): RecallRequest {
   if (kind === LIST) return { kind: 'list', request: reader.raw(reader.left) };
   if (kind === READ) return { kind: 'read', row: latin1(reader.raw(reader.left)) };
   if (kind === JOURNALS) return { kind: 'journals', slots: readSlots(reader) };
-  if (kind !== RAISE && kind !== RAISE_FLOORS) throw new DamagedError('a request to recall of no known kind');
+  if (kind !== RAISE && kind !== RAISE_FLOORS) throw new DamagedError('RECALL request has an unknown kind');
   const version = readVersion(reader.raw(VERSION_BYTES), 0);
-  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
+  if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('version timestamp exceeds 2^53');
   const slots = readSlots(reader);
   reader.finish();
   return { kind: 'raise', version, slots, floors: kind === RAISE_FLOORS };

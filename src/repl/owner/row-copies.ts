@@ -51,13 +51,13 @@ const MAX_FILLING = 4;
 const MAX_COPIES = 10_000;
 
 /** Changes applied to a copy in one turn. */
-const CHANGES_IN_TURN = 500;
+const CHANGES_PER_TICK = 500;
 
 /** A copy that nobody has asked for this long is dropped. */
 const UNUSED_MS = 30_000;
 
 /** Pause between two parts. */
-const PART_REST_MS = 2;
+const PART_PAUSE_MS = 2;
 
 const TIMEOUT_MS = 2_000;
 
@@ -270,8 +270,8 @@ export class RowCopies {
   private async follow(copy: RowCopy): Promise<void> {
     while (copy.copied !== undefined && !copy.isOver) {
       const path = this.deltas.path(copy.row, copy.copied.version, this.deltas.newestBase(copy.row));
-      if (path === undefined || path.length < CHANGES_IN_TURN) return;
-      for (const delta of path.slice(0, CHANGES_IN_TURN)) this.apply(copy, copy.copied, delta);
+      if (path === undefined || path.length < CHANGES_PER_TICK) return;
+      for (const delta of path.slice(0, CHANGES_PER_TICK)) this.apply(copy, copy.copied, delta);
       await turnEnd(this.options.env.timers);
     }
   }
@@ -328,7 +328,7 @@ export class RowCopies {
         }
       } catch (error) {
         if (!(error instanceof DamagedError) && !(error instanceof EngineError)) throw error;
-        env.log.error('a large collection could not be copied', { from, cause: error.message });
+        env.log.error('failed to copy a large collection from another replica', { from, cause: error.message });
         if (error instanceof DamagedError) damaged++;
       }
       if (copy.isOver) return;
@@ -341,7 +341,7 @@ export class RowCopies {
       return;
     }
     if (copy.copied !== undefined) this.counts.rowsCopied++;
-    this.tell(copy);
+    this.notifyWaiters(copy);
     settle(copy.row);
   }
 
@@ -368,7 +368,7 @@ export class RowCopies {
       cells.write();
       this.counts.elementsCopied += part.elements.length;
       if (part.isLast) break;
-      await this.rest();
+      await this.pause();
       if (copy.isOver) return false;
       const bytes = await this.ask(from, encodeCopyRequest({ kind: 'next', copy: opened.copy, part: next }));
       if (bytes === undefined || copy.isOver) return false;
@@ -378,16 +378,17 @@ export class RowCopies {
     const { generation } = cells;
     // Others would take the rest for the state of this version.
     const { count } = readCollectionHead(decodeRowState(opened.state).value);
-    if (cells.count !== count) throw new DamagedError('elements were lost with a damaged table');
+    if (cells.count !== count)
+      throw new DamagedError('the source replica has lost elements of the collection to a damaged SSTable');
     copy.copied = { version, generation, state: copiedState(opened.state, version, generation) };
     return true;
   }
 
   /** Clients' work comes first, on both nodes; and flush and compaction may be behind. */
-  private async rest(): Promise<void> {
+  private async pause(): Promise<void> {
     const { env, store } = this.options;
-    const restMs = Math.max(PART_REST_MS, store.writeDelayMs);
-    await sleep(env.timers, restMs);
+    const pauseMs = Math.max(PART_PAUSE_MS, store.writeDelayMs);
+    await sleep(env.timers, pauseMs);
   }
 
   /** A copy of the answer; undefined: none. */
@@ -420,7 +421,7 @@ export class RowCopies {
       else this.inSlot.delete(slot);
     }
     this.endCells(copy);
-    this.tell(copy);
+    this.notifyWaiters(copy);
   }
 
   private endCells(copy: RowCopy): void {
@@ -429,7 +430,7 @@ export class RowCopies {
     copy.copied = undefined;
   }
 
-  private tell(copy: RowCopy): void {
+  private notifyWaiters(copy: RowCopy): void {
     const { waiting } = copy;
     copy.waiting = [];
     for (const done of waiting) {

@@ -33,19 +33,14 @@ export class RowRequests {
   /** `group`: as in `answerNow`; without one each answer waits until it is durable. */
   take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { rows, journals, proposals, deferred } = this.options;
-    if (!journals.isFree(slotOfRow(request.row)) && deferred.forJournal(request, epoch, answer, group))
-      return;
+    if (!journals.isFree(slotOfRow(request.row)) && deferred.forJournal(request, epoch, answer, group)) return;
     // A coordinator has usually just looked at its own copy of what it changes.
     const isLookedUp = request.kind === 'accept' && rows.isLookedUp(request.row);
     if (!isLookedUp && this.lookUp(request) === lookup.MISS) {
       if (group === undefined) deferred.fetch(request, epoch, answer);
       return;
     }
-    if (
-      proposals.holdsBack(request) &&
-      (group !== undefined || deferred.forProposals(request, epoch, answer))
-    )
-      return;
+    if (proposals.holdsBack(request) && (group !== undefined || deferred.forProposals(request, epoch, answer))) return;
     if (deferred.isAnyMarkAwaited && request.kind !== 'read') {
       if (group !== undefined || deferred.forMark(request, epoch, answer)) return;
     }

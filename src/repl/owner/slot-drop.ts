@@ -29,7 +29,7 @@ const FEW_CELLS = 64;
 const SLOTS_IN_BATCH = 64;
 
 /** Slots sought in one turn: about a millisecond. */
-const SEEKS_IN_TURN = 256;
+const SEEKS_PER_TICK = 256;
 
 /** Wait before trying again when the engine takes no writes. */
 const RETRY_MS = 500;
@@ -124,7 +124,9 @@ export class SlotDrop {
         else await this.walk();
       } catch (error) {
         if (!(error instanceof EngineError)) throw error;
-        this.env.log.warn('slots that are owned no longer cannot be deleted yet', { cause: error.message });
+        this.env.log.warn('failed to delete the keys of slots that moved to other nodes; retrying', {
+          cause: error.message,
+        });
         await sleep(this.env.timers, RETRY_MS);
       }
     }
@@ -140,7 +142,7 @@ export class SlotDrop {
     const dropped: number[] = [];
     try {
       let target = first;
-      for (let seeks = 0; !this.isClosed && dropped.length < SLOTS_IN_BATCH && seeks < SEEKS_IN_TURN; seeks++) {
+      for (let seeks = 0; !this.isClosed && dropped.length < SLOTS_IN_BATCH && seeks < SEEKS_PER_TICK; seeks++) {
         const slot = await seekSlot(cursor, target);
         for (let empty = target; empty < slot; empty++) if (!dropped.includes(empty)) this.emptied(wanted, empty);
         if (slot === SLOT_COUNT) break;

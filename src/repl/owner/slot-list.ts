@@ -95,7 +95,7 @@ export function decodeListRequest(payload: Uint8Array): ListRequest {
   const deleted = flag(reader.u8());
   const database = reader.u8();
   const limit = reader.u16();
-  if (limit === 0 || limit > MAX_LISTED) throw new DamagedError('a list of too many rows');
+  if (limit === 0 || limit > MAX_LISTED) throw new DamagedError('LIST request has an invalid limit');
   const slots = readSlots(reader);
   const after = reader.left === 0 ? undefined : latin1(reader.raw(reader.left));
   return { slots, database, deleted, limit, after };
@@ -120,9 +120,9 @@ export function decodeList(payload: Uint8Array): RowList {
   while (reader.left > 0) {
     const name = latin1(reader.block());
     const type = reader.u8();
-    if (type > 6) throw new DamagedError('a listed row of no known type');
+    if (type > 6) throw new DamagedError('LIST answer contains a row of an unknown type');
     const version = readVersion(reader.raw(VERSION_BYTES), 0);
-    if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('a version above 2^53');
+    if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('version timestamp exceeds 2^53');
     rows.push({ name, type: type as RowType, version, expiresAtMs: reader.u64() });
   }
   return { rows, complete };
@@ -183,7 +183,8 @@ export function readSlots(reader: ByteReader): SlotRange[] {
   for (let left = reader.u16(); left > 0; left--) {
     const from = reader.u16();
     const end = reader.u16();
-    if (from <= last || end <= from || end > SLOT_COUNT) throw new DamagedError('slots out of order');
+    if (from <= last || end <= from || end > SLOT_COUNT)
+      throw new DamagedError('slot ranges are invalid or out of order');
     ranges.push({ from, end });
     last = end - 1;
   }
@@ -191,7 +192,7 @@ export function readSlots(reader: ByteReader): SlotRange[] {
 }
 
 function flag(byte: number): boolean {
-  if (byte > 1) throw new DamagedError('a flag that is neither set nor not');
+  if (byte > 1) throw new DamagedError('flag byte is neither 0 nor 1');
   return byte === 1;
 }
 
@@ -201,7 +202,7 @@ export function listOf(answer: Uint8Array | undefined, from: MemberId, log: Log)
     return answer === undefined ? undefined : decodeList(answer);
   } catch (thrown) {
     if (!(thrown instanceof DamagedError)) throw thrown;
-    log.error('an owner listed what is no list', { from, cause: thrown.message });
+    log.error('malformed LIST answer from peer', { from, cause: thrown.message });
     return undefined;
   }
 }

@@ -60,12 +60,13 @@ export class SlotQueries {
   /** Why this node does not answer for these slots in this epoch; undefined: it does. */
   private refusalOf(slots: readonly SlotRange[], epoch: number, isRecall = false): Failed | undefined {
     const { topology } = this.view;
-    if (topology === undefined || topology.epoch < epoch) return { failed: 'the epoch is not known yet' };
+    if (topology === undefined || topology.epoch < epoch)
+      return { failed: 'this node has not received the topology of that epoch yet' };
     for (const { from, end } of slots) {
       for (let slot = from; slot < end; slot++) {
-        const isTold = isRecall ? this.owner.isThere(slot) : this.owner.owns(slot);
-        if (!isTold || !isCurrent(topology, slot, epoch)) {
-          return { failed: `slot ${slot} is not owned here` };
+        const isServed = isRecall ? this.owner.isThere(slot) : this.owner.owns(slot);
+        if (!isServed || !isCurrent(topology, slot, epoch)) {
+          return { failed: `this node does not serve slot ${slot}` };
         }
       }
     }
@@ -81,27 +82,24 @@ export class SlotQueries {
   }
 
   /** `waits`: rows are shown only once no entry of a journal is pending for them. */
-  recall(
-    payload: Uint8Array,
-    epoch: number,
-    waits: boolean,
-  ): Uint8Array | Failed | Promise<Uint8Array | Failed> {
+  recall(payload: Uint8Array, epoch: number, waits: boolean): Uint8Array | Failed | Promise<Uint8Array | Failed> {
     const { owner } = this;
     const request = decodeRecall(payload);
     if (request.kind === 'list') return this.list(copyOf(request.request), epoch, true, waits);
     if (request.kind === 'read') {
       const { row } = request;
       return new Promise((resolve) => {
-        owner.recall.tell(row, waits, (told) => {
-          const isLost = told.kind === 'unable' && told.reason === 'amnesia';
-          resolve(told.kind === 'held' || isLost ? encodeAnswer(told) : { failed: told.kind });
+        owner.recall.tell(row, waits, (reply) => {
+          const isLost = reply.kind === 'unable' && reply.reason === 'amnesia';
+          resolve(reply.kind === 'held' || isLost ? encodeAnswer(reply) : { failed: reply.kind });
         });
       });
     }
     const refusal = this.refusalOf(request.slots, epoch, true);
     if (refusal !== undefined) return refusal;
     if (request.kind === 'journals') return this.openJournals(request.slots);
-    if (!owner.raisePromises(request.slots, request.version)) return { failed: 'it cannot promise that yet' };
+    if (!owner.raisePromises(request.slots, request.version))
+      return { failed: 'this replica cannot promise that ballot yet' };
     let isTrusted = true;
     for (const { from, end } of request.slots) {
       for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) isTrusted = false;
@@ -122,19 +120,14 @@ export class SlotQueries {
   }
 
   /** Answers LIST. With `isRecall`, it also answers for slots that this node is recovering. */
-  async list(
-    payload: Uint8Array,
-    epoch: number,
-    isRecall = false,
-    waits = true,
-  ): Promise<Uint8Array | Failed> {
+  async list(payload: Uint8Array, epoch: number, isRecall = false, waits = true): Promise<Uint8Array | Failed> {
     const request = decodeListRequest(payload);
     const refusal = this.refusalOf(request.slots, epoch, isRecall);
     if (refusal !== undefined) return refusal;
     if (!isRecall) await this.owner.proposals.hidden.whenAllShown();
     const isSettled = !waits || (await this.owner.journals.stillness(request.slots));
-    if (!isSettled) return { failed: 'changes of the rows are not settled' };
-    if (this.lists >= MAX_LISTS) return { failed: 'too many lists are under way' };
+    if (!isSettled) return { failed: 'a journal entry is still pending' };
+    if (this.lists >= MAX_LISTS) return { failed: 'too many LIST requests are in progress' };
     this.lists++;
     let list: RowList;
     const sequence = this.store.lastSequence;
@@ -152,14 +145,14 @@ export class SlotQueries {
   private countRows(request: CountRequest): number[] {
     const { counts } = this.state;
     const databases = request.database === ANY_DATABASE ? counts.databases : [request.database];
-    const told: number[] = [];
+    const reply: number[] = [];
     for (const { from, end } of request.slots) {
       for (let slot = from; slot < end; slot++) {
         let count = 0;
         for (const database of databases) count += counts.inSlot(database, slot);
-        told.push(count);
+        reply.push(count);
       }
     }
-    return told;
+    return reply;
   }
 }

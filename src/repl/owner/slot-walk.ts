@@ -22,7 +22,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList } from './slot-list.ts';
 
 /** Cells looked at in one turn: about a millisecond. */
-const WALK_TURN_CELLS = 1_000;
+const CELLS_PER_TICK = 1_000;
 
 /** Cells of one row that are stepped over before the walk seeks past the row. */
 const CELLS_STEPPED = 2;
@@ -106,7 +106,7 @@ class Walk {
       if (step === lookup.ABSENT || !this.look(this.cursor.key) || this.isStopped) {
         return { rows: this.rows, complete: true };
       }
-      if (cells % WALK_TURN_CELLS === 0) {
+      if (cells % CELLS_PER_TICK === 0) {
         // The position is kept by name: the cursor's slices are valid for this turn only.
         await turnEnd(this.deps.timers);
       }

@@ -34,7 +34,7 @@ import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows
 /** Named value, not empty while records are missing that a damaged table has lost. */
 export const HEALING = 'healing';
 
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 const RETRY_MS = 2_000;
 
 /** Entries of the indexes written at a time. */
@@ -85,14 +85,14 @@ export class DamagedTables {
   async run(): Promise<void> {
     const { env, store } = this.options;
     while (!this.isClosed) {
-      await sleep(env.timers, LOOK_MS);
+      await sleep(env.timers, CHECK_INTERVAL_MS);
       if (this.isClosed || store.refusal !== undefined) continue;
       try {
         // Another damaged table may be in the way of what is to come back.
         for (const table of store.damagedTables) if (this.mayHeal(table)) await this.replace(table);
-        if (this.open > 0) await this.goOn();
+        if (this.open > 0) await this.finishIfRecovered();
       } catch (error) {
-        env.log.warn('damaged tables cannot be healed now', { reason: messageOf(error) });
+        env.log.warn('failed to repair damaged SSTables from other replicas; retrying', { reason: messageOf(error) });
         await sleep(env.timers, RETRY_MS);
       }
     }
@@ -132,7 +132,7 @@ export class DamagedTables {
     this.lacksLocal ||= losesMoreThanRows(saved);
     // Whoever remembers rows notices by this that the store has changed.
     this.writeCounts();
-    env.log.warn('a damaged table is replaced; what it has lost is got back from the other owners', {
+    env.log.warn('replaced a damaged SSTable with its readable part; recovering the lost keys from other replicas', {
       table: table.number,
       slots: slots.length,
     });
@@ -148,7 +148,7 @@ export class DamagedTables {
   }
 
   /** Ends it if everything is back. Rejects with an `EngineError`, also if another table is damaged. */
-  private async goOn(): Promise<void> {
+  private async finishIfRecovered(): Promise<void> {
     const { env, store, state, owner, lostHints, regained } = this.options;
     if (this.lacksLocal) {
       const batch = store.newBatch();

@@ -98,7 +98,10 @@ export class KnownRuns {
       () => answer(0),
       (error: unknown) => {
         // It is remembered as long as this process runs.
-        this.log.warn('the run of another node cannot be noted', { node: name, reason: String(error) });
+        this.log.warn('failed to store the state of a peer that is used to detect a rollback of its data directory', {
+          node: name,
+          reason: String(error),
+        });
         answer(0);
       },
     );
@@ -111,16 +114,16 @@ export class KnownRuns {
     }
     const bytes = new Uint8Array(this.runs.size * ENTRY_BYTES);
     let at = 0;
-    const told = new Map<NodeName, number>();
+    const stored = new Map<NodeName, number>();
     for (const [name, { first, newest }] of this.runs) {
       bytes.set(Buffer.from(name, 'hex'), at);
       writeU64(bytes, at + IDENTITY_BYTES, first);
       writeU64(bytes, at + IDENTITY_BYTES + 8, newest);
-      told.set(name, newest);
+      stored.set(name, newest);
       at += ENTRY_BYTES;
     }
     await this.values.setValue(KNOWN_RUNS, bytes);
-    for (const [name, newest] of told) this.written.set(name, newest);
+    for (const [name, newest] of stored) this.written.set(name, newest);
   }
 }
 
@@ -137,7 +140,7 @@ export function encodeRun({ before, first, newest, isRecovering }: Run): Uint8Ar
 export function decodeRun(bytes: Uint8Array): Run {
   const [before, first, newest] = [0, 8, 16].map((at) => readU64(bytes, at)) as [number, number, number];
   const isValid = bytes.length === REQUEST_BYTES && [before, first, newest].every((each) => Number.isSafeInteger(each));
-  if (!isValid) throw new DamagedError('what a node says of its run is not to be read');
+  if (!isValid) throw new DamagedError('malformed RUN request');
   return { before, first, newest, isRecovering: bytes[24] === 1 };
 }
 

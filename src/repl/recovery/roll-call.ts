@@ -32,10 +32,10 @@ import type { Env, Timer } from '../../env/env.ts';
 const RETRY_MS = 50;
 
 /** Between two reports to members that have. */
-const TELL_MS = 10_000;
+const REPORT_INTERVAL_MS = 10_000;
 
 /** After so many rounds without an answer the operator is told. */
-const PATIENCE_ROUNDS = 40;
+const WARN_AFTER_ROUNDS = 40;
 
 /** `later`: the member knows of something that the directory lacks; `missed`: no answer. */
 export type RunAnswer = 'later' | 'none' | 'missed';
@@ -44,8 +44,8 @@ export interface RollCallOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'onTopology'>;
   readonly recall: {
-    readonly unheardSlots: number;
-    isUnheard(slot: number): boolean;
+    readonly unconfirmedSlots: number;
+    isUnconfirmed(slot: number): boolean;
     heard(slots: readonly number[]): void;
   };
   /** Tells a member of this run. */
@@ -72,7 +72,7 @@ export class RollCall {
 
   /** To be called when the bus listens. */
   start(): void {
-    this.stopListening = this.options.view.onTopology(() => this.meet());
+    this.stopListening = this.options.view.onTopology(() => this.callNewMembers());
     this.round();
   }
 
@@ -108,7 +108,7 @@ export class RollCall {
   }
 
   /** A new member may be needed for a vote at once. */
-  private meet(): void {
+  private callNewMembers(): void {
     const { topology, self } = this.options.view;
     if (topology?.members.every(({ id }) => id === self || this.called.has(id)) !== false) return;
     this.timer?.cancel();
@@ -126,19 +126,22 @@ export class RollCall {
       this.called.set(id, called);
       if (!called.isUnderway && !(isWaiting && called.state === 'none')) this.call(id, called);
     }
-    this.judge();
-    if (recall.unheardSlots > 0 && ++this.rounds === PATIENCE_ROUNDS) {
-      env.log.warn('this node votes on no slot before it has heard from enough of its other owners', {
-        slots: recall.unheardSlots,
-      });
+    this.confirmSlots();
+    if (recall.unconfirmedSlots > 0 && ++this.rounds === WARN_AFTER_ROUNDS) {
+      env.log.warn(
+        'waiting for other replicas to confirm that this data directory is current; until then this node joins no quorum for these slots',
+        {
+          slots: recall.unconfirmedSlots,
+        },
+      );
     }
-    this.timer = env.timers.after(this.isWaiting ? RETRY_MS : TELL_MS, () => this.round());
+    this.timer = env.timers.after(this.isWaiting ? RETRY_MS : REPORT_INTERVAL_MS, () => this.round());
   }
 
   /** Whether this node may not vote yet on something that it should. */
   private get isWaiting(): boolean {
     const { recall, view } = this.options;
-    return recall.unheardSlots > 0 || !this.mayVote(view.topology?.voters);
+    return recall.unconfirmedSlots > 0 || !this.mayVote(view.topology?.voters);
   }
 
   private call(id: MemberId, called: Called): void {
@@ -147,17 +150,17 @@ export class RollCall {
       called.isUnderway = false;
       if (this.isClosed) return;
       if (answer !== 'missed' || called.state === 'asked') called.state = answer;
-      if (answer !== 'later') this.judge();
+      if (answer !== 'later') this.confirmSlots();
     });
   }
 
-  private judge(): void {
+  private confirmSlots(): void {
     const { recall, view } = this.options;
-    if (recall.unheardSlots === 0 || view.topology === undefined) return;
+    if (recall.unconfirmedSlots === 0 || view.topology === undefined) return;
     const verdicts = new Map<Owners, boolean>();
     const heard: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!recall.isUnheard(slot)) continue;
+      if (!recall.isUnconfirmed(slot)) continue;
       const owners = view.owners(slot);
       let verdict = verdicts.get(owners);
       if (verdict === undefined) verdicts.set(owners, (verdict = this.mayVote(owners)));

@@ -259,7 +259,9 @@ export class SlotRecovery {
       await complete?.(slots.filter((slot) => this.losing[slot] === 1));
       return true;
     } catch (error) {
-      env.log.warn('slots that were got back cannot be used yet', { reason: String(error) });
+      env.log.warn('failed to rebuild the key counts and expiry indexes of recovered slots; retrying', {
+        reason: String(error),
+      });
       return false;
     }
   }
@@ -319,9 +321,9 @@ export class SlotRecovery {
     const row = journalRowOf(home);
     const answers = await Promise.all(this.ownersAmong(attempt, row).map((from) => this.read(from, row, attempt)));
     const copies: JournalCopy[] = [];
-    for (const told of answers) {
-      if (told?.kind !== 'held') return false;
-      copies.push(journalCopy(told.version, told.value));
+    for (const reply of answers) {
+      if (reply?.kind !== 'held') return false;
+      copies.push(journalCopy(reply.version, reply.value));
     }
     const rows = [...rowsToJudge(copies)].filter((each) => owner.recall.isSuspect(slotOfRow(each)));
     for (const from of attempt.sources) {
@@ -363,7 +365,9 @@ export class SlotRecovery {
       await adoptFloors?.(floors);
       return true;
     } catch (error) {
-      env.log.warn('rows whose deletion was forgotten cannot be deleted yet', { reason: String(error) });
+      env.log.warn('failed to delete keys that the other replicas have already purged; retrying', {
+        reason: String(error),
+      });
       return false;
     }
   }
@@ -402,17 +406,20 @@ export class SlotRecovery {
       return isSame || (await this.recallJournal(slotOfRow(row), attempt));
     }
     const order = version === undefined ? -1 : compareVersions(held.version, version);
-    const isRenewal = order >= 0 && held.standsApart && hasLostRecords && !this.renewed.has(row);
+    const isRenewal = order >= 0 && held.hasSeparateRecords && hasLostRecords && !this.renewed.has(row);
     if (order >= 0 && !isRenewal) return true;
-    const told = await this.read(from, row, attempt);
-    if (told === undefined) return false;
-    if (isRenewal && told.kind === 'unable' && told.reason === 'amnesia') {
-      env.log.error('an owner has lost a part of a row that was lost here too', { from: from.id, row });
+    const reply = await this.read(from, row, attempt);
+    if (reply === undefined) return false;
+    if (isRenewal && reply.kind === 'unable' && reply.reason === 'amnesia') {
+      env.log.error('cannot check a key for lost data, because its copy at another replica is damaged too', {
+        from: from.id,
+        row,
+      });
       return true;
     }
-    if (told.kind !== 'held') return false;
-    if (!(await owner.recall.restore(row, told.version, told.value, isRenewal))) return false;
-    if (version === undefined && compareVersions(told.version, held.version) <= 0) return true;
+    if (reply.kind !== 'held') return false;
+    if (!(await owner.recall.restore(row, reply.version, reply.value, isRenewal))) return false;
+    if (version === undefined && compareVersions(reply.version, held.version) <= 0) return true;
     this.restored++;
     if (hasLostRecords && order <= 0) this.renewed.add(row);
     return true;

@@ -72,7 +72,7 @@ export class WriteProgress implements RowListener {
   /** By member: the sequence that it is told of as soon as that is durable. */
   private readonly owed = new Map<MemberId, number>();
   /** By member: the sequence that it was told last. */
-  private readonly told = new Map<MemberId, number>();
+  private readonly reported = new Map<MemberId, number>();
   /** Proposers of the rows that were written since the store was last durable, and the slots of this node's own proposals. */
   private actors: number[] = [];
   private slots: number[] = [];
@@ -113,7 +113,7 @@ export class WriteProgress implements RowListener {
   setListening(member: MemberId, isListening: boolean): void {
     if (isListening) this.listeners.add(member);
     else this.listeners.delete(member);
-    this.told.delete(member);
+    this.reported.delete(member);
     this.membersChanged();
   }
 
@@ -161,9 +161,9 @@ export class WriteProgress implements RowListener {
       if (owed <= sequence) this.owed.delete(member);
     }
     if (this.pause !== undefined) return;
-    let isAnyTold = false;
-    for (const member of this.listeners) isAnyTold = this.tell(member, sequence) || isAnyTold;
-    if (!isAnyTold) return;
+    let isAnyReported = false;
+    for (const member of this.listeners) isAnyReported = this.tell(member, sequence) || isAnyReported;
+    if (!isAnyReported) return;
     this.pause = timers.after(PAUSE_MS_PER_MEMBER * (this.listeners.size + 1), () => {
       this.pause = undefined;
       this.report();
@@ -173,9 +173,9 @@ export class WriteProgress implements RowListener {
   /** Returns false if the member knows this already, or cannot be told. */
   private tell(member: MemberId, sequence: number): boolean {
     const { run, view } = this.options;
-    if (sequence <= (this.told.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
+    if (sequence <= (this.reported.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
       return false;
-    this.told.set(member, sequence);
+    this.reported.set(member, sequence);
     const absent = new Map(this.absent.map((each) => [each, this.shared.get(each) ?? 0]));
     this.options.tell(member, encodeProgress({ run, sequence, absent }));
     return true;

@@ -239,7 +239,7 @@ void test('a copy that was given up while the disk was slow is not shown', async
   await turns(1);
   endLongWaits();
   store.write(store.newBatch());
-  assert.deepEqual(await answer, { failed: 'the copy was given up' });
+  assert.deepEqual(await answer, { failed: 'the copy was cancelled' });
   assert.equal(store.openCursors, 0);
 });
 
