@@ -1,15 +1,15 @@
 /**
- * Cells that no head refers to: what a large collection leaves behind when it is deleted, replaced or expired. The
- * batch that ends it writes one node-local record, so that DEL costs the same for ten elements and ten million:
+ * Collects cells that no head refers to. A large collection leaves them behind when it is deleted, replaced or expired.
+ * That write only adds one local garbage record, so DEL costs the same for ten elements and for ten million:
  *
  * ```
  * "cells" | generation u64 BE | head of the row                value: empty, or the number of its elements, u64 BE
  * ```
  *
- * The collector deletes the cells a few at a time, the rest of a large collection with one range delete, then the
- * record. Once a collection is known to be large its cells are not looked for: the walk would sort its whole slot, at
- * a microsecond a key, and delay whoever fills the key again. Nobody reads such cells, so there is no hurry; after a
- * crash it goes on where it was.
+ * The collector deletes the cells a few at a time, or those of a large collection with one range delete, and then the
+ * record. It does not scan the cells of a collection that is known to be large. That would sort the whole slot in the
+ * memtable, at a microsecond per key, and delay a client that fills the key again. Such cells are never read, so there
+ * is no hurry. After a crash the collector resumes from the remaining records.
  */
 
 import { compareBytes } from '../../util/bytes.ts';
@@ -23,19 +23,20 @@ import { localKey, readStamp, writeStamp } from '../rows/row-key.ts';
 
 const PREFIX = localKey('cells');
 
-/** Cells deleted in one turn: about half a millisecond. */
+/** Cells deleted per tick, which takes about half a millisecond. */
 const GARBAGE_BATCH_CELLS = 500;
 
 /**
- * Beyond this many, one range delete: every look-up compares with it until it is in a table, so it must be worth it.
+ * More cells than this are removed with one range delete. That has a cost: every lookup checks the range until it is
+ * flushed to an SSTable.
  */
 const DELETED_ONE_BY_ONE = 10_000;
 
 const NOTHING = new Uint8Array(0);
 
 /**
- * Adds the end of a row's cells. Where a view has taken all elements, the last few are deleted at once and nothing is
- * left behind for the collector, which would have to pass all that were taken before.
+ * Adds the removal of a row's cells to the batch. If a view has removed all elements, the last few cells are deleted
+ * directly. The collector would otherwise have to scan the tombstones of all earlier removals.
  */
 export function endCells(batch: Batch, before: Head, head: Uint8Array, headLength: number, emptied?: Elements): void {
   const { generation } = before;
@@ -50,7 +51,7 @@ export function endCells(batch: Batch, before: Head, head: Uint8Array, headLengt
   }
 }
 
-/** Adds the garbage record for the cells of a head that ends, or whose elements do. */
+/** Adds the garbage record for the cells that `before` refers to. */
 function putGarbage(batch: Batch, before: Head, head: Uint8Array, headLength: number): void {
   const { count } = readCollectionHead(before.bytes as Uint8Array, before.valueStart);
   let value = NOTHING;
@@ -58,7 +59,7 @@ function putGarbage(batch: Batch, before: Head, head: Uint8Array, headLength: nu
   batch.put(garbageKey(before.generation, head, headLength), value);
 }
 
-/** Key of the record of cells that were left behind. */
+/** Returns the key of the garbage record for a generation of a row. */
 export function garbageKey(generation: number, head: Uint8Array, headLength: number): Uint8Array {
   const key = new Uint8Array(PREFIX.length + 8 + headLength);
   key.set(PREFIX);
@@ -67,17 +68,17 @@ export function garbageKey(generation: number, head: Uint8Array, headLength: num
   return key;
 }
 
-/** The cells that were left behind in a store, and their collector. */
+/** The collector of a store's garbage cells. */
 export class CellGarbage {
   private readonly store: Store;
   private readonly batch: Batch;
   private readonly found = new Found();
   /** The record whose cells are being deleted. */
   private record: Uint8Array | undefined = undefined;
-  /** Where to go on: a walk from the first cell would pass all that are deleted already. */
+  /** Where to resume. A scan from the first cell would pass all that are already deleted. */
   private from: Uint8Array = PREFIX;
   private deleted = 0;
-  /** Generations that are being written ahead of their heads (cells-ahead.ts): not garbage. */
+  /** Generations that are being written ahead of their heads (cells-ahead.ts), and must not be collected yet. */
   private readonly spared = new Set<number>();
 
   constructor(store: Store) {
@@ -85,10 +86,10 @@ export class CellGarbage {
     this.batch = store.newBatch();
   }
 
-  /** Deletes up to GARBAGE_BATCH_CELLS cells one by one. True: there may be more. Throws `EngineError`. */
+  /** Deletes one batch of cells. Returns true if there may be more. Throws `EngineError`. */
   async collect(): Promise<boolean> {
     const { store, batch } = this;
-    // Records before it are deleted too; those that were added there since are met on the next round.
+    // Start at the current record, since earlier ones are deleted. Any added there since are found in the next pass.
     const record = await this.nextRecord();
     if (record === undefined) {
       const wasBehind = this.record !== undefined;
@@ -99,7 +100,7 @@ export class CellGarbage {
     const [lower, upper] = cellRange(head, head.length, readStamp(record, PREFIX.length));
     if (this.record === undefined || compareBytes(this.record, record) !== 0) this.begin(record, lower);
     const size = await this.sizeOf(record);
-    // The change that wrote these cells ahead was installed since the record was met.
+    // The record is gone: a commit has installed these cells since the record was found.
     if (size === undefined) return true;
     const isLarge = Math.max(size, this.deleted) > DELETED_ONE_BY_ONE;
     const cells = isLarge ? [] : await firstKeys(store, { lower: this.from, upper }, GARBAGE_BATCH_CELLS);
@@ -114,7 +115,7 @@ export class CellGarbage {
     return true;
   }
 
-  /** Keeps the collector off this generation until `spareNoLonger`. */
+  /** Protects this generation from the collector until `spareNoLonger`. */
   spare(generation: number): void {
     this.spared.add(generation);
   }
@@ -130,7 +131,7 @@ export class CellGarbage {
   }
 
   /**
-   * How many elements a record says there were, 0 if it does not; undefined: the record is gone. Throws
+   * Returns the element count in a garbage record, 0 if it has none, or undefined if the record is gone. Throws
    * `EngineError`.
    */
   private async sizeOf(record: Uint8Array): Promise<number | undefined> {

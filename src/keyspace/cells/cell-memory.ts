@@ -1,10 +1,9 @@
 /**
- * What this node remembers of collections in cells, besides what the store caches: where their elements begin and
- * end, so that walks do not pass tombstones there; blocks of lists; ranks of elements. All of it is derived from the
- * cells, follows each commit, and may be dropped at any time.
+ * Caches for collections in cells: the bounds of their elements, so that scans skip the tombstones beyond them; blocks
+ * of lists; and ranks. All of it is derived from the cells, is updated at each commit, and may be dropped at any time.
  *
- * Invariants: a generation of a row has one note or none; a note describes the store as it is between two commits,
- * never what a view has staged.
+ * Invariants: each generation of a row has at most one `CellNote`. A note describes the committed store, never what a
+ * view has staged.
  */
 
 import { compareBytes, copyOf } from '../../util/bytes.ts';
@@ -18,15 +17,15 @@ import { ListBlocks } from './list-blocks.ts';
 import { RangeSizes } from './range-sizes.ts';
 import { readStamp } from '../rows/row-key.ts';
 
-/** Collections remembered at most. */
+/** The maximum number of collections that have caches. */
 const MAX_NOTES = 4096;
 
-/** Memory of blocks and ranks together. */
+/** The memory limit of all caches together. */
 const MAX_BYTES = 64 * 1024 * 1024;
 
 /** The keys between which the elements of a tag lie. */
 interface Edges {
-  /** No element is below it; undefined: not known. */
+  /** No element is below this key. Undefined if unknown. */
   lower: Uint8Array | undefined;
   /** No element is at or above it. */
   upper: Uint8Array | undefined;
@@ -38,24 +37,24 @@ export interface Changes {
   readonly dropped: readonly DroppedRange[];
 }
 
-/** What is remembered of one generation of a row. */
+/** The caches of one generation of a row. */
 export class CellNote {
   readonly head: Uint8Array;
   private readonly edges = new Map<number, Edges>();
   private readonly ranksByTag = new Map<number, ElementRanks>();
-  /** By tag: the run at its lower end, and that at its upper end. */
+  /** By tag: the cached keys at the lower end and at the upper end. */
   private readonly runsByTag = new Map<number, [EdgeRun | undefined, EdgeRun | undefined]>();
   blocks: ListBlocks | undefined = undefined;
   /** The keys of all elements with tag ELEMENT. */
   bag: ElementBag | undefined = undefined;
   /** The newer keys with tag ELEMENT of a stream that is trimmed. */
   queue: KeyQueue | undefined = undefined;
-  /** Elements drawn at random so far. */
+  /** The number of random elements drawn so far. */
   draws = 0;
-  /** Sizes of ranges that somebody wants to drop. */
+  /** Sizes of ranges that a command is about to drop. */
   sizes: RangeSizes | undefined = undefined;
   usedAt = 0;
-  /** Changes followed so far: an edge found by an earlier walk may be out of date. */
+  /** The number of changes applied so far. If it has grown since a scan began, that scan's bounds may be outdated. */
   changes = 0;
 
   constructor(head: Uint8Array) {
@@ -75,7 +74,7 @@ export class CellNote {
     return ranks;
   }
 
-  /** The elements next to an end of a tag, as far as they are known. */
+  /** Returns the cached keys at one end of a tag. */
   edgeRun(tag: number, reverse: boolean): EdgeRun {
     let runs = this.runsByTag.get(tag);
     if (runs === undefined) this.runsByTag.set(tag, (runs = [undefined, undefined]));
@@ -95,7 +94,7 @@ export class CellNote {
     };
   }
 
-  /** Notes the first element that a walk over a range has found: the range is empty before it. */
+  /** Records the first element that a scan of a range has found, which shows that the range is empty before it. */
   sawEdge(tag: number, { lower, upper, reverse }: TagRange, key: Uint8Array): void {
     let edges = this.edges.get(tag);
     if (edges === undefined) this.edges.set(tag, (edges = { lower: undefined, upper: undefined }));
@@ -104,7 +103,7 @@ export class CellNote {
     } else if (lower === undefined || isSame(lower, edges.lower)) edges.lower = copyOf(key);
   }
 
-  /** Elements of a tag were deleted without being named. */
+  /** Drops the caches of a tag after a range delete, whose individual keys are not known. */
   lost(tag: number): void {
     this.changes++;
     this.sizes = undefined;
@@ -150,16 +149,16 @@ function isSame(a: Uint8Array, b: Uint8Array | undefined): boolean {
 }
 
 export class CellMemory {
-  /** By generation; rows that went into cells with one commit share a number. */
+  /** By generation. Rows that moved into cells in the same commit share a generation. */
   private readonly notes = new Map<number, CellNote[]>();
   private count = 0;
   private uses = 0;
-  /** Bytes added since the sum was made. */
+  /** Bytes added since the total was last computed. */
   private unseen = 0;
-  /** Lets others run before long work goes on. */
+  /** Yields to the event loop between slices of long work. */
   rest: () => Promise<void> = () => Promise.resolve();
 
-  /** Undefined: nothing is remembered. */
+  /** Returns undefined if the collection has no caches. */
   find(head: Uint8Array, headLength: number, generation: number): CellNote | undefined {
     const notes = this.notes.get(generation);
     if (notes === undefined) return undefined;
@@ -172,7 +171,7 @@ export class CellMemory {
     return undefined;
   }
 
-  /** The note, a new one if need be. */
+  /** Returns the collection's note, creating it if necessary. */
   open(head: Uint8Array, headLength: number, generation: number): CellNote {
     const known = this.find(head, headLength, generation);
     if (known !== undefined) return known;
@@ -186,7 +185,7 @@ export class CellMemory {
     return note;
   }
 
-  /** Follows a commit: these changes of a generation's elements are now in the store. */
+  /** Updates the caches after a commit has written these changes. */
   committed(head: Uint8Array, headLength: number, generation: number, { staged, dropped }: Changes): void {
     if (this.count === 0) return;
     const note = this.find(head, headLength, generation);
@@ -195,7 +194,7 @@ export class CellMemory {
     for (const change of staged) note.changed(change);
   }
 
-  /** The generation has ended. */
+  /** Drops the caches of a generation that has been deleted or replaced. */
   forget(head: Uint8Array, headLength: number, generation: number): void {
     const notes = this.notes.get(generation);
     if (notes === undefined) return;
@@ -205,13 +204,13 @@ export class CellMemory {
     else this.notes.set(generation, left);
   }
 
-  /** To be called after adding to a note: makes room now and then. */
+  /** Called after a cache has grown. It enforces the memory limit from time to time. */
   grew(bytes: number): void {
     this.unseen += bytes;
     if (this.unseen > MAX_BYTES / 16) this.makeRoom();
   }
 
-  /** Forgets what has gone unused longest, when everything together takes too much memory. */
+  /** Drops the least recently used caches if the total exceeds the limit. */
   private makeRoom(): void {
     this.unseen = 0;
     let bytes = 0;

@@ -1,8 +1,8 @@
 /**
- * Cells written before the head that names them: the elements of a collection that is made over several turns. They
- * stand under a generation of their own, so nobody meets them until a commit installs them by writing one head. Their
- * garbage record (cell-garbage.ts) is written first and removed by that commit, so what a crash or an abandoned
- * change leaves behind is collected.
+ * Writes the cells of a collection over several ticks, ahead of the head that will refer to them. They have their own
+ * generation, so they are invisible until a commit installs them by writing one head. Their garbage record
+ * (cell-garbage.ts) is written first and removed by that commit, so the leftovers of a crash or an abandoned write are
+ * collected.
  */
 
 import { EMPTY } from '../../util/bytes.ts';
@@ -13,28 +13,31 @@ import { CellElements, type CellWriter, putCell } from './element-cells.ts';
 import { ELEMENT } from './elements.ts';
 import type { ElementSteps } from './element-steps.ts';
 
-/** Bytes of cells after which a batch is written although its slice goes on. */
+/** A batch of this size is written without waiting for the end of the slice. */
 const BATCH_BYTES = 256 * 1024;
 
 export class CellsAhead implements CellWriter {
   readonly head: Uint8Array;
   readonly headLength: number;
   readonly generation: number;
-  /** Of the cells: that of their version, or the generation, which no commit has; those that follow have later ones. */
+  /**
+   * The stamp that the cells carry: that of the given version, or else the generation. Later commits have higher
+   * stamps.
+   */
   readonly stamp: number;
   readonly actor: number;
   /** Elements with tag ELEMENT so far. */
   count = 0;
   /** The collection's meta bytes, copied. */
   meta: Uint8Array = EMPTY;
-  /** The row is to have these elements, even if there are none. */
+  /** Whether the row is to get these elements, even if there are none. */
   isBegun = false;
   private readonly store: Store;
   private readonly batch: Batch;
 
   /**
-   * `head`: of the row, copied by the caller. `generation`: a stamp that was given to nobody else. `version`: of the
-   * elements, if another node has them already: compaction drops what is older than a flush mark.
+   * `head` is the row's head key, which the caller has copied. `generation` is a fresh stamp. `version` is the version
+   * of elements that are copied from another node. It matters because compaction drops cells older than a flush marker.
    */
   constructor(options: { store: Store; head: Uint8Array; generation: number; actor: number; version?: Version }) {
     const { generation, actor, version = { stamp: generation, actor } } = options;
@@ -61,13 +64,13 @@ export class CellsAhead implements CellWriter {
     if (this.batch.byteLength > BATCH_BYTES) this.write();
   }
 
-  /** A walk over what was written, by key within a tag. Must be closed. */
+  /** Returns a scan over the cells written so far for a tag, in key order. The caller must close it. */
   walk(tag: number): ElementSteps {
     const { store, head, headLength, generation } = this;
     return new CellElements(store, head, headLength, generation, () => {}).steps(tag, {});
   }
 
-  /** Writes what was added since the last call: at the end of each slice. Throws `EngineError`. */
+  /** Writes what was added since the last call. It is called at the end of each slice. Throws `EngineError`. */
   write(): void {
     if (this.batch.count === 0) return;
     this.store.write(this.batch);

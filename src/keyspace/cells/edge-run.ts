@@ -1,16 +1,15 @@
 /**
- * The elements next to one end of a tag, in memory: a client that keeps taking the first element of a sorted set (a
- * queue by priority or by time) does not walk past the tombstones of earlier ones each time. Derived; may be dropped
- * at any time.
+ * Caches the keys at one end of a tag. A client that keeps popping the first element of a sorted set, as a priority
+ * queue does, then need not scan the tombstones of earlier pops each time. It may be dropped at any time.
  *
- * Invariant: every stored element between the end and the last known key is known; with `isWhole`, all elements are.
- * The bytes of keys are never changed.
+ * Invariants: every stored key between the end and the last cached key is cached. With `isWhole`, all keys are. The
+ * bytes of a cached key never change.
  */
 
 import { compareBytes, copyOf } from '../../util/bytes.ts';
 import type { ElementSteps } from './element-steps.ts';
 
-/** Elements that a walk loads at a time. */
+/** The number of keys that one scan loads. */
 const FILLED = 64;
 
 /** Beyond this many, those furthest from the end are forgotten. */
@@ -21,14 +20,14 @@ const KEY_OVERHEAD = 150;
 
 export class EdgeRun {
   private readonly reverse: boolean;
-  /** From the end on: keys[first, keys.length). */
+  /** keys[first, keys.length) are the cached keys, starting at the collection's end. */
   private keys: Uint8Array[] = [];
   private first = 0;
   private isWhole = false;
   /** Memory in use, estimated. */
   bytes = 0;
 
-  /** `reverse`: from the greatest key on. */
+  /** With `reverse`, it caches the upper end, starting at the greatest key. */
   constructor(reverse: boolean) {
     this.reverse = reverse;
   }
@@ -43,7 +42,9 @@ export class EdgeRun {
     for (let i = this.first; i < this.keys.length; i++) if (!visit(this.keys[i] as Uint8Array)) return;
   }
 
-  /** Takes the first elements of a walk from the end. Throws `Miss`; nothing has changed then. */
+  /**
+   * Replaces the cached keys with the first ones of a scan from the end. Throws `Miss`, and has changed nothing then.
+   */
   fill(steps: ElementSteps): void {
     const keys: Uint8Array[] = [];
     let isWhole = false;
@@ -61,7 +62,7 @@ export class EdgeRun {
     this.bytes = keys.reduce((sum, key) => sum + key.length + KEY_OVERHEAD, 0);
   }
 
-  /** Follows a change that is now in the store. */
+  /** Applies a committed change. */
   changed(key: Uint8Array, isThere: boolean): void {
     const { keys } = this;
     const at = this.placeOf(key);

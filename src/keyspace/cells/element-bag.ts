@@ -1,14 +1,15 @@
 /**
- * The keys of a collection's elements in arbitrary order, so that a random one costs no walk: a walk would pass the
- * tombstones of earlier draws. Derived; may be dropped at any time.
+ * Caches the keys of a collection in arbitrary order, so that drawing a random one needs no scan. A scan would pass the
+ * tombstones of earlier draws. It may be dropped at any time.
  *
  * ```
- * keys     u32 length | key, one behind the other, with those that are gone among them
- * places   where the key with this number stands in `keys`
+ * keys     u32 length | key, one after another, including deleted ones
+ * places   the offset in `keys` of the key with this number
  * index    open addressing by the key's hash: its number, counted from 1; 0: free. At most half full
  * ```
  *
- * Invariants: each key has one number below `count`; bytes of `keys` are never written again, so what was drawn stays.
+ * Invariants: each key has one number below `count`. The bytes of `keys` are never overwritten, so a drawn key stays
+ * valid.
  */
 
 import { compareRanges, EMPTY } from '../../util/bytes.ts';
@@ -17,7 +18,7 @@ import { hashKey } from '../../engine/table/bloom-filter.ts';
 import { ElementGathering } from './element-gathering.ts';
 import type { ElementSteps } from './element-steps.ts';
 
-/** Elements of a bag at most: about 40 MB with short keys. */
+/** The maximum number of elements in a bag, which takes about 40 MB with short keys. */
 export const MAX_BAGGED = 1_000_000;
 
 const LENGTH_BYTES = 4;
@@ -39,12 +40,12 @@ export class ElementBag {
     return this.keys.length + this.places.byteLength + this.index.byteLength;
   }
 
-  /** All elements are in it. */
+  /** Whether the bag has been filled with all elements. */
   get isReady(): boolean {
     return this.gathering === undefined;
   }
 
-  /** Takes the elements of a walk, in slices. `ended(false)`: the bag is of no use. */
+  /** Fills the bag from a scan, in slices. If `ended` is called with false, the bag is unusable. */
   gather(steps: ElementSteps, rest: () => Promise<void>, ended: (isDone: boolean) => void): void {
     const gathering = new ElementGathering(steps, (key) => this.add(key), rest);
     this.gathering = gathering;
@@ -57,12 +58,14 @@ export class ElementBag {
     gathering.run().then(this.finish, () => ended(false));
   }
 
-  /** Takes some more at once, for a caller that would otherwise wait through many turns full of draws. */
+  /**
+   * Adds up to `count` elements immediately. Otherwise the bag would fill slowly while the ticks are busy with draws.
+   */
   hasten(count: number): void {
     if (this.gathering?.advance(count) === true) this.finish();
   }
 
-  /** Follows a change that is now in the store. */
+  /** Applies a committed change. */
   changed(key: Uint8Array, isThere: boolean): void {
     if (this.gathering !== undefined) this.gathering.note(key, isThere ? 1 : -1);
     else if (isThere) this.add(key);
@@ -87,7 +90,7 @@ export class ElementBag {
     this.enter(this.count, hashKey(key, 0, key.length));
   }
 
-  /** The last key takes over its number. */
+  /** Removes a key, and gives its number to the last key. */
   private remove(key: Uint8Array): void {
     const at = this.find(key);
     if (at < 0) return;
@@ -101,7 +104,7 @@ export class ElementBag {
     this.places[number] = this.places[this.count] as number;
   }
 
-  /** Where the key stands in the index; -1: nowhere. */
+  /** Returns the key's position in the index, or -1. */
   private find(key: Uint8Array): number {
     const { index, keys, places } = this;
     const mask = index.length - 1;

@@ -1,15 +1,15 @@
 /**
- * The elements of a large collection, each a cell of its own in the store. The key of a cell:
+ * The elements of a large collection, each stored as a record of its own, a cell. The key of a cell is:
  *
  * ```
  * head of the row | CELL_ELEMENT u8 | generation u64 BE | tag u8 | key of the element
  * ```
  *
- * The generation is the stamp of the commit that put the collection into cells. So each life of a key has a range of
- * its own: what a DEL leaves behind is never met by a walk over the next life, and is collected later
+ * The generation is the stamp of the commit that moved the collection into cells. So each collection that a key has
+ * ever held has its own key range. A scan never meets the cells that a DEL has left behind, which are collected later
  * (cell-garbage.ts).
  *
- * A cell's value is its version (see `putElement`), then the element's value.
+ * A cell's value is its version (u64 stamp, u32 actor), followed by the element's value.
  */
 
 import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
@@ -29,7 +29,7 @@ import type { ListBlocks } from './list-blocks.ts';
 import { Miss } from '../rows/miss.ts';
 import { RangeSizes, rangeWithout } from './range-sizes.ts';
 
-/** A bag is made once there was a draw for this many elements: a draw costs as much as a hundred steps of a walk. */
+/** A bag is built after one draw per this many elements, since a draw without it costs about a hundred scan steps. */
 const DRAWS_SHARE = 128;
 
 /** Elements that a draw adds to a bag that is not ready: they take about as long as the draw itself. */
@@ -83,7 +83,7 @@ export interface CellOwner {
   readonly generation: number;
 }
 
-/** As `CellOwner`, with the version that its elements are written with. */
+/** A collection, and the version with which its elements are written. */
 export interface CellWriter extends CellOwner {
   readonly stamp: number;
   readonly actor: number;
@@ -113,9 +113,9 @@ export function deleteCell(batch: Batch, owner: CellOwner, tag: number, key: Uin
 
 const NO_RANGES: readonly DroppedRange[] = [];
 
-/** Changes of elements in cells: `staged` after `dropped`. */
+/** Changes of elements in cells. `dropped` is applied first, then `staged`. */
 export interface CellChanges {
-  /** `value` undefined: a deletion; `stored` false: it was never there. */
+  /** An undefined `value` is a deletion. `stored` is false if the element was never in the store. */
   readonly staged: readonly {
     readonly tag: number;
     readonly key: Bytes;
@@ -149,7 +149,7 @@ function elementOfCell(cell: Uint8Array, headLength: number): { readonly tag: nu
   return { tag: cell[start - 1] as number, key: cell.subarray(start) };
 }
 
-/** Look-ups write their keys and find their answers here: one for all, since none outlasts its turn. */
+/** Scratch space for lookups. All collections share it, since no lookup outlasts its tick. */
 let scratch = new Uint8Array(512);
 const found = new Found();
 const viewer = new Viewer();
@@ -163,8 +163,8 @@ export class CellElements implements ElementBase {
   readonly generation: number;
 
   /**
-   * `saw` is told the sequence of what was read. head[0, headLength) must not change while the elements are used.
-   * With a `memory`, walks skip what it knows to be empty and tell it what they find.
+   * `saw` is called with the sequence number of each read. head[0, headLength) must not change while the elements are
+   * in use. With a `memory`, scans skip ranges that are known to be empty, and record the bounds that they find.
    */
   constructor(
     store: Store,
@@ -204,7 +204,7 @@ export class CellElements implements ElementBase {
       narrowed.upper === undefined
         ? cellKey(head, headLength, generation, tag + 1, EMPTY)
         : cellKey(head, headLength, generation, tag, narrowed.upper);
-    // A walk may pass any record of the store; what it shows is at least as old as the last one.
+    // A scan may pass any record of the store, so its result depends on everything up to the last sequence number.
     this.saw(this.store.lastSequence);
     if (compareBytes(lower, upper) >= 0) return NO_STEPS;
     return new CellSteps(
@@ -214,12 +214,12 @@ export class CellElements implements ElementBase {
     );
   }
 
-  /** What is remembered of these elements; undefined: nothing is remembered of any. */
+  /** Returns this collection's caches, or undefined if it was opened without a `memory`. */
   note(): CellNote | undefined {
     return this.memory?.open(this.head, this.headLength, this.generation);
   }
 
-  /** As `ListBlocks.keep`, for a list. */
+  /** Caches a block of a list, and accounts for its memory. */
   keepBlock(blocks: ListBlocks, first: number, values: Uint8Array[]): void {
     const before = blocks.bytes;
     blocks.keep(first, values);
@@ -227,8 +227,8 @@ export class CellElements implements ElementBase {
   }
 
   /**
-   * The ranks of the elements of a tag, of which the store has `total`; undefined: they are not kept. Throws `Miss`
-   * while they are computed.
+   * Returns the ranks of the elements of a tag, or undefined if they are not cached. `total` is the number of those
+   * elements in the store. Throws `Miss` while the ranks are being computed.
    */
   ranks(tag: number, total: number): ElementRanks | undefined {
     const { memory } = this;
@@ -243,8 +243,9 @@ export class CellElements implements ElementBase {
   }
 
   /**
-   * The keys of all elements with tag ELEMENT, of which the store has `total`, to draw from; undefined: they are not
-   * kept, or not yet. They are gathered after so many draws that the walk adds little.
+   * Returns the keys of all elements with tag ELEMENT for random draws, or undefined if they are not cached yet.
+   * `total` is their number in the store. The bag is built only after so many draws that the scan adds little to their
+   * cost.
    */
   bag(total: number): ElementBag | undefined {
     const { memory } = this;
@@ -268,8 +269,8 @@ export class CellElements implements ElementBase {
   }
 
   /**
-   * The elements next to an end of a tag: at least the first `count`, or all there are; undefined: they are not kept.
-   * Throws `Miss`.
+   * Returns the keys at one end of a tag: at least the first `count`, or all of them. Returns undefined if they cannot
+   * be cached. Throws `Miss`.
    */
   edge(tag: number, reverse: boolean, count: number): EdgeRun | undefined {
     const run = this.note()?.edgeRun(tag, reverse);
@@ -280,8 +281,8 @@ export class CellElements implements ElementBase {
   }
 
   /**
-   * The keys with tag ELEMENT that are stored from now on, in a collection of `total`; undefined: they are not kept. Requires: no stored key is at
-   * or above `past`.
+   * Returns the queue of the keys with tag ELEMENT, starting one for future keys if necessary. Returns undefined if a
+   * collection of `total` elements is too large for that. Requires: no stored key is at or above `past`.
    */
   queue(total: number, past: Uint8Array): KeyQueue | undefined {
     const note = total > MAX_QUEUED / 2 ? undefined : this.note();
@@ -322,7 +323,7 @@ export class CellElements implements ElementBase {
     }
   }
 
-  /** A walk over every element, by tag and then by key. Must be closed. */
+  /** Returns a scan over every element, by tag and then by key. The caller must close it. */
   everyStep(): CellSteps {
     const { head, headLength, generation } = this;
     const [lower, upper] = cellRange(head, headLength, generation);
@@ -341,7 +342,7 @@ export class CellElements implements ElementBase {
   }
 }
 
-/** Loads the block that a walk missed after `made` steps, and as many steps further on: see `loadAhead`. */
+/** Loads the block that a scan missed after `made` steps, and reads as many steps ahead. `loadAhead` explains why. */
 async function loadRest(cursor: Cursor, made: number): Promise<void> {
   try {
     await cursor.load();
@@ -355,15 +356,15 @@ async function loadRest(cursor: Cursor, made: number): Promise<void> {
   }
 }
 
-/** An empty walk. */
+/** An empty scan. */
 const NO_STEPS: ElementSteps = { key: EMPTY, value: EMPTY, next: () => false, close: () => {} };
 
-/** The start of a walk: the memory is told once the first element is found. */
+/** Describes the start of a scan, so that the first element that it finds can be recorded as a bound. */
 interface Edge {
   readonly note: CellNote;
   readonly tag: number;
   readonly range: TagRange;
-  /** The note's `changes` when the walk was opened. */
+  /** The note's `changes` when the scan was opened. */
   readonly changes: number;
 }
 
@@ -378,7 +379,7 @@ class CellSteps implements ElementSteps {
     this.edge = edge;
   }
 
-  /** Of the element that the last step stands on. */
+  /** The tag of the current element. */
   get tag(): number {
     return this.cursor.key[this.prefix - 1] as number;
   }
@@ -391,7 +392,7 @@ class CellSteps implements ElementSteps {
     return this.cursor.value.subarray(ELEMENT_HEADER);
   }
 
-  /** Throws `Miss`: await its `load`, then step again. */
+  /** After a `Miss`, await its `load` and call this again. */
   next(): boolean {
     heapGuard.step();
     const step = this.cursor.next();

@@ -1,16 +1,16 @@
 /**
- * One walk over all elements of a tag, for data derived from them: in slices, so that nobody waits for it, over a
- * snapshot. Commits in the meantime are noted, for the caller to catch up with.
+ * Scans a snapshot of all elements of a tag to build a cache. It runs in slices, so that it does not block other
+ * commands. Commits made in the meantime are recorded, for the caller to apply afterwards.
  */
 
 import { copyOf } from '../../util/bytes.ts';
 import type { ElementSteps } from './element-steps.ts';
 import { Miss } from '../rows/miss.ts';
 
-/** Elements visited in one turn: about two milliseconds. */
+/** Elements visited per tick, which takes about two milliseconds. */
 export const SLICE_ELEMENTS = 1500;
 
-/** Changes noted; with more the walk has to start again. */
+/** The maximum number of recorded changes. With more, the scan has to start again. */
 const MAX_NOTED = 200_000;
 
 export interface NotedChange {
@@ -20,7 +20,7 @@ export interface NotedChange {
 }
 
 export class ElementGathering {
-  /** Changes since the start; undefined: too many. */
+  /** The changes since the scan began, or undefined if there were too many. */
   noted: NotedChange[] | undefined = [];
   private readonly steps: ElementSteps;
   private readonly take: (key: Uint8Array) => void;
@@ -29,7 +29,7 @@ export class ElementGathering {
   private thrown: unknown = undefined;
   private isDone = false;
 
-  /** `take` gets each key, valid during the call; `rest` lets others run. */
+  /** `take` gets each key, which is valid only during the call. `rest` yields to the event loop. */
   constructor(steps: ElementSteps, take: (key: Uint8Array) => void, rest: () => Promise<void>) {
     this.steps = steps;
     this.take = take;
@@ -42,7 +42,9 @@ export class ElementGathering {
     else this.noted.push({ key: copyOf(key), by });
   }
 
-  /** Visits up to `count` elements; true: the walk is done. Misses and errors are left to `run`. */
+  /**
+   * Visits up to `count` elements. Returns true if the scan is done. Misses and errors are left for `run` to handle.
+   */
   advance(count: number): boolean {
     const { steps } = this;
     if (this.thrown !== undefined) return false;
@@ -60,7 +62,7 @@ export class ElementGathering {
     return this.isDone;
   }
 
-  /** Goes on to the end. Rejects as a read does. */
+  /** Completes the scan. Rejects if a read fails. */
   async run(): Promise<void> {
     try {
       while (!this.isDone) {

@@ -1,6 +1,6 @@
 /**
- * The elements of a small collection in one block of bytes: in the row's head, and for a collection of any size in
- * the state of a row that travels between nodes. Format 1:
+ * The packed form: the elements of a collection in one byte string. It is used in the head of a small collection, and
+ * for a collection of any size in the states that nodes exchange. Format 1:
  *
  * ```
  * varint  number of primary elements (tag ELEMENT)
@@ -9,8 +9,8 @@
  *   u8 tag | varint length of the key | key | varint length of the value | value
  * ```
  *
- * Varints are LEB128, at most 2^53. The head of a collection in cells (element-cells.ts) has only the first two
- * lines. Valid if and only if the elements strictly ascend and the last one ends with the block.
+ * Varints are LEB128, at most 2^53. The head of a collection in cells (element-cells.ts) has only the first two lines.
+ * The bytes are valid if and only if the elements strictly ascend and the last one ends at the end of the string.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -70,13 +70,16 @@ export function readCollectionHead(value: Uint8Array, at = 0, limit = value.leng
   return { count, meta: metaLength === 0 ? EMPTY : viewer.view(value, start, end), end };
 }
 
-/** The u64 at the start of the meta bytes of the collection value[at…]; 0: they are shorter. Creates no object. */
+/**
+ * Returns the u64 at the start of the meta bytes of the collection at value[at], or 0 if they are shorter. Allocates
+ * nothing.
+ */
 export function readMetaStamp(value: Bytes, at: number): number {
   readVarint(value, at);
   return readVarint(value, varintEnd) < 8 ? 0 : readStamp(value, varintEnd);
 }
 
-/** A change of one element; `value` undefined: a deletion. */
+/** A change of one element. An undefined `value` is a deletion. */
 export interface ElementChange {
   readonly tag: number;
   readonly key: Uint8Array;
@@ -95,7 +98,7 @@ function packedLength(count: number, meta: Uint8Array, elements: readonly Packed
   return length;
 }
 
-/** The value of a collection with these elements, which must ascend; without elements: the part before them. */
+/** Packs a collection. The elements must ascend. Without elements, the result has only the count and meta bytes. */
 export function packCollection(count: number, meta: Uint8Array, elements: readonly PackedElement[]): Uint8Array {
   const bytes = pooledBytes(packedLength(count, meta, elements));
   let at = writeCollectionHead(bytes, count, meta);
@@ -147,8 +150,8 @@ export class PackedElements implements ElementBase {
   }
 
   /**
-   * The collection's value after one change (`value` undefined: a deletion), with this count and meta: cheaper than
-   * packing all elements again. Written to `into` if there is room; returns its length in any case.
+   * Packs the collection after one change, with this count and meta. That is cheaper than packing all elements again.
+   * The result is written to `into` if it fits. Returns its length in either case.
    */
   writeChanged(count: number, meta: Uint8Array, { tag, key, value }: ElementChange, into: Uint8Array): number {
     const { bytes, start, limit } = this;
@@ -166,8 +169,8 @@ export class PackedElements implements ElementBase {
   }
 
   /**
-   * As `writeChanged`, for several changes, by tag and then by key, in one pass. undefined: `into` may be too short, and holds
-   * nothing of use.
+   * Like `writeChanged`, but applies several changes, sorted by tag and key, in one pass. Returns undefined, and writes
+   * nothing, if `into` might be too short.
    */
   writeMerged(
     count: number,
@@ -191,14 +194,14 @@ export class PackedElements implements ElementBase {
     return copyInto(into, end, bytes, at, limit);
   }
 
-  /** As `writeChanged`, in a new array. */
+  /** Like `writeChanged`, but returns a new array. */
   changed(count: number, meta: Uint8Array, change: ElementChange): Uint8Array {
     const changed = pooledBytes(this.writeChanged(count, meta, change, EMPTY));
     this.writeChanged(count, meta, change, changed);
     return changed;
   }
 
-  /** A copy, for a walk that takes more than one turn. */
+  /** Returns a copy, for a scan that takes more than one tick. */
   copy(): PackedElements {
     return new PackedElements(copyOf(this.bytes.subarray(this.start, this.limit)), 0);
   }
@@ -270,7 +273,7 @@ export class PackedElements implements ElementBase {
     return viewer.view(this.bytes, this.valueStart, this.valueEnd);
   }
 
-  /** Whether elements are found by binary search: they are many, or a walk has made the index anyway. */
+  /** Whether elements are found by binary search, because there are many or a scan has built the index anyway. */
   private get isIndexed(): boolean {
     return this.places !== undefined || this.limit - this.start > LINEAR_BYTES;
   }
@@ -288,7 +291,7 @@ export class PackedElements implements ElementBase {
     return places;
   }
 
-  /** Where the first element at or after (tag, key) stands. Requires: not before `from`. */
+  /** Returns the offset of the first element at or after (tag, key). Requires: that element is not before `from`. */
   private offsetFrom(tag: number, key: Uint8Array, from = this.start): number {
     const { limit } = this;
     if (this.isIndexed) return this.index()[this.placeFrom(tag, key)] ?? limit;

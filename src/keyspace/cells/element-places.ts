@@ -1,6 +1,6 @@
 /**
- * Elements by rank, in the order of their keys. Small collections, and those packed in their heads, are walked; large
- * ones in cells keep the ranks of their elements (element-ranks.ts).
+ * Finds elements by their rank in key order. Small and packed collections are simply scanned. Large ones in cells use
+ * cached ranks (element-ranks.ts).
  */
 
 import { compareBytes } from '../../util/bytes.ts';
@@ -9,10 +9,10 @@ import type { ElementRanks, Start } from './element-ranks.ts';
 import type { Elements } from './elements.ts';
 import type { TagRange } from './element-steps.ts';
 
-/** Up to this many elements a walk is as quick. */
+/** Up to this many elements, a scan is as fast as cached ranks. */
 const WALKED_ELEMENTS = 256;
 
-/** Number of the elements of a tag in a range. `total`: number of all elements of the tag. Throws `Miss`. */
+/** Counts the elements of a tag in a range. `total` is the number of all elements of the tag. Throws `Miss`. */
 export function countIn(elements: Elements, tag: number, range: TagRange, total: number): number {
   const ranks = ranksOf(elements, tag, total);
   if (ranks === undefined) {
@@ -29,7 +29,10 @@ export function countIn(elements: Elements, tag: number, range: TagRange, total:
   return end - before;
 }
 
-/** Where to begin a walk whose first element is the one at `place`. Requires: 0 ≤ place < total. Throws `Miss`. */
+/**
+ * Returns where to start a scan so that it begins with the element at `place`. Requires: 0 ≤ place < total. Throws
+ * `Miss`.
+ */
 export function startAt(
   elements: Elements,
   tag: number,
@@ -40,7 +43,7 @@ export function startAt(
   return ranks === undefined ? { range: { reverse }, skip } : ranks.startAt(place, reverse);
 }
 
-/** Undefined: a walk is as good. Throws `Miss` while they are computed. */
+/** Returns undefined if a scan is just as good. Throws `Miss` while the ranks are being computed. */
 function ranksOf(elements: Elements, tag: number, total: number): ElementRanks | undefined {
   const { base, staged } = elements;
   if (!(base instanceof CellElements) || total <= WALKED_ELEMENTS) return undefined;

@@ -1,16 +1,16 @@
 /**
- * Ranks of elements in the order of their keys, for large collections in cells: how many stand before a key, and
- * which stands at a rank, without a walk from the start.
+ * Caches the ranks of elements in key order, for large collections in cells. It finds how many elements precede a key,
+ * and which element has a given rank, without scanning from the start.
  *
  * ```
  * buckets   least key | number of elements      a bucket reaches to the least key of the next
- * sums      a Fenwick tree over the numbers, made anew when buckets come or go
+ * sums      a Fenwick tree over the numbers, rebuilt when buckets are added or removed
  * ```
  *
- * A rank is found by the buckets before it and a walk within one. Derived data: made by one walk over a snapshot, in
- * slices, plus the commits noted meanwhile. Every later commit is followed.
+ * A rank is the sum of the preceding buckets plus a scan within one bucket. The buckets are built by one sliced scan of
+ * a snapshot, plus the commits made meanwhile. Every later commit updates them.
  *
- * Invariants: least keys ascend; the count of a bucket is that of the elements in its range; `total` is their sum.
+ * Invariants: the least keys ascend. A bucket's count is the number of elements in its range, and `total` is their sum.
  */
 
 import { compareBytes, copyOf, EMPTY } from '../../util/bytes.ts';
@@ -22,7 +22,7 @@ import { Miss } from '../rows/miss.ts';
 /** Elements of a new bucket. */
 const BUCKET_ELEMENTS = 128;
 
-/** When a bucket has this many elements everything is rebuilt: walking through it takes half a millisecond. */
+/** When a bucket exceeds this many elements, everything is rebuilt, since scanning it takes half a millisecond. */
 const MAX_BUCKET = 1024;
 
 /** Memory of a bucket besides its key, in bytes. */
@@ -33,7 +33,7 @@ interface Bucket {
   count: number;
 }
 
-/** Where to begin a walk, and how many elements to skip. */
+/** Where to start a scan, and how many elements to skip. */
 export interface Start {
   readonly range: TagRange;
   readonly skip: number;
@@ -57,8 +57,8 @@ export class ElementRanks {
   }
 
   /**
-   * Builds the buckets unless they are there. Throws `Miss` when that takes more than a turn: its `load` builds the
-   * rest in slices. `walk` shows the elements as they are in the store.
+   * Builds the buckets if they do not exist. If that takes more than a tick it throws a `Miss`, whose `load` builds the
+   * rest in slices. `walk` scans the committed elements.
    */
   build(walk: Walk, rest: () => Promise<void>): void {
     if (this.isBuilt) return;
@@ -82,14 +82,14 @@ export class ElementRanks {
     throw new Miss(() => done);
   }
 
-  /** Follows a change that is now in the store: one element more (1), one less (-1), or as many (0). */
+  /** Applies a committed change. `by` is 1 for an added element, -1 for a removed one, and 0 for a replaced one. */
   changed(key: Uint8Array, by: number): void {
     if (by === 0) return;
     if (this.building !== undefined) this.building.gathering.note(key, by);
     if (this.isBuilt) this.count(key, by);
   }
 
-  /** How many elements stand before `key`. Requires: built. Throws `Miss`. */
+  /** Returns the number of elements before `key`. Requires: built. Throws `Miss`. */
   rankOf(key: Uint8Array, walk: Walk): number {
     const at = this.bucketOf(key);
     if (at < 0) return 0;
@@ -100,8 +100,8 @@ export class ElementRanks {
   }
 
   /**
-   * Where to begin a walk, forwards or backwards, whose first element is the one at `place`. Requires: built, 0 ≤
-   * place < total.
+   * Returns where to start a scan, forwards or backwards, so that it begins with the element at `place`. Requires:
+   * built, and 0 ≤ place < total.
    */
   startAt(place: number, reverse: boolean): Start {
     const { buckets } = this;
@@ -129,7 +129,6 @@ export class ElementRanks {
     else for (const { key, by } of noted) this.count(key, by);
   }
 
-  /** Forgets everything. */
   forget(): void {
     this.isBuilt = false;
     this.buckets = [];
@@ -159,8 +158,8 @@ export class ElementRanks {
   }
 
   /**
-   * Counts a new element in a bucket of its own if it stands before all others, or after all others when the last
-   * bucket is full: so elements pushed at either end get buckets of their own. False: neither is the case.
+   * Counts a new element that precedes all others, or that follows all others when the last bucket is full. So elements
+   * that are pushed at either end fill new buckets. Returns false if neither is the case.
    */
   private begins(key: Uint8Array, at: number): boolean {
     const { buckets } = this;
@@ -182,7 +181,7 @@ export class ElementRanks {
     return true;
   }
 
-  /** Index of the bucket that a key belongs to; -1: the key stands before all. */
+  /** Returns the index of the key's bucket, or -1 if the key precedes all buckets. */
   private bucketOf(key: Uint8Array): number {
     const { buckets } = this;
     let low = 0;
@@ -241,7 +240,7 @@ export class ElementRanks {
   }
 }
 
-/** The buckets while the first walk makes them. */
+/** The buckets while the initial scan builds them. */
 class Building {
   readonly buckets: Bucket[] = [];
   readonly gathering: ElementGathering;
@@ -262,7 +261,7 @@ class Building {
   }
 }
 
-/** Counts the steps and closes the walk. Throws `Miss`. */
+/** Counts the steps and closes the scan. Throws `Miss`. */
 function countSteps(steps: ElementSteps): number {
   let count = 0;
   try {

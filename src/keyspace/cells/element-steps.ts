@@ -1,4 +1,4 @@
-/** The elements of a collection as they are stored, wherever that is: looked up by key, or walked over in order. */
+/** The interface to a collection's stored elements, packed or in cells: lookup by key, and ordered scans. */
 
 import type { Bytes } from '../../util/bytes.ts';
 
@@ -17,21 +17,21 @@ export interface TagRange {
   readonly reverse?: boolean;
 }
 
-/** A walk over the elements of one tag in the order of their keys. Must be closed. */
+/** A scan over the elements of one tag in key order. The caller must close it. */
 export interface ElementSteps {
-  /** Of the element that the last step stands on; valid until the next step. */
+  /** The key of the current element. It and `value` are valid until the next step. */
   readonly key: Bytes;
   readonly value: Bytes;
-  /** Throws `Miss`: await its `load`, then step again. */
+  /** After a `Miss`, await its `load` and call this again. */
   next(): boolean;
   close(): void;
 }
 
 /** The stored elements of a collection. */
 export interface ElementBase {
-  /** The value, valid until the turn ends. Throws `Miss`. */
+  /** Returns the value, valid until the tick ends. Throws `Miss`. */
   find(tag: number, key: Uint8Array): Bytes | undefined;
   steps(tag: number, range: TagRange): ElementSteps;
-  /** Every element, by tag and then by key; bytes as for `find`. Throws `Miss`. */
+  /** Returns every element, by tag and then by key. The bytes are valid until the tick ends. Throws `Miss`. */
   all(): Iterable<PackedElement>;
 }

@@ -1,16 +1,16 @@
 /**
- * The elements of a collection (hash, list, set, sorted set, stream) as one view sees and changes them: an ordered
- * map from (tag, key) to value. Small ones are packed into the row's head, large ones stand in cells of their own;
- * commands do not see the difference.
+ * The elements of a collection (hash, list, set, sorted set, stream) as one view reads and changes them: an ordered map
+ * from (tag, key) to value. A small collection is packed into its head, and a large one is stored in cells. Commands do
+ * not see the difference.
  *
- * Tags tell kinds of elements apart; the file of a type says which it uses. Those with tag ELEMENT are counted:
- * `count` is what HLEN, LLEN, SCARD, ZCARD and XLEN answer. `meta` holds a few bytes of the type's own (list: its
- * first position; stream: its last id) that stand in the head and are written with every change.
+ * Tags distinguish kinds of elements; the file of each type defines its tags. Only elements with tag ELEMENT are
+ * counted, so `count` is the reply of HLEN, LLEN, SCARD, ZCARD and XLEN. `meta` holds a few type-specific bytes, such
+ * as a list's first position or a stream's last id. They are stored in the head, and written with every change.
  *
- * Invariants: what is staged shadows the base for every later read; a walk sees the elements as they were when it
- * began. Keys and values are kept as given until the view commits, in the same turn: nobody may change their bytes.
- * Bytes returned by `get` or a walk belong to the store; those of a walk are valid until its next step. What is
- * written back or kept longer must be copied.
+ * Invariants: staged changes shadow the base for every later read. A scan sees the elements as they were when it began.
+ * Staged keys and values are not copied until the view commits, in the same tick, so the caller must not modify them.
+ * Bytes returned by `get` or a scan belong to the store, and those of a scan are valid until its next step. The caller
+ * must copy them to write them back or to keep them longer.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -23,12 +23,12 @@ import type { ElementBase, ElementSteps, PackedElement, TagRange } from './eleme
 /** Tag of the elements that are counted: fields, members, list positions, entries. Tags go from here to 0xfe. */
 export const ELEMENT = 0x10;
 
-/** A change that is not written yet; `value` undefined: a deletion. */
+/** A change that is not written yet. An undefined `value` is a deletion. */
 export interface StagedElement {
   readonly tag: number;
   readonly key: Uint8Array;
   value: Uint8Array | undefined;
-  /** The base has it. */
+  /** Whether the element exists in the base. */
   readonly stored: boolean;
 }
 
@@ -37,7 +37,7 @@ export interface DroppedRange {
   readonly tag: number;
   readonly lower: Uint8Array;
   readonly upper: Uint8Array;
-  /** Packed size of its elements, without those of ranges that were dropped before; undefined: not known yet. */
+  /** The packed size of its elements, excluding those of earlier dropped ranges. Undefined until it is computed. */
   readonly bytes?: number;
 }
 
@@ -47,21 +47,24 @@ export interface EarlierChanges {
   readonly dropped: readonly DroppedRange[];
 }
 
-/** Shared by all and never added to: a new array each would be garbage of each command. */
+/** Shared and never modified, so that a command without changes allocates no array. */
 const NO_CHANGES: StagedElement[] = [];
 const NO_RANGES: readonly DroppedRange[] = [];
 
 /** Up to this many changes are spliced into the packed bytes one by one; for more, all elements are packed again. */
 const SPLICED_CHANGES = 4;
 
-/** Up to this many changes since the last walk are inserted into the sorted ones; with more, all are sorted again. */
+/** Up to this many new changes are inserted into the sorted list. With more, the whole list is sorted again. */
 const INSERTED_CHANGES = 16;
 
-/** Beyond this many changes a map finds them, once they were searched so often: making it takes as long as many searches. */
+/**
+ * A map of the changes is built once there are more than LINEAR_CHANGES, and they have been searched more than
+ * LINEAR_SEARCHES times. Building it costs as much as many searches.
+ */
 const LINEAR_CHANGES = 12;
 const LINEAR_SEARCHES = 16;
 
-/** What a change of the elements says of their row. */
+/** The flags of a row that a change of its elements sets. */
 interface TouchedRow {
   dirty: boolean;
   replaced: boolean;
@@ -77,13 +80,13 @@ export class Elements {
   private metaBytes: Uint8Array;
   /** The changes of this view, in the order in which they were made. */
   staged: StagedElement[] = NO_CHANGES;
-  /** Ranges in which it deletes everything stored, before the changes in `staged`. */
+  /** Ranges whose stored elements this view deletes. They are applied before `staged`. */
   dropped: readonly DroppedRange[] = NO_RANGES;
   private places: Map<string, StagedElement> | undefined = undefined;
   private searches = 0;
-  /** The changes sorted by key, as a walk needed them: a prefix of `staged`. */
+  /** A prefix of `staged`, sorted by key for scans. */
   private sorted: StagedElement[] = NO_CHANGES;
-  /** The key that was looked up in `places` last: most are asked for twice. */
+  /** The key that was last looked up in `places`. Most keys are looked up twice in a row. */
   private namedKey: Uint8Array | undefined = undefined;
   private namedTag = 0;
   private name = '';
@@ -100,7 +103,7 @@ export class Elements {
     this.dropped = before.dropped.slice();
   }
 
-  /** What was staged is now in the store, and so in `base`: starts afresh. */
+  /** Called after a commit, when the staged changes have become part of `base`. */
   clearStaged(): void {
     this.metaBefore = this.metaBytes;
     this.staged = NO_CHANGES;
@@ -120,7 +123,7 @@ export class Elements {
     this.touch();
   }
 
-  /** The value; valid until the turn ends. Throws `Miss`. */
+  /** Returns the value, valid until the tick ends. Throws `Miss`. */
   get(tag: number, key: Uint8Array): Bytes | undefined {
     const staged = this.change(tag, key);
     return staged === undefined ? this.stored(tag, key) : staged.value;
@@ -131,7 +134,7 @@ export class Elements {
     return this.get(tag, key) !== undefined;
   }
 
-  /** Sets an element; true when there was none. Throws `Miss`. */
+  /** Sets an element. Returns true if it is new. Throws `Miss`. */
   set(tag: number, key: Uint8Array, value: Uint8Array): boolean {
     const staged = this.change(tag, key);
     if (staged === undefined) {
@@ -147,7 +150,7 @@ export class Elements {
     return isNew;
   }
 
-  /** As `set`, for an element that the caller knows to be absent: nothing is looked up. */
+  /** Adds an element that the caller knows to be absent, without a lookup. */
   add(tag: number, key: Uint8Array, value: Uint8Array): void {
     const staged = this.change(tag, key);
     if (staged === undefined) this.stage(tag, key, value, false);
@@ -156,7 +159,7 @@ export class Elements {
     this.counted(tag, 1);
   }
 
-  /** As `add`, for many elements with one value, whose keys ascend. Requires: nothing is staged. */
+  /** Adds many absent elements with the same value. The keys must ascend. Requires: nothing is staged. */
   addRising(tag: number, keys: readonly Uint8Array[], value: Uint8Array): void {
     assert(this.staged.length === 0, 'addRising() requires that no changes are staged');
     heapGuard.step(keys.length);
@@ -167,7 +170,7 @@ export class Elements {
     if (tag === ELEMENT) this.count += keys.length;
   }
 
-  /** As `set`, for an element that the caller knows to exist. */
+  /** Replaces an element that the caller knows to exist, without a lookup. */
   replace(tag: number, key: Uint8Array, value: Uint8Array): void {
     const staged = this.change(tag, key);
     if (staged === undefined) this.stage(tag, key, value, true);
@@ -175,12 +178,12 @@ export class Elements {
     this.touch();
   }
 
-  /** Deletes an element; true when it was there. Throws `Miss`. */
+  /** Deletes an element. Returns true if it existed. Throws `Miss`. */
   delete(tag: number, key: Uint8Array): boolean {
     return this.take(tag, key) !== undefined;
   }
 
-  /** As `delete`, for an element that the caller knows to exist: nothing is looked up. */
+  /** Deletes an element that the caller knows to exist, without a lookup. */
   drop(tag: number, key: Uint8Array): void {
     const staged = this.change(tag, key);
     if (staged === undefined) this.stage(tag, key, undefined, true);
@@ -189,13 +192,13 @@ export class Elements {
     this.counted(tag, -1);
   }
 
-  /** As `drop`, for many elements that are stored and of which no change is staged. */
+  /** Deletes many elements that are in the store and have no staged change. */
   dropStored(tag: number, keys: readonly Uint8Array[]): void {
     for (const key of keys) this.stage(tag, key, undefined, true);
     if (tag === ELEMENT) this.count -= keys.length;
   }
 
-  /** Deletes an element and returns its value, valid until the turn ends. Throws `Miss`. */
+  /** Deletes an element and returns its value, valid until the tick ends. Throws `Miss`. */
   take(tag: number, key: Uint8Array): Bytes | undefined {
     const value = this.get(tag, key);
     if (value !== undefined) this.drop(tag, key);
@@ -210,7 +213,7 @@ export class Elements {
     this.touch();
   }
 
-  /** A walk over the elements of a tag, in the byte order of their keys. Must be closed. */
+  /** Returns a scan over the elements of a tag, in the byte order of their keys. The caller must close it. */
   walk(tag: number, range: TagRange = {}): ElementSteps {
     const { dropped } = this;
     const whole = this.base.steps(tag, range);
@@ -247,7 +250,7 @@ export class Elements {
     return merged;
   }
 
-  /** As `merged`, in any order; deletions of elements that were never stored may be among them. Throws `Miss`. */
+  /** Like `merged`, but in any order, and possibly with deletions of elements that were never stored. Throws `Miss`. */
   whole(): readonly { readonly tag: number; readonly key: Uint8Array; readonly value: Uint8Array | undefined }[] {
     return this.base === PackedElements.NONE ? this.staged : this.merged();
   }
@@ -308,7 +311,7 @@ export class Elements {
     heapGuard.step(2);
     heapGuard.grew(this.staged.length + 1);
     const change: StagedElement = { tag, key, value, stored };
-    // Most commands change one element: an array that is pushed to reserves room for many.
+    // Most commands change one element, and `push` on an empty array would reserve room for many.
     if (this.staged.length === 0) this.staged = [change];
     else this.staged.push(change);
     this.places?.set(this.nameOf(tag, key), change);
@@ -338,7 +341,7 @@ export class Elements {
     return this.name;
   }
 
-  /** The staged changes by tag and then by key. A few new ones are inserted, more are sorted. */
+  /** Returns the staged changes by tag and then by key. */
   private inOrder(): readonly StagedElement[] {
     const { staged } = this;
     const added = staged.length - this.sorted.length;
@@ -388,7 +391,7 @@ export function keyAfter(key: Uint8Array): Uint8Array {
   return after;
 }
 
-/** The least key above every key with this prefix; undefined: there is none. */
+/** Returns the least key above every key with this prefix, or undefined if there is none. */
 export function keyPastPrefix(prefix: Uint8Array): Uint8Array | undefined {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
@@ -399,8 +402,8 @@ export function keyPastPrefix(prefix: Uint8Array): Uint8Array | undefined {
 }
 
 /**
- * Calls `visit` with each step until it returns false, then closes the walk. Key and value are valid during the call.
- * Throws `Miss`.
+ * Calls `visit` with each element until it returns false, then closes the scan. Key and value are valid during the
+ * call. Throws `Miss`.
  */
 export function eachStep(steps: ElementSteps, visit: (key: Bytes, value: Bytes) => boolean | void): void {
   let missed = false;
@@ -417,9 +420,9 @@ export function eachStep(steps: ElementSteps, visit: (key: Bytes, value: Bytes) 
 }
 
 /**
- * Loads the block that a walk missed after `made` steps, goes as many steps further, and closes the walk: the handler
- * starts again after each miss, and would otherwise do so for every block on disk. No turn of this is longer than the
- * handler's was.
+ * Loads the block that a scan missed after `made` steps, reads as many steps ahead, and closes the scan. The handler
+ * restarts after each miss, so without read-ahead it would restart for every block on disk. No tick of this work is
+ * longer than the handler's was.
  */
 export async function loadAhead(steps: ElementSteps, missed: Miss, made: number): Promise<void> {
   try {
@@ -478,7 +481,7 @@ class MergedSteps implements ElementSteps {
   private readonly staged: readonly StagedElement[];
   private readonly sign: 1 | -1;
   private at = 0;
-  /** The next stored element was stepped to but not shown. */
+  /** Whether `base` is at an element that has not been returned yet. */
   private ahead = false;
   private ended = false;
   key: Uint8Array = EMPTY;

@@ -1,9 +1,9 @@
 /**
- * The keys of a collection that grows at its upper end and is cut at the lower one, as a stream that is trimmed. Finding its oldest
- * elements in the store would have all keys that were written meanwhile sorted, and each block of the old ones read. Derived; may be
- * dropped at any time.
+ * Caches the keys of a collection that grows at its upper end and is trimmed at the lower one, such as a capped stream.
+ * Finding its oldest elements in the store would sort all keys written in the meantime, and read every block of the old
+ * ones. It may be dropped at any time.
  *
- * Invariant: unless it is spoilt, it has exactly the stored keys from `from` on, in order; all are as long as `from`.
+ * Invariant: unless `isSpoilt`, it has exactly the stored keys from `from` on, in order. All have the length of `from`.
  */
 
 import { compareBytes, compareRanges, copyInto, copyOf, pooledCopy } from '../../util/bytes.ts';
@@ -19,7 +19,7 @@ export class KeyQueue {
   private keys: Uint8Array;
   private start = 0;
   private end = 0;
-  /** Something else has happened to the collection than it can follow. */
+  /** Set when the collection has changed in a way that the queue cannot follow. */
   isSpoilt = false;
 
   /** Requires: no stored key is at or above `from`. */
@@ -33,7 +33,7 @@ export class KeyQueue {
     return this.keys.length;
   }
 
-  /** Follows a change that is now in the store. */
+  /** Applies a committed change. */
   changed(key: Uint8Array, isThere: boolean): void {
     const { from, keys, start, end } = this;
     const { length } = from;
@@ -44,12 +44,12 @@ export class KeyQueue {
     } else if (isThere) this.add(key);
   }
 
-  /** Copies of the first `count` stored keys, from `lower` on; undefined: they are not known. */
+  /** Returns copies of the first `count` stored keys from `lower` on, or undefined if they are not cached. */
   first(count: number, lower: Uint8Array): Uint8Array[] | undefined {
     const { from, keys, start } = this;
     const { length } = from;
     if (this.isSpoilt || compareBytes(lower, from) < 0) return undefined;
-    // Those before `lower` are deleted, but not in the store yet.
+    // Keys before `lower` have been deleted by changes that are not committed yet.
     let at = start;
     while (at < this.end && compareRanges(keys, at, at + length, lower, 0, lower.length) < 0) at += length;
     if (at + count * length > this.end) return undefined;

@@ -1,9 +1,9 @@
 /**
- * Parts of a list in cells that stay in memory, in blocks of positions, so that reading the same part again (LRANGE
- * of a timeline) does not walk over its cells. Derived; may be dropped at any time.
+ * Caches parts of a list in cells, in blocks of positions, so that reading the same range again (LRANGE of a timeline)
+ * does not scan its cells. It may be dropped at any time.
  *
- * Invariants: a block's elements are those at positions first … first + values.length - 1, without gaps, within
- * BLOCK_POSITIONS; their bytes are never changed. A change that would leave a gap drops the block.
+ * Invariants: a block holds the elements at positions first … first + values.length - 1, without gaps, within one span
+ * of BLOCK_POSITIONS. Their bytes never change. A change that would leave a gap drops the block.
  */
 
 import { copyOf } from '../../util/bytes.ts';
@@ -23,7 +23,7 @@ export class ListBlocks {
   /** Memory in use, estimated. */
   bytes = 0;
 
-  /** Adds the elements at [from, end), which must be in one block, to `into`; false: they are not in memory. */
+  /** Adds the elements at [from, end), which must be in one block, to `into`. Returns false if they are not cached. */
   collect(from: number, end: number, into: Uint8Array[]): boolean {
     const block = this.blocks.get(blockOf(from));
     if (block === undefined) return false;
@@ -33,7 +33,7 @@ export class ListBlocks {
     return true;
   }
 
-  /** Takes over the elements from `first` on, which are all that one block has. */
+  /** Caches `values`, the elements from position `first` on, as the whole content of one block. */
   keep(first: number, values: Uint8Array[]): void {
     const number = blockOf(first);
     this.drop(number);
@@ -42,8 +42,7 @@ export class ListBlocks {
   }
 
   /**
-   * Follows a change that is now in the store. `value` undefined: the element was deleted; `stored`: it was there
-   * before.
+   * Applies a committed change. An undefined `value` is a deletion. `stored` says whether the element existed before.
    */
   changed(position: number, value: Uint8Array | undefined, stored: boolean): void {
     const number = blockOf(position);

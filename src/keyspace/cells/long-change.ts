@@ -1,19 +1,19 @@
 /**
- * Changes that take longer than a turn of the event loop may, on a node whose rows are its own.
+ * Writes that are too large for one tick of the event loop, on a standalone node.
  *
  * ```
  * handler ── throws LongChange ─▶ its rows are held ─▶ slices write a new generation of cells (cells-ahead.ts)
  * handler, run again ◀── `View.made` ─────────────────── done
- *    └─▶ stages the head that names them ─▶ commit: one small batch ─▶ the rows are released
+ *    └─▶ stages the head for those cells ─▶ commit: one small batch ─▶ the rows are released
  * ```
  *
- * While rows are held, whoever wants to change them waits (`View.lookUp` misses), EXEC and scripts included; readers
- * see them as they were. Whatever changes rows without naming them (FLUSHALL, SWAPDB, the expiry sweep) does not
- * wait: the handler, when it runs again, finds the rows changed, discards what was made and starts over.
+ * While rows are held, any command that wants to change them waits (`View.lookUp` throws a `Miss`), including EXEC and
+ * scripts. Readers see the old values. FLUSHALL, SWAPDB and the expiry sweep do not name rows, and do not wait. When
+ * the handler runs again it finds the rows changed, discards the prepared cells and starts over.
  *
- * Invariants: all rows of one change are held at once, in the turn in which the handler looked at them, so nobody
- * waits for one row while holding another; a run that finds other rows in their place (SWAPDB) releases its own
- * before it waits. What was made is installed only if every row is as it was and nothing was flushed.
+ * Invariants: a change holds all its rows at once, from the tick in which the handler read them, so it never waits for
+ * one row while holding another. If SWAPDB has given it other rows, it releases its own before it waits. The prepared
+ * cells are installed only if every row is unchanged and nothing was flushed.
  */
 
 import { copyOf, latin1 } from '../../util/bytes.ts';
@@ -24,13 +24,13 @@ import { Miss } from '../rows/miss.ts';
 import { databaseOfHead } from '../rows/row-key.ts';
 import type { Row } from '../rows/row.ts';
 
-/** Elements changed or copied in one turn; more are done in slices. About five milliseconds on a busy machine. */
+/** The most elements that are changed or copied in one tick, which takes about five milliseconds on a busy machine. */
 export const LONG_ELEMENTS = 1000;
 
-/** Up to one element in this many is changed in place; for more, all are written again. */
+/** Up to one element in this many is changed in place. For more, the whole collection is rewritten. */
 const REWRITTEN_SHARE = 64;
 
-/** How many of `count` elements may be removed in one turn. `cells`: per element. */
+/** Returns how many of `count` elements may be removed in one tick. `cells` is the number of cells per element. */
 export function mostInPlace(count: number, cells = 1): number {
   return Math.floor(Math.max(LONG_ELEMENTS, count / REWRITTEN_SHARE) / cells);
 }
@@ -41,45 +41,45 @@ export const CELLS_PER_SLICE = 500;
 /** Work in slices: yields a promise to wait for, or `undefined` to let others run. */
 export type Slices<T> = Generator<Promise<void> | undefined, T>;
 
-/**
- * Makes what a row is to become; the result is passed to the handler. The rows of the view are as the handler saw
- * them.
- */
+/** Writes the row's new cells. Its result is passed to the handler. The view's rows are as the handler saw them. */
 export type Make = (cells: CellsAhead) => Slices<unknown>;
 
-/** Thrown by a handler that has staged nothing: run the slices, then the handler again. Only if `view.mayTakeTurns`. */
+/**
+ * Thrown by a handler that has staged nothing, and only if `view.mayTakeTurns`. The dispatcher then runs the slices,
+ * and the handler again.
+ */
 export class LongChange {
   readonly row: Row;
   readonly make: Make;
 
-  /** `row`: the one that gets new cells. */
+  /** `row` is the row that gets new cells. */
   constructor(row: Row, make: Make) {
     this.row = row;
     this.make = make;
   }
 }
 
-/** What the slices have made. */
+/** The result of the slices. */
 export interface Made {
-  /** If nothing was begun in them, the row stays as it is. */
+  /** If `cells.begin` was never called, the row stays as it is. */
   readonly cells: CellsAhead;
   /** What `make` returned. */
   readonly answer: unknown;
 }
 
-/** What a long change needs of its host. */
+/** Lets a long change yield between its slices. */
 export interface TurnHost {
-  /** Resolves when others have run and the store takes writes. */
+  /** Resolves when other commands have run and the store accepts writes. */
   rest(): Promise<void>;
 }
 
-/** What it needs of the keyspace. */
+/** The part of the keyspace that a long change uses. */
 interface HoldingKeyspace {
-  /** The changes that hold rows, by the text of the head's key. */
+  /** The changes that hold rows, by the text of the rows' head keys. */
   readonly held: Map<string, LongRun>;
-  /** Of a physical database. */
+  /** Returns the flush marker of a physical database. */
   flushMark(database: number): number;
-  /** Begins new cells for a row, in a generation that no head names yet. */
+  /** Starts new cells for a row, in a generation that no head refers to yet. */
   cellsAhead(row: Row): CellsAhead;
   endCellsAhead(cells: CellsAhead): void;
 }
@@ -98,9 +98,9 @@ interface HeldRow {
   readonly actor: number;
 }
 
-/** One long change under way. */
+/** One long change in progress. */
 export class LongRun {
-  /** Settles when the rows are released. */
+  /** Resolves when the rows are released. */
   readonly over: Promise<void>;
   private readonly keyspace: HoldingKeyspace;
   private readonly cells: CellsAhead;
@@ -142,7 +142,7 @@ export class LongRun {
     }
   }
 
-  /** What was made for this row of a view; undefined: nothing, or the rows have changed since. */
+  /** Returns what was prepared for this row, or undefined if there is nothing or the held rows have changed since. */
   madeFor(view: HeldView, row: Row): Made | undefined {
     const { cells, held, flushMarks, keyspace } = this;
     if (!this.isDone || latin1(row.head, 0, row.headLength) !== latin1(cells.head)) return undefined;
@@ -155,7 +155,7 @@ export class LongRun {
     return isSame ? { cells, answer: this.answer } : undefined;
   }
 
-  /** Releases the rows; may be called again. What was not installed becomes garbage and is never used. */
+  /** Releases the rows. It may be called more than once. Cells that were not installed become garbage. */
   end(): void {
     const { keyspace, held, cells } = this;
     this.isDone = false;
@@ -175,7 +175,7 @@ function heldRow(row: Row): HeldRow {
   return { name: nameOf(row), isLive: row.live, stamp: before.stamp, actor: before.actor };
 }
 
-/** Copies a collection that stands in cells. */
+/** Copies a collection that is stored in cells. */
 export function* copyCells(base: CellElements, meta: Uint8Array, cells: CellsAhead): Slices<void> {
   cells.begin();
   cells.meta = copyOf(meta);

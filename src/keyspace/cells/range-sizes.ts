@@ -1,6 +1,6 @@
 /**
- * Packed sizes of ranges of elements, found by walking over them in the store: at once, or in slices if that takes
- * more than a turn. Results that took longer are kept for the next call. Derived: forgotten when any element changes.
+ * Computes the packed sizes of ranges of elements by scanning them, in slices if that takes more than a tick. Results
+ * that took that long are cached for the handler's next run. They are dropped when any element changes.
  */
 
 import { compareBytes, latin1 } from '../../util/bytes.ts';
@@ -9,16 +9,22 @@ import type { DroppedRange } from './elements.ts';
 import type { ElementSteps } from './element-steps.ts';
 import { Miss } from '../rows/miss.ts';
 
-/** Elements visited in one turn: about two milliseconds. */
+/** Elements visited per tick, which takes about two milliseconds. */
 const SLICE_ELEMENTS = 1500;
 
-/** Walks kept; with more, all start over. One command needs fewer, each of at least 1,500 elements. */
+/**
+ * The maximum number of cached scans; beyond it all are dropped. One command needs fewer, since each covers at least
+ * 1,500 elements.
+ */
 const MAX_KEPT = 4096;
 
 export class RangeSizes {
   private readonly kept = new Map<string, SizeWalk>();
 
-  /** Throws `Miss` if that takes more than a turn: its `load` does the rest in slices. */
+  /**
+   * Returns the size of a range. If that takes more than a tick it throws a `Miss`, whose `load` does the rest in
+   * slices.
+   */
   of(range: DroppedRange, walk: (range: DroppedRange) => ElementSteps, rest: () => Promise<void>): number {
     const { kept } = this;
     const name = `${range.tag} ${range.lower.length} ${latin1(range.lower)}${latin1(range.upper)}`;
@@ -49,7 +55,7 @@ class SizeWalk {
     this.rest = rest;
   }
 
-  /** The first slice; true: the walk is done. */
+  /** Runs the first slice. Returns true if the scan is done. */
   begin(): boolean {
     try {
       return this.slice();
@@ -60,7 +66,7 @@ class SizeWalk {
     }
   }
 
-  /** Walks for one turn; true: the walk is done. Throws `Miss`. */
+  /** Scans for one tick. Returns true if the scan is done. Throws `Miss`. */
   private slice(): boolean {
     const { steps } = this;
     for (let i = 0; i < SLICE_ELEMENTS; i++) {

@@ -1,14 +1,14 @@
 /**
- * The indexes by deadline, and the walk over what is due. They are derived from the heads by whoever writes these, and
- * never sent to another node:
+ * The expiry indexes, and the sweep over their due entries. Every write of a head updates them. They are local, and
+ * never sent to another node.
  *
  * ```
  * rows      0x4000 u16 BE | u64 BE: the row's deadline, in ms | head key of the row              (value empty)
- * hashes    0x4001 u16 BE "fields" | u64 BE: the time that the hash's meta names | its head key  (value empty)
+ * hashes    0x4001 u16 BE "fields" | u64 BE: earliest deadline, from its meta | its head key  (value empty)
  * ```
  *
- * Invariant: each live row with a deadline has its entry, and so has each hash with deadlines of fields
- * (field-deadlines.ts). There may be others, of rows that a flush mark has ended: the walk drops them when they are due.
+ * Invariant: each live row with a deadline has its entry, and so has each hash with field deadlines
+ * (field-deadlines.ts). Flushed rows may leave stale entries, which the sweep drops when they are due.
  */
 
 import { type Bytes, compareBytes, EMPTY } from '../../util/bytes.ts';
@@ -21,21 +21,20 @@ import { Head, headFlag, readHead, rowType } from './head.ts';
 import { databaseOfHead, EXPIRY_PREFIX, localKey, readStamp, slotOfHead, writeStamp } from './row-key.ts';
 
 /**
- * For each index a time before which it has no entry, in ms. A sweep begins there: locks that are released before they expire leave
- * tombstones, which would otherwise be passed ten times a second until they are compacted.
+ * For each index, a time in ms before which it has no entry. A sweep starts there. Otherwise it would scan, ten times a
+ * second, the tombstones that keys leave when they are deleted before their deadline.
  */
 export interface FirstDue {
   rows: number;
   fields: number;
 }
 
-/** Which rows a flush has ended. */
 export interface FlushMarks {
-  /** Whether a row with this version is under a mark. `database`: physical. */
+  /** Whether a row with this version is under a flush marker. `database` is a physical database. */
   isFlushed(database: number, slot: number, stamp: number, actor: number): boolean;
 }
 
-/** What a walk needs of the keyspace. */
+/** The part of the keyspace that a sweep uses. */
 export interface DueState extends FlushMarks {
   readonly firstDue: FirstDue;
 }
@@ -43,7 +42,7 @@ export interface DueState extends FlushMarks {
 export interface DeadlineIndex {
   readonly prefix: Bytes;
   readonly of: keyof FirstDue;
-  /** When the row with this head is due; 0: never. */
+  /** Returns the time at which the row with this head is due, or 0 if it never is. */
   dueMs(head: Head): number;
 }
 
@@ -62,7 +61,7 @@ export const fieldDeadlines: DeadlineIndex = {
   },
 };
 
-/** The entry of a row. */
+/** Returns the index entry of a row. */
 export function indexEntry(index: DeadlineIndex, dueMs: number, key: Bytes): Uint8Array {
   const entry = new Uint8Array(entryLength(index, key.length));
   writeEntry(entry, 0, index, dueMs, key, key.length);
@@ -88,8 +87,8 @@ function writeEntry(
 }
 
 /**
- * Moves the entries of a row whose head was `before`, and is now `after`. Without `before`: adds them. The batch must be written
- * within the turn.
+ * Updates the index entries of a row whose head changes from `before` to `after`. Without `before` it only adds
+ * entries. The batch must be written within the same tick.
  */
 export function indexRow(
   batch: Batch,
@@ -125,10 +124,14 @@ function move(batch: Batch, index: DeadlineIndex, old: number, now: number, key:
   }
 }
 
-/** What a walk is told of a row: go on; begin with it again, since a part of it is still due; or stop for now. */
+/**
+ * How the sweep proceeds after a row: go on to the next, revisit this one because more of it is due, or stop for now.
+ */
 export type Ended = 'on' | 'again' | 'stop';
 
-/** Ends what is due of the row with this head key and head, in the turn of the call, or begins to. */
+/**
+ * Expires the row with this head key and head, or its due fields. It must do so, or start to, in the tick of the call.
+ */
 export type DueEnding = (key: Uint8Array, head: Head) => Ended | Promise<Ended>;
 
 export class DueWalk {
@@ -139,10 +142,10 @@ export class DueWalk {
   private readonly batch: Batch;
   private readonly found = new Found();
   private readonly head = new Head();
-  /** The last entry that was dealt with; undefined: begin with the first. */
+  /** The last entry that was processed. If undefined, the sweep starts at the first. */
   private after: Uint8Array | undefined = undefined;
 
-  /** `most`: entries looked at in one `sweep`. */
+  /** `most` is the maximum number of entries that one `sweep` looks at. */
   constructor(options: { store: Store; state: DueState; index: DeadlineIndex; most: number }) {
     this.store = options.store;
     this.state = options.state;
@@ -152,9 +155,9 @@ export class DueWalk {
   }
 
   /**
-   * Calls `end` for the next rows that are due, the earliest first. True: there may be more. Rows that a damaged table
-   * may hold are passed over until the walk has reached its end. `mayWrite` is asked in the turn of each write. Rejects
-   * with an `EngineError`.
+   * Calls `end` for the next due rows, earliest first. Returns true if there may be more. Rows that may be in a damaged
+   * SSTable are skipped until the next pass. `mayWrite` is checked in the same tick as each write. Rejects with an
+   * `EngineError`.
    */
   async sweep(nowMs: number, mayWrite: () => boolean, end: DueEnding): Promise<boolean> {
     const { store, index, most, found, head } = this;
@@ -165,7 +168,7 @@ export class DueWalk {
         if (store.refusal !== undefined || !mayWrite()) return false;
         const outcome = store.get(key, key.length, found);
         if (outcome === lookup.MISS) return true;
-        // Dropped at once: by the next turn the row may be back with the same deadline, and so with the same entry.
+        // Drop a stale entry in this tick: by the next one the row may exist again with the same deadline, and need it.
         const isDue = outcome === lookup.FOUND && this.isDue(entry, key);
         const ended = isDue ? await end(key, head) : this.drop(entry);
         if (ended !== 'on') return ended === 'again';
@@ -177,18 +180,17 @@ export class DueWalk {
     return false;
   }
 
-  /** The next entries that are due. */
   private async dueEntries(nowMs: number): Promise<Uint8Array[]> {
     const { store, index, after, most } = this;
     const upper = indexEntry(index, nowMs + 1, EMPTY);
-    // If the clock was set back, the walk may have been further.
+    // If the clock was set back, the sweep may already be past `upper`.
     if (after !== undefined && compareBytes(after, upper) < 0) {
       return await firstKeys(store, { lower: keyAfter(after), upper }, most);
     }
     const first = this.state.firstDue;
     const fromMs = first[index.of];
     if (fromMs > nowMs) return [];
-    // What is written while the walk waits for the disk lowers it again.
+    // Writes made while the sweep waits for the disk lower this bound again.
     first[index.of] = Infinity;
     let leastMs = fromMs;
     try {
@@ -200,7 +202,7 @@ export class DueWalk {
     }
   }
 
-  /** Loads a row into memory; false: a damaged table may hold it. */
+  /** Loads a row into memory. Returns false if it may be in a damaged SSTable. */
   private async isReadable(key: Uint8Array): Promise<boolean> {
     const { store, found } = this;
     try {

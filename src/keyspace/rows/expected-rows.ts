@@ -1,9 +1,9 @@
-/** Tells the store which rows are about to be looked up, so that their memory is fetched in parallel. */
+/** Announces upcoming lookups to the store, so that their cache misses overlap. */
 
 import type { Store } from '../../engine/store.ts';
 import { maxHeadLength, writeHeadKeyOf } from './row-key.ts';
 
-/** A row with a longer key is looked up without this. */
+/** Rows with longer head keys are not announced. */
 const MAX_HEAD_BYTES = 256;
 
 /** Ranges of one buffer. */
@@ -22,7 +22,7 @@ export class ExpectedRows {
     this.store = store;
   }
 
-  /** The rows of these keys in a physical database: all of them, or every `step`th from `first` on. */
+  /** Announces the rows of these keys in a physical database: every `step`th key, starting at `first`. */
   expect(database: number, keys: Ranges, first = 0, step = 1): void {
     const { head, store } = this;
     const { bytes, count, starts, ends } = keys;

@@ -1,10 +1,10 @@
 /**
- * How many rows of each physical database have a deadline, and the sum of these deadlines: `expires` and `avg_ttl` of
- * INFO. Whoever writes a head notes its change. When rows end with their slot, or by a slot's flush mark, nobody looks
- * at them one by one: the numbers then shrink in proportion to the rows of the database.
+ * The number of rows with a deadline in each physical database, and the sum of those deadlines. INFO derives `expires`
+ * and `avg_ttl` from them. Every write of a head updates them. When a slot is dropped or flushed, its rows are not
+ * visited, so both numbers shrink in proportion to the rows of the database.
  *
- * They are written behind the row counts, as the local row "expiring", and are restored like these (row-counts.ts).
- * Format, repeated: `u8 database | f64 BE rows | f64 BE sum of deadlines in ms`, without databases that have none.
+ * They are stored after the row counts, as the local row "expiring", and restored in the same way (row-counts.ts).
+ * Format, repeated for each database that has such rows: `u8 database | f64 BE rows | f64 BE sum of deadlines in ms`.
  */
 
 import { lookup, type Store } from '../../engine/store.ts';
@@ -19,13 +19,13 @@ export class ExpiringCounts {
   private readonly rows = new Float64Array(256);
   private readonly sums = new Float64Array(256);
 
-  /** A row had the one deadline, and has the other; 0: none. */
+  /** Records that a row's deadline changed from `before` to `after`. 0 means no deadline. */
   note(database: number, before: number, after: number): void {
     this.rows[database] = (this.rows[database] as number) + Number(after !== 0) - Number(before !== 0);
     this.sums[database] = (this.sums[database] as number) + after - before;
   }
 
-  /** Of the database's rows only this part is left. */
+  /** Scales the numbers down when only the fraction `part` of the database's rows is left. */
   keepPart(database: number, part: number): void {
     this.rows[database] = part <= 0 ? 0 : Math.round((this.rows[database] as number) * part);
     this.sums[database] = part <= 0 ? 0 : (this.sums[database] as number) * part;
@@ -59,7 +59,10 @@ export class ExpiringCounts {
     return bytes;
   }
 
-  /** Adds written numbers; `partOf`: how much of a database was still there when the replay began. */
+  /**
+   * Adds stored numbers. `partOf` returns the fraction of a database's rows that the replayed WAL has not flushed or
+   * dropped.
+   */
   addWritten(bytes: Uint8Array, partOf: (database: number) => number = () => 1): void {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     for (let at = 0; at + ENTRY_LENGTH <= bytes.length; at += ENTRY_LENGTH) {
@@ -71,17 +74,17 @@ export class ExpiringCounts {
   }
 }
 
-/** What is known of the keyspace when its rows are counted. */
+/** The part of the keyspace that `countExpiring` uses. */
 interface CountedState extends FlushMarks {
   readonly counts: { readonly expiring: ExpiringCounts; inSlot(database: number, slot: number): number };
-  /** Of each physical database; 0: none. */
+  /** The flush marker of each physical database, or 0. */
   readonly flushMarks: Float64Array;
   readonly slotMarks: { list(slot: number): readonly unknown[] };
 }
 
 /**
- * Counts the entries of the deadline index, for data without written numbers. Entries of rows that a flush mark may
- * have ended are compared with their heads.
+ * Computes the numbers from the expiry index, for data that has no stored numbers. An entry whose row may have been
+ * flushed is checked against the row's head.
  */
 export async function countExpiring(store: Store, state: CountedState): Promise<void> {
   const { counts, flushMarks, slotMarks } = state;

@@ -1,6 +1,6 @@
 /**
- * Deadlines of a hash's fields. They stand beside the fields, so that a field without one costs neither a byte nor a
- * look-up:
+ * Deadlines of hash fields. They are stored as separate elements, so a field without a deadline costs no extra byte or
+ * lookup.
  *
  * ```
  * tag      key of the element                value
@@ -10,11 +10,11 @@
  * meta     u64 BE: no later than the earliest deadline; empty: no field has one
  * ```
  *
- * Invariants: DEADLINE and DUE say the same; each belongs to a field that exists; meta is set if there is any. A hash
- * with meta has an entry at that time in the index of deadline-index.ts.
+ * Invariants: DEADLINE and DUE elements come in pairs, and each pair belongs to an existing field. `meta` is set if
+ * there is any pair. A hash with `meta` has an entry at that time in the index of deadline-index.ts.
  *
- * Readers never see a field past its deadline. It still counts until it is removed, by the sweeper or by the next
- * command that changes the hash.
+ * Readers never see a field that is past its deadline. It is still counted until the sweeper, or the next write to the
+ * hash, removes it.
  */
 
 import { type Elements, ELEMENT } from '../cells/elements.ts';
@@ -27,23 +27,23 @@ export const DUE = 0x21;
 const STAMP_BYTES = 8;
 
 /**
- * Finding the earliest deadline walks over all staged changes. With more of them meta stays too early until the sweeper
- * corrects it, so that a command on many fields does not take quadratic time.
+ * Finding the earliest deadline scans all staged changes. Beyond this many, `meta` is left too early for the sweeper to
+ * correct, so that a command on many fields does not take quadratic time.
  */
 const MAX_TIDIED_CHANGES = 64;
 
-/** A time no later than the earliest deadline of any field; 0: no field has one. */
+/** Returns a time no later than the earliest deadline of any field, or 0 if no field has one. */
 export function earliestDeadline(meta: Uint8Array): number {
   return meta.length < STAMP_BYTES ? 0 : readStamp(meta, 0);
 }
 
-/** Deadline of a field; 0: none. Throws `Miss`. */
+/** Returns the deadline of a field, or 0 if it has none. Throws `Miss`. */
 export function fieldDeadline(elements: Elements, key: Uint8Array): number {
   const value = elements.get(DEADLINE, key);
   return value === undefined ? 0 : readStamp(value, 0);
 }
 
-/** Sets the deadline of an existing field; 0: none. True: it had one before. Throws `Miss`. */
+/** Sets the deadline of an existing field; 0 removes it. Returns true if the field had one before. Throws `Miss`. */
 export function setFieldDeadline(elements: Elements, key: Uint8Array, deadlineMs: number): boolean {
   const { meta } = elements;
   const old = meta.length === 0 ? 0 : fieldDeadline(elements, key);

@@ -1,5 +1,5 @@
 /**
- * A row's head: the cell that says what the row is. Format 1, big-endian:
+ * A row's head: the record that describes the row. Format 1, big-endian:
  *
  * ```
  * u8   format (1)
@@ -8,11 +8,11 @@
  * u64  version: stamp      u32  version: actor
  * [u64 deadline in ms]                          flag EXPIRES
  * [u64 stamp, u32 actor: modification version]  flag MODIFIED (else it is the version)
- * [u64 generation of its cells]                 flag CELLS: a collection whose elements stand in cells, see element-cells.ts
+ * [u64 generation of its cells]                 flag CELLS: a collection stored in cells, see element-cells.ts
  * [24 bytes: lock of a transaction]             flag LOCKED, see row-lock.ts
  * string:     the value (with flag SIBLINGS several, see sibling-codec.ts)
- * collection: element-pack.ts; with flag CELLS only what stands in front of the elements
- * either, with flag APART: u32 length of the value, which stands in element STRING_ELEMENT
+ * collection: element-pack.ts; with flag CELLS only its count and meta bytes
+ * either, with flag APART: u32 length of the value, which is stored in element STRING_ELEMENT
  * ```
  *
  * BORN and DIED are not part of the state: they say what this write did to the number of live rows (+1, -1), so that
@@ -43,23 +43,23 @@ export const headFlag = {
 } as const;
 
 /**
- * Longest value kept in the head. A longer string stands apart, so that EXPIRE does not rewrite it; the elements of a
- * longer collection stand in cells.
+ * The longest value that is stored in the head. A longer string gets its own record, so that EXPIRE does not rewrite
+ * it. The elements of a longer collection are stored in cells.
  */
 export const MAX_INLINE_BYTES = 1024;
 
 const FIXED_LENGTH = 15;
 
-/** Bytes of the version that stands before an element's value: u64 stamp, u32 actor. */
+/** Length of the version that precedes an element's value: u64 stamp, u32 actor. */
 export const ELEMENT_HEADER = 12;
 
 /**
- * The first value of a field that holds large numbers at times. V8 would make it one for small integers, and at the first deadline or
- * large collection throw away all compiled code that uses the class.
+ * Initial value for fields that sometimes hold large numbers. If they started at 0, V8 would lay them out as small
+ * integers, and deoptimize all code that uses the class at the first deadline or large collection.
  */
 export const LARGE = Number.MAX_SAFE_INTEGER;
 
-/** A decoded head. Absent rows have type DELETED and stamp 0. `bytes` is the engine's memory: see Found. */
+/** A decoded head. An absent row has type DELETED and stamp 0. `bytes` points into the engine's memory; see `Found`. */
 export class Head {
   type: RowType = rowType.DELETED;
   flags = 0;
@@ -69,7 +69,7 @@ export class Head {
   expiresAtMs = LARGE;
   modifiedStamp = LARGE;
   modifiedActor = LARGE;
-  /** Of the cells that hold the elements; only with flag CELLS. */
+  /** The generation of the collection's cells. Set only with flag CELLS. */
   generation = LARGE;
   /** Only with flag LOCKED; valid as long as `bytes`. */
   lock: Bytes | undefined = undefined;
@@ -77,14 +77,14 @@ export class Head {
   bytes: Bytes | undefined = undefined;
   valueStart = 0;
   valueEnd = 0;
-  /** Length of a value that stands apart; only with flag APART. */
+  /** The length of a value that is stored in its own record. Set only with flag APART. */
   apartLength = 0;
 
   constructor() {
     this.reset();
   }
 
-  /** The head of an absent row again. */
+  /** Resets this to the head of an absent row. */
   reset(): void {
     this.type = rowType.DELETED;
     this.flags = 0;

@@ -1,5 +1,5 @@
 /**
- * Stops a command before it exhausts the JavaScript heap, which would end the process.
+ * Stops a command before it exhausts the JavaScript heap, which would crash the process.
  *
  * Code whose allocations grow with its input reports its steps here. After many steps of one command the heap is
  * measured, with a garbage collection if it is nearly full. If too much of it is still in use, the step throws
@@ -34,7 +34,10 @@ const YOUNG_BYTES = 48 * 2 ** 20;
 /** Share of the heap that may be in use. The rest is for the commit, the reply and other clients. */
 const MAX_SHARE = 0.5;
 
-/** Share from which garbage is collected to find out. The gap keeps collections from following each other. */
+/**
+ * Above this share, the guard collects garbage and measures again. The gap to MAX_SHARE prevents back-to-back
+ * collections.
+ */
 const COLLECT_SHARE = 0.6;
 
 /** The longest string is 512 MiB by default, and every machine must be able to return it. */
@@ -53,7 +56,7 @@ class HeapGuard {
     this.maxReplyBytes = Math.max(MIN_REPLY_LIMIT_BYTES, (gauge?.totalMemoryBytes ?? Infinity) / 4);
   }
 
-  /** A command, EXEC or script begins. Small ones never take enough steps to be refused. */
+  /** Called when a command, EXEC or script begins. Small ones never take enough steps to be refused. */
   begin(): void {
     this.steps = 0;
   }
@@ -63,7 +66,10 @@ class HeapGuard {
     if (this.isOn && (this.steps += count) >= CHECK_STEPS) this.check();
   }
 
-  /** A list of rows or staged changes has grown to this length. Unlike steps, that outlasts the pauses of a script. */
+  /**
+   * Called when a list of rows or staged changes has grown to this length. Unlike steps, a length survives script
+   * pauses.
+   */
   grew(length: number): void {
     if (this.isOn && length % CHECK_LENGTH === 0) this.check();
   }

@@ -1,9 +1,9 @@
 /**
- * The row that a view's last commit has changed, kept for its next command: clients often push to or pop from the
- * same list in a row, and its head then need not be looked up and read again.
+ * Caches the row that a view's last commit wrote, for the view's next command. Clients often push to or pop from one
+ * list repeatedly, and its head then need not be looked up and decoded again.
  *
- * Invariant: the kept row is as the store has it, as long as nothing else was written. Only rows with elements in
- * cells and no deadline are kept: the heads of others hold more to read, or change with time.
+ * Invariant: the kept row equals the stored one as long as nothing else has been written. Only collections in cells
+ * without a deadline are kept. Other heads hold more data, or change their meaning with time.
  */
 
 import type { Bytes } from '../../util/bytes.ts';
@@ -13,12 +13,12 @@ import { type Head, headFlag, rowType, type RowType } from './head.ts';
 import { HEAD_OVERHEAD } from './row-key.ts';
 import type { Row } from './row.ts';
 
-/** Such a head holds only a count and a few meta bytes: 17 bytes for a list, at most. */
+/** The head of a collection in cells holds only a count and a few meta bytes: at most 17 bytes for a list. */
 const MAX_VALUE_BYTES = 32;
 
 export class KeptRow {
   private row: Row | undefined = undefined;
-  /** Its elements; what the commit has written is still staged in them. */
+  /** The row's elements. The changes that the commit wrote are still staged in them. */
   private elements: Elements | undefined = undefined;
   private type: RowType = rowType.DELETED;
   private stamp = 0;
@@ -33,14 +33,14 @@ export class KeptRow {
   private writeCount = -1;
 
   /**
-   * Notes a commit that wrote only this row, with this head; the store is now at `writeCount`.
+   * Keeps `row` after a commit that wrote only this row, with this head. `writeCount` is the store's after that commit.
    */
   note(row: Row, head: Head, sequence: number, writeCount: number): void {
     const { valueStart } = head;
     const length = head.valueEnd - valueStart;
     if ((head.flags & ~headFlag.MODIFIED) !== headFlag.CELLS || !row.live || length > MAX_VALUE_BYTES) return;
     this.row = row;
-    // A collection that has just moved into cells does not have them in its base.
+    // If the collection has just moved into cells, its base is still the packed form.
     this.elements = row.elements?.base instanceof CellElements ? row.elements : undefined;
     this.type = head.type;
     this.stamp = head.stamp;
@@ -55,8 +55,8 @@ export class KeptRow {
   }
 
   /**
-   * The kept row, as if just looked up, if its key is bytes[start, end) and nothing was written since. It is
-   * forgotten in any case. Requires: the row was reset after its commit, and still has its key.
+   * Returns the kept row, as if it had just been looked up, if its key is bytes[start, end) and nothing was written
+   * since. Either way the row is no longer kept. Requires: the row was reset after its commit, and still has its key.
    */
   take(writeCount: number, database: number, bytes: Uint8Array, start: number, end: number): Row | undefined {
     const { row } = this;
@@ -82,8 +82,8 @@ export class KeptRow {
 }
 
 /**
- * Whether the row's key is bytes[start, end), which must have no zero byte: those are escaped in a head key. The keys of an
- * application mostly differ at their ends.
+ * Whether the row's key is bytes[start, end). Returns false for a key with a zero byte, since head keys escape those.
+ * It compares from the end, where an application's keys usually differ.
  */
 export function isHeadOf(
   { head, headLength }: Row,

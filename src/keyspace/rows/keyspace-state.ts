@@ -1,19 +1,17 @@
 /**
- * What a node knows about its keyspace as a whole: the number of rows, flush marks, the map of databases. It is kept
- * in memory and rebuilt from this node's local rows and the WALs.
- *
- * Local rows of this node:
+ * The state of a node's keyspace as a whole: row counts, flush markers and the map of databases. It is kept in memory,
+ * and rebuilt at startup from the WAL and from these local rows:
  *
  * ```
- * "flush"      256 × u64 BE: flush mark (stamp) of each physical database; rows at or below it do not exist
+ * "flush"      256 × u64 BE: flush marker (stamp) of each physical database; rows at or below it do not exist
  * "databases"  256 × u8: physical database of each logical one
  * "counts"     see row-counts.ts
  * "expiring"   see expiring-counts.ts
  * "locks"      see locked-rows.ts
- * "mark…"      flush marks of a slot: see slot-marks.ts
- * "cells…"     cells that no head names any more: see cell-garbage.ts
+ * "mark…"      flush markers of a slot: see slot-marks.ts
+ * "cells…"     cells that no head refers to any more: see cell-garbage.ts
  * "fields…"    hashes whose fields have deadlines: see deadline-index.ts
- * "dropped"    u16 BE each: slots whose rows have left this node with the batch that wrote this
+ * "dropped"    u16 BE each: slots whose rows the same batch has removed from this node
  * ```
  */
 
@@ -52,59 +50,57 @@ export const DATABASES_KEY: Uint8Array = localKey('databases');
 const COUNTS_KEY = localKey('counts');
 const EXPIRING_KEY = localKey('expiring');
 
-/** A deleted row with any of these flags still says something. */
+/** A tombstone with one of these flags still carries information, and must not be purged. */
 const HELD_FLAGS = headFlag.LOCKED | headFlag.EXPIRES;
 export const DROPPED_KEY: Uint8Array = localKey('dropped');
 
-/**
- * Hears of each row right after it was written, whoever wrote it. What follows the versions of many rows hangs here:
- * the reports for client-side caching, and the hash trees that owners compare.
- */
+/** Is notified right after each write of a row, from any source. Client-side caching and the Merkle trees use it. */
 export interface RowListener {
-  /** Whether it wants to hear: asked before each call. */
+  /** Checked before each call of `wrote`. */
   readonly isListening: boolean;
   /**
-   * The row with the head key key[start, end) had the head `before`, and now has `after`; both are valid during the
-   * call. undefined: it had none, or one under a flush mark. Rows that end by a mark, or leave this node with their
-   * slot, are not told one by one. It must not read or write rows, nor run what may: the next listener gets the same memory.
+   * Reports that the row with the head key key[start, end) changed from `before` to `after`. Both heads are valid only
+   * during the call. `before` is undefined if the row had no head, or a flushed one. Rows that are flushed, or dropped
+   * with their slot, are not reported individually. The listener must not read or write rows, even indirectly, because
+   * the next listener gets the same memory.
    */
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void;
-  /** Rows of the slot have ended, or left, without being told one by one. */
+  /** Reports that rows of the slot were flushed or dropped without a call of `wrote`. */
   upset?(slot: number): void;
 }
 
-/** What the keyspace learns while the store replays its WALs; pass `hooks` to the store before it opens. */
+/** Pass `hooks` to the store before it opens, so that this state follows the replay of the WAL. */
 export class KeyspaceState {
   readonly counts = new RowCounts();
   readonly locked = new LockedRows();
   readonly flushMarks = new Float64Array(256);
-  /** Flush marks of slots, used in a cluster. */
+  /** Flush markers of slots, used in a cluster. */
   readonly slotMarks = new SlotMarks();
-  /** Slots whose marks may not be in a table yet. */
+  /** Slots whose flush markers may not be in an SSTable yet. */
   readonly freshMarks = new Set<number>();
   /**
-   * Databases of slots, as slot × 256 + database, whose mark arrived when newer rows were there: their collections
-   * may have cells from before the mark, so compaction must not act on it.
+   * The pairs (as slot × 256 + database) whose flush marker arrived after newer rows. Those rows' collections may have
+   * cells that are older than the marker, so compaction must not apply it.
    */
   readonly lateMarks = new Set<number>();
   readonly databases = Uint8Array.from({ length: 256 }, (_, i) => i);
   readonly firstDue: FirstDue = { rows: 0, fields: 0 };
   private readonly listeners: RowListener[] = [];
   /**
-   * For each slot the stamp up to which its deleted rows are gone: all owners have them, and nothing older can come back
-   * (purge/purge.ts).
+   * The purge watermark of each slot. All replicas have the tombstones up to this stamp, and no older write can come
+   * back (repl/purge/purge.ts).
    */
   readonly floors = new Float64Array(SLOT_COUNT);
   /**
-   * Whether every row is counted. What this node has written to the system database as an owner is not: the users and
-   * functions of a cluster that has shrunk to one node.
+   * Whether every row is counted. It is false once this node has written the system database as a replica, for example
+   * the users and functions of a cluster that has since shrunk to one node.
    */
   countsAll = true;
   private readonly head = new Head();
   /** Key of the head that was replayed last. */
   private replayed: Uint8Array = EMPTY;
   private readonly durableMarks = new Float64Array(256);
-  /** By database (EVERY_DATABASE too): for each slot the stamp of the mark that compaction may act on. */
+  /** The flush markers that compaction may apply: by database (or EVERY_DATABASE), the stamp for each slot. */
   private readonly durableSlots = new Map<number, Float64Array>();
   private store: Store | undefined = undefined;
 
@@ -113,17 +109,16 @@ export class KeyspaceState {
     onFreeze: (batch) => this.putCounts(batch),
   };
 
-  /** From now on it hears of each row. */
   listen(listener: RowListener): void {
     this.listeners.push(listener);
   }
 
-  /** Rows of the slot have changed in another way than by `wrote`. */
+  /** Notifies the listeners that rows of the slot have changed without a call of `wrote`. */
   upset(slot: number): void {
     for (const listener of this.listeners) listener.upset?.(slot);
   }
 
-  /** Counts a row that was just written, and tells the listeners; arguments as for `RowListener.wrote`. */
+  /** Counts a row that was just written, and notifies the listeners. The arguments are those of `RowListener.wrote`. */
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
     if ((after.flags & (headFlag.BORN | headFlag.DIED)) !== 0) {
       const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
@@ -141,19 +136,21 @@ export class KeyspaceState {
     }
   }
 
-  /** Whether a row is gone: deleted, and known to be so by all owners. What is left of it may be removed. */
+  /** Whether the head is a tombstone at or below the purge watermark, which may be removed. */
   isGone(slot: number, head: Head): boolean {
     return (
       head.type === rowType.DELETED && head.stamp <= (this.floors[slot] as number) && (head.flags & HELD_FLAGS) === 0
     );
   }
 
-  /** Whether a row would be gone if a transaction had not left its lock there. */
+  /**
+   * Whether the head is a tombstone at or below the purge watermark that a transaction's lock keeps from being removed.
+   */
   isLeftLocked(slot: number, head: Head): boolean {
     return head.type === rowType.DELETED && head.stamp <= (this.floors[slot] as number) && head.lock !== undefined;
   }
 
-  /** Whether a record of this version is under a flush mark. */
+  /** Whether a record of this version is under a flush marker. */
   isFlushed(database: number, slot: number, stamp: number, actor: number): boolean {
     return stamp <= (this.flushMarks[database] as number) || this.slotMarks.covers(slot, database, stamp, actor);
   }
@@ -164,7 +161,7 @@ export class KeyspaceState {
     this.locked.put(batch);
   }
 
-  /** Everything that is known, as the local rows from which the next start reads it. */
+  /** Adds the whole state to the batch, as the local rows that the next start reads. */
   putAll(batch: Batch): void {
     const flush = new Uint8Array(256 * 8);
     for (let database = 0; database < 256; database++) {
@@ -179,7 +176,7 @@ export class KeyspaceState {
     this.putCounts(batch);
   }
 
-  /** Rows that may have cells from before the slot's mark. */
+  /** Returns the counts of the slot's rows that may have cells older than its flush marker. */
   private rowsLeft(slot: number): RowsLeft[] {
     return this.counts.databases.flatMap((database) => {
       const count = this.counts.inSlot(database, slot);
@@ -187,7 +184,7 @@ export class KeyspaceState {
     });
   }
 
-  /** Reads from the tables what no WAL held. `mayTrustCounts`: false if rows will be counted again (recount.ts). */
+  /** Loads the state that was not in the WAL. `mayTrustCounts` is false if the rows will be recounted (recount.ts). */
   async load(store: Store, mayTrustCounts = true): Promise<void> {
     this.store = store;
     const flush = await readNow(store, FLUSH_KEY);
@@ -235,8 +232,8 @@ export class KeyspaceState {
   }
 
   /**
-   * By database (EVERY_DATABASE: all): for each slot the stamp up to which rows were flushed; see
-   * `durableFlushMarks`.
+   * Returns the slot flush markers that compaction may apply: by database (or EVERY_DATABASE), the stamp for each slot.
+   * `durableFlushMarks` explains the condition.
    */
   durableSlotMarks(): Map<number, Float64Array> {
     const { durableSlots, store } = this;
@@ -254,8 +251,8 @@ export class KeyspaceState {
   }
 
   /**
-   * A copy of the flush marks that compaction may act on: those in tables. A mark still in a memtable could be lost
-   * in a power cut, and what compaction had dropped because of it would be lost without it.
+   * Returns a copy of the flush markers that compaction may apply, which are those in SSTables. A power failure could
+   * lose a marker that is still in a memtable, and the rows that compaction had dropped would then be missing.
    */
   durableFlushMarks(): Float64Array {
     if (this.store !== undefined && isInTable(this.store, FLUSH_KEY)) this.durableMarks.set(this.flushMarks);
@@ -286,8 +283,8 @@ export class KeyspaceState {
   }
 
   /**
-   * An entry of the deadline index was written or deleted. Behind the row's head it says what became of the deadline,
-   * unless the row is new and the entry an old one; elsewhere it is an entry without a row that was dropped.
+   * Replays the put or delete of an expiry index entry. Right after its row's head, it shows how the row's deadline
+   * changed, unless it deletes a stale entry for a newly created row. Anywhere else it only drops a stale entry.
    */
   private replayDeadline(entry: Uint8Array, isPut: boolean): void {
     const at = rowDeadlines.prefix.length;
@@ -307,7 +304,7 @@ export class KeyspaceState {
     }
   }
 
-  /** `replayed`: the record was met in a WAL, so what it flushes is flushed now, with the newest stamp. */
+  /** If `replayed`, the record comes from the WAL. The databases with the newest marker were flushed at that point. */
   private readFlushMarks(bytes: Uint8Array, replayed: boolean): void {
     let newest = 0;
     for (let database = 0; database < 256; database++) newest = Math.max(newest, readStamp(bytes, database * 8));
@@ -319,12 +316,12 @@ export class KeyspaceState {
   }
 }
 
-/** Whether the newest record of `key` is in a table, as far as is known without reading the disk. */
+/** Whether the newest record of `key` is in an SSTable, as far as is known without reading the disk. */
 function isInTable(store: Store, key: Uint8Array): boolean {
   const found = new Found();
   try {
     const outcome = store.get(key, key.length, found);
-    // What is missed is in a table; what is found there has sequence 0.
+    // A miss means that the record is in an SSTable. A record that is found in one has sequence 0.
     return outcome === lookup.MISS || (outcome === lookup.FOUND && found.sequence === 0);
   } catch (error) {
     if (error instanceof EngineError) return false;

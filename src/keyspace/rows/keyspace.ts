@@ -1,10 +1,9 @@
 /**
- * The keyspace of one node: rows in a store, their counts, the flush marks, the map of databases and the expiry
- * index. While the node has the only copy of its data, a commit is one local batch. What it knows besides its rows is
- * in keyspace-state.ts.
+ * The keyspace of one node: the rows in its store, their counts, the flush markers, the map of databases and the expiry
+ * index. On a standalone node, a commit is one local batch. keyspace-state.ts holds the state besides the rows.
  *
- * Invariants: the counts equal the number of heads that are neither deleted nor under a flush mark; every such head
- * with a deadline has its entry in the expiry index.
+ * Invariants: the counts equal the number of heads that are neither tombstones nor under a flush marker. Every such
+ * head with a deadline has its entry in the expiry index.
  */
 
 import type { Batch, Store } from '../../engine/store.ts';
@@ -37,12 +36,11 @@ export class Keyspace {
   private readonly hlc: Hlc;
   private readonly actor: number;
   private readonly batch: Batch;
-  /** Rows that are about to be looked up. */
   readonly expected: ExpectedRows;
   private readonly garbage: CellGarbage;
   private readonly expiry: LocalExpiry;
   private readonly writer: RowWriter;
-  /** Where the elements of a small collection are packed. */
+  /** Scratch buffer in which the elements of a small collection are packed. */
   private readonly inline = new Uint8Array(MAX_INLINE_BYTES);
   /** Rows that the sweeper, or a write, found expired. */
   expiredRows = 0;
@@ -50,15 +48,15 @@ export class Keyspace {
   sweptUs = 0;
   /** Fields past their deadline that were removed since the start. */
   expiredFields = 0;
-  /** Called for each row that the sweeper has ended, with its physical key. */
+  /** Called with the physical key of each row that the sweeper has expired. */
   onExpired: ((head: Uint8Array) => void) | undefined = undefined;
-  /** Called for each hash of which fields were swept; `isGone`: none was left. */
+  /** Called for each hash from which expired fields were removed. `isGone` is true if no field is left. */
   onExpiredFields: ((head: Uint8Array, isGone: boolean) => void) | undefined = undefined;
   /** Changes since the start: rdb_changes_since_last_save in INFO. */
   changes = 0;
-  /** What is remembered of collections in cells. */
+  /** Caches for collections in cells. */
   readonly cells = new CellMemory();
-  /** Rows held by a change that takes several turns, by the latin1 text of their head keys. */
+  /** The rows that a long change holds (long-change.ts), by the latin1 text of their head keys. */
   readonly held = new Map<string, LongRun>();
   /** Set while a script waits for its next slice. */
   paused: PausedView | undefined = undefined;
@@ -92,12 +90,12 @@ export class Keyspace {
     return this.state.flushMarks[physical] as number;
   }
 
-  /** Whether a record of this version is under a flush mark. */
+  /** Whether a record of this version is under a flush marker. */
   isFlushed(physical: number, slot: number, stamp: number, actor: number): boolean {
     return this.state.isFlushed(physical, slot, stamp, actor);
   }
 
-  /** Number of rows in a physical database, including expired ones that were not met yet. */
+  /** Number of rows in a physical database, including expired ones that have not been removed yet. */
   size(physical: number): number {
     return this.state.counts.total(physical);
   }
@@ -134,9 +132,9 @@ export class Keyspace {
   }
 
   /**
-   * Writes what the view staged, all or nothing, and returns the sequence to await (0: nothing was staged). The state
-   * in memory changes after the write: `write` may freeze the memtable first, and the counts at the end of the frozen
-   * one must not include this batch.
+   * Atomically writes what the view has staged. Returns the sequence number to wait for, or 0 if nothing was staged.
+   * The in-memory state is updated after the write, because `write` may first freeze the memtable, and the counts at
+   * the end of the frozen memtable must not include this batch.
    */
   commit(view: View): number {
     const batch = this.batch;
@@ -145,7 +143,7 @@ export class Keyspace {
     if (view.databases !== undefined) batch.put(DATABASES_KEY, view.databases);
     const { rows, rowCount } = view;
     let stamp = 0;
-    // A batch that only removes frees space, and is taken even on a full disk.
+    // A batch that only removes keys frees space, so it is accepted even on a full disk.
     let frees = view.databases === undefined;
     for (let i = 0; i < rowCount; i++) {
       const row = rows[i] as Row;
@@ -164,19 +162,19 @@ export class Keyspace {
   }
 
   /**
-   * Ends some rows past their deadline. True: there may be more. Waits for the disk where needed. `mayWrite`: whether
-   * the rows still belong to this node alone once they have been read. Rejects with an `EngineError`.
+   * Expires some rows that are past their deadline, reading from disk if necessary. Returns true if there may be more.
+   * `mayWrite` checks, after each read, that the node is still standalone. Rejects with an `EngineError`.
    */
   sweepExpired(nowMs: number, mayWrite = (): boolean => true): Promise<boolean> {
     return this.expiry.sweepRows(nowMs, mayWrite);
   }
 
-  /** As `sweepExpired`, for fields of hashes. */
+  /** Like `sweepExpired`, but removes expired hash fields. */
   sweepFields(nowMs: number, mayWrite = (): boolean => true): Promise<boolean> {
     return this.expiry.sweepFields(nowMs, mayWrite);
   }
 
-  /** Ends the row with this head key and head, which is past its deadline. Throws `EngineError`. */
+  /** Writes the tombstone of an expired row. Throws `EngineError`. */
   expire(key: Uint8Array, before: Head): void {
     const { writer, batch } = this;
     batch.clear();
@@ -193,14 +191,14 @@ export class Keyspace {
     this.onExpired?.(key);
   }
 
-  /** Deletes some cells that no head refers to. True: there may be more. Throws `EngineError`. */
+  /** Deletes some cells that no head refers to. Returns true if there may be more. Throws `EngineError`. */
   collectGarbage(): Promise<boolean> {
     return this.garbage.collect();
   }
 
   /**
-   * A new generation of cells for a row, to be written before the head that names it. `version`: as in `CellsAhead`.
-   * Throws `EngineError`.
+   * Starts a new generation of cells for a row, to be written before the head that refers to it. See `CellsAhead` for
+   * `version`. Throws `EngineError`.
    */
   cellsAhead({ head, headLength }: Pick<Row, 'head' | 'headLength'>, version?: Version): CellsAhead {
     const { store, actor, garbage } = this;
@@ -210,7 +208,7 @@ export class Keyspace {
     return cells;
   }
 
-  /** A head refers to them by now, or never will. */
+  /** Called once a head refers to the cells, or never will. */
   endCellsAhead({ generation }: CellsAhead): void {
     this.garbage.spareNoLonger(generation);
   }
@@ -229,7 +227,7 @@ export class Keyspace {
       else writer.keepValue();
       if (row.isWrittenAhead) writer.adoptCells();
     }
-    // A head in front of cells has no bytes that a reply could show.
+    // The head of a collection in cells has no bytes that a pending reply could refer to.
     const isInCells = (after.flags & before.flags & headFlag.CELLS) !== 0;
     writer.end(isInCells || !showsBytes, row.emptied);
   }
@@ -260,17 +258,17 @@ export class Keyspace {
     const { head, headLength, before } = row;
     if ((before.flags & headFlag.CELLS) !== 0 && row.replaced) this.remember(row);
     if (row.expired) this.expiredRows++;
-    // It came and went in the same view.
+    // The row was created and deleted in the same view.
     if (!row.live && !row.counted) return;
     const isFlushed = row.flushed || (flushes.size > 0 && flushes.has(databaseOfHead(head)));
-    // The last head that was written: all rows of a commit have the same version.
+    // Reuse the last head that was written: all rows of a commit have the same version.
     const { after } = this.writer;
     describe(after, row);
     after.flags = row.live === row.counted ? 0 : row.live ? headFlag.BORN : headFlag.DIED;
     this.state.wrote(head, 0, headLength, isFlushed ? undefined : before, after);
   }
 
-  /** Tells the cell memory what became of a row that was in cells. */
+  /** Updates the caches of a collection that was stored in cells before this commit. */
   private remember({ head, headLength, before, elements }: Row): void {
     const { generation } = before;
     if (elements?.base instanceof CellElements && elements.base.generation === generation) {
@@ -278,7 +276,7 @@ export class Keyspace {
     } else this.cells.forget(head, headLength, generation);
   }
 
-  /** Adds the marks that end every row of these databases; returns their stamp. */
+  /** Adds flush markers for these databases to the batch, and returns their stamp. */
   private putFlush(batch: Batch, databases: ReadonlySet<number>): number {
     const stamp = this.hlc.next();
     const { counts, flushMarks } = this.state;
@@ -289,8 +287,9 @@ export class Keyspace {
       if (!flushed) left += counts.total(database);
       writeStamp(marks, database * 8, flushed ? stamp : (flushMarks[database] as number));
     }
-    // With no rows left anywhere the space is freed at once; else compaction drops the rows under the mark. A long
-    // change in another database may be making its first row: no count has its cells yet.
+    // If no rows are left anywhere, a range delete frees the space at once. Otherwise compaction drops the flushed
+    // rows. A long change in another database may be creating that database's first row, whose cells are not counted
+    // yet.
     if (left === 0 && this.state.countsAll && this.held.size === 0)
       batch.deleteRange(Uint8Array.of(0, 0), localKey(''));
     batch.put(FLUSH_KEY, marks);
@@ -306,7 +305,7 @@ export class Keyspace {
   }
 }
 
-/** Sets what a view has made of a row, apart from its value. Requires: `after` has its version. */
+/** Copies a row's staged type, deadline and modification version to `after`. Requires: `after` has its version. */
 function describe(after: Head, row: Row): void {
   const { before, isSeen } = row;
   after.type = row.type;

@@ -1,6 +1,6 @@
 /**
- * Expiry on a node that has the only copy of its data: what is due ends with a write of its own. In a cluster it is a
- * change (owner/cluster-expiry.ts).
+ * Expiry on a standalone node, which simply writes the tombstones. In a cluster, expiry is a replicated write
+ * (repl/owner/cluster-expiry.ts).
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -12,16 +12,16 @@ import { Miss } from './miss.ts';
 import { databaseOfHead, keyOfHead } from './row-key.ts';
 import type { View } from './view.ts';
 
-/** Rows ended in one turn: about a millisecond. */
+/** Rows expired per tick, which takes about a millisecond. */
 export const SWEPT_ROWS = 200;
 
-/** Fields removed in one turn: about half a millisecond. */
+/** Fields removed per tick, which takes about half a millisecond. */
 const SWEPT_FIELDS = 200;
 
 /** A hash whose blocks cannot be kept in memory long enough is left to a later sweep. */
 const MAX_ROUNDS = 100;
 
-/** What it needs of the keyspace. */
+/** The part of the keyspace that expiry uses. */
 interface ExpiringKeyspace {
   readonly store: Store;
   /** By head key: rows that a long change holds. */
@@ -31,7 +31,7 @@ interface ExpiringKeyspace {
   newView(): View;
   logicalDatabase(physical: number): number;
   commit(view: View): number;
-  /** Ends the row with this head key and head. Throws `EngineError`. */
+  /** Writes the tombstone of an expired row. Throws `EngineError`. */
   expire(key: Uint8Array, before: Head): void;
 }
 
@@ -49,7 +49,7 @@ export class LocalExpiry {
     this.hashes = new DueWalk({ store, state, index: fieldDeadlines, most: 1 });
   }
 
-  /** See `DueWalk.sweep`. */
+  /** Expires the next due rows. Returns true if there may be more. */
   sweepRows(nowMs: number, mayWrite: () => boolean): Promise<boolean> {
     return this.rows.sweep(nowMs, mayWrite, (key, head) => {
       this.keyspace.expire(key, head);
@@ -57,7 +57,7 @@ export class LocalExpiry {
     });
   }
 
-  /** As `sweepRows`, for the fields of one hash. */
+  /** Removes the expired fields of the next due hash. Returns true if there may be more. */
   sweepFields(nowMs: number, mayWrite: () => boolean): Promise<boolean> {
     return this.hashes.sweep(nowMs, mayWrite, (key) => this.endFields(key, nowMs, mayWrite));
   }
@@ -65,7 +65,7 @@ export class LocalExpiry {
   private async endFields(key: Uint8Array, nowMs: number, mayWrite: () => boolean): Promise<Ended> {
     const { held, store } = this.keyspace;
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      // A long change holds it: the sweep would wait until that is done.
+      // Skip a hash that a long change holds, or the sweep would have to wait for it.
       if (held.has(latin1(key))) return 'on';
       if (store.refusal !== undefined || !mayWrite()) return 'stop';
       try {
@@ -78,7 +78,7 @@ export class LocalExpiry {
     return 'on';
   }
 
-  /** True: more fields are due. Throws `Miss`. */
+  /** Returns true if more fields are due. Throws `Miss`. */
   private removeFields(key: Uint8Array, nowMs: number): boolean {
     const { keyspace, view } = this;
     view.begin(0, nowMs);

@@ -1,6 +1,6 @@
 /**
  * The rows of this node that carry the lock of a transaction. Lists and counts need them, because a committed transaction
- * may not have written these rows yet (reads/row-lists.ts).
+ * may not have written these rows yet (repl/reads/row-lists.ts).
  *
  * Like the row counts, the set is written when a memtable is frozen and follows the log during replay. After a restart it may
  * name rows that are no longer locked; such an entry costs one no-op write, which removes it.
@@ -27,7 +27,7 @@ export class LockedRows {
   /** Whether the stored record names any row. */
   private isStored = false;
 
-  /** The row with the head key key[start, end) now has this head. */
+  /** Records that the row with the head key key[start, end) now has this head. */
   note(key: Bytes, start: number, end: number, { lock }: Head): void {
     if (lock !== undefined) this.locks.set(latin1(key, start, end), readLock(lock, 0));
     else if (this.locks.size > 0) this.locks.delete(latin1(key, start, end));

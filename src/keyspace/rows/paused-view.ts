@@ -1,14 +1,14 @@
 /**
- * The view of a script that pauses between two of its slices, while other commands run. All of them come before the script in the order
- * of changes: they see nothing of it, and it commits last. That holds as long as nothing that it has seen changes, so a command that
- * might change it is stopped before it has written anything, and runs again when the script is over.
+ * Protects the view of a script that is paused while other commands run. Those commands are ordered before the script:
+ * they see none of its writes, and it commits last. That order is valid as long as nothing that the script has read
+ * changes. So a command that might change it is stopped before it writes anything, and runs again after the script.
  */
 
 import { fieldDeadlines } from './deadline-index.ts';
 import { Miss } from './miss.ts';
 import type { Row } from './row.ts';
 
-/** A paused script is in the way. `load` settles when it is worth asking whether it still is. */
+/** Thrown at a command that conflicts with a paused script. `load` resolves when the command should try again. */
 export class ScriptInTheWay extends Miss {}
 
 export class PausedView {
@@ -21,21 +21,21 @@ export class PausedView {
   }
 
   /**
-   * Another view has looked this row up. The script's clock stands still: it may yet keep a row or a field that is past its deadline
-   * by now, so nobody may find that gone.
+   * Stops another view that has looked up this row, if it conflicts with the script. The script's clock is frozen, so
+   * it may still extend the life of a row or field that has expired by now. No other command may see that as gone.
    */
   checkRow(row: Row, by: { readonly nowMs: number; readonly waitsForHeld: boolean }): void {
     const { view } = this;
     const fieldDueMs = row.live ? fieldDeadlines.dueMs(row.before) : 0;
     const mayBeKept = row.expired ? row.before.expiresAtMs > view.nowMs : fieldDueMs !== 0 && fieldDueMs <= by.nowMs;
-    // A reader ends what has expired.
+    // Even a reader writes if the row has expired: it deletes the row.
     if (!mayBeKept && !((by.waitsForHeld || row.expired) && view.hasSeen(row))) return;
-    // Its view will use it for another key.
+    // The stopped view will reuse the row object for another key.
     row.reset();
     this.stop();
   }
 
-  /** For what changes whole databases. */
+  /** Stops the calling command. Commands that change whole databases always call this. */
   stop(): never {
     throw new ScriptInTheWay(this.whenWoken);
   }

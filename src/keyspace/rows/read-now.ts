@@ -1,8 +1,8 @@
-/** Reading a record at once or, if it is not in memory, from disk. */
+/** Reads one record, waiting for the disk if necessary. */
 
 import { Found, lookup, type Store } from '../../engine/store.ts';
 
-/** A copy of the value of `key`, read from disk if need be. */
+/** Returns a copy of the value of `key`, or undefined if there is none. */
 export async function readNow(store: Store, key: Uint8Array): Promise<Uint8Array | undefined> {
   const found = new Found();
   for (;;) {

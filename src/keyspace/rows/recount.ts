@@ -1,9 +1,9 @@
 /**
- * Counts the rows again, at the first start after a repair that has lost records.
+ * Recounts the rows at the first start after a repair that has lost records.
  *
- * Commits keep the counts and the expiry index exact because they know the old head; once records are lost, or older
- * ones have reappeared, both are wrong. Walks would skip a row that its slot does not count, and a deadline without
- * an entry would never be swept. So whoever loses records sets the named value `RECOUNT`.
+ * Commits keep the counts and the expiry index exact because they know the old head. Once records are lost, or older
+ * ones have reappeared, both are wrong. Scans would skip a row in a slot whose count is 0, and a row without an index
+ * entry would never be swept. So any code that loses records sets `RECOUNT` in the manifest.
  */
 
 import { lookup, type Store } from '../../engine/store.ts';
@@ -13,7 +13,7 @@ import type { Keyspace } from './keyspace.ts';
 import type { KeyspaceState } from './keyspace-state.ts';
 import { databaseOfHead, EXPIRY_PREFIX, headEnd, slotOfHead, SYSTEM_DATABASE } from './row-key.ts';
 
-/** Named value that asks for a recount unless it is empty. */
+/** The name of a value in the manifest. If that value is not empty, the rows must be recounted. */
 export const RECOUNT = 'recount';
 
 /** Entries of the expiry index written at a time. */
@@ -21,11 +21,11 @@ const BATCH_ENTRIES = 1_000;
 
 export interface Recounted {
   readonly rows: number;
-  /** Everything is written, and the named value may be cleared. False: the store took no writes meanwhile. */
+  /** True if the result is durable, so that `RECOUNT` may be cleared. False if the store refused writes. */
   readonly isDurable: boolean;
 }
 
-/** Requires: nobody writes. Rejects with `corruption` while a table is damaged. */
+/** Requires: there are no concurrent writes. Rejects with `corruption` while an SSTable is damaged. */
 export async function recountRows(store: Store, state: KeyspaceState, keyspace: Keyspace): Promise<Recounted> {
   const { counts } = state;
   counts.reset();

@@ -1,9 +1,10 @@
 /**
- * The number of live rows of each physical database and slot, exact across restarts without reading old values.
+ * The number of live rows in each physical database and slot. It stays exact across restarts without reading old
+ * values.
  *
- * The counts are the last record of every memtable (`encode`); each later head in the WAL carries BORN or DIED. So
- * after a restart they are the newest counts written, plus what the replayed heads say (`replay…`, then `settle`).
- * Format, repeated: `u8 database | u16 BE slot | u32 BE live rows`, without zero counts.
+ * Every memtable ends with a record of the counts (`encode`), and each later head in the WAL that changes them carries
+ * BORN or DIED. After a restart, the counts are the newest stored ones plus those flags (`replayCounts`, `note`,
+ * `endReplay`). Format, repeated for each nonzero count: `u8 database | u16 BE slot | u32 BE live rows`.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -21,11 +22,11 @@ export interface RowPlace {
   readonly row: number;
 }
 
-/** The live rows of physical databases, including expired ones that were not met yet. */
+/** The numbers of live rows in physical databases, including expired rows that have not been removed yet. */
 export interface CountedRows {
   total(database: number): number;
   inSlot(database: number, slot: number): number;
-  /** Where the row with this index is, counting slot by slot; the first place if there are fewer rows. */
+  /** Locates the row with this index, counting slot by slot. Returns the first position if there are fewer rows. */
   slotOfRow(database: number, row: number): RowPlace;
 }
 
@@ -63,13 +64,15 @@ function rowPlaceIn(slots: ArrayLike<number>, row: number): RowPlace {
 export class RowCounts implements CountedRows {
   private readonly totals = new Float64Array(256);
   private readonly bySlot: (Int32Array | undefined)[] = Array.from({ length: 256 });
-  /** Replay: whether written counts were met, and which databases were flushed before that. */
+  /** During replay: whether stored counts have been seen, and which databases were flushed before that. */
   private baseKnown = false;
   private readonly flushedInReplay = new Set<number>();
-  /** Replay: (database, slot) pairs, and whole slots, whose count was set before any written counts were met. */
+  /**
+   * During replay: the (database, slot) pairs and the slots whose counts were set before any stored counts were seen.
+   */
   private readonly setInReplay = new Set<number>();
   private readonly clearedInReplay = new Set<number>();
-  /** Those of the rows that have a deadline. */
+  /** The counts of rows that have a deadline. */
   readonly expiring = new ExpiringCounts();
 
   add(database: number, slot: number, change: number): void {
@@ -85,13 +88,13 @@ export class RowCounts implements CountedRows {
     this.flushedInReplay.add(database);
   }
 
-  /** A flush of the slot has left this many rows. */
+  /** Sets the number of rows that are left after a flush of the slot. */
   set(database: number, slot: number, count: number): void {
     this.shrink(database, slot, count - this.inSlot(database, slot));
     if (!this.baseKnown) this.setInReplay.add(placeOf(database, slot));
   }
 
-  /** The slot has left this node. */
+  /** Called when the slot has left this node. */
   clearSlot(slot: number): void {
     for (let database = 0; database < 256; database++) {
       const count = this.inSlot(database, slot);
@@ -100,7 +103,7 @@ export class RowCounts implements CountedRows {
     if (!this.baseKnown) this.clearedInReplay.add(slot);
   }
 
-  /** Rows of a slot have ended, or left, without being looked at. */
+  /** Accounts for rows that were flushed or dropped without being visited. */
   private shrink(database: number, slot: number, change: number): void {
     const before = this.total(database);
     this.add(database, slot, change);
@@ -115,7 +118,7 @@ export class RowCounts implements CountedRows {
     return this.bySlot[database]?.[slot] ?? 0;
   }
 
-  /** The databases of clients that may have rows. */
+  /** The user databases that may have rows. */
   get databases(): readonly number[] {
     return this.bySlot.flatMap((slots, database) =>
       slots === undefined || database === SYSTEM_DATABASE ? [] : [database],
@@ -141,13 +144,13 @@ export class RowCounts implements CountedRows {
     return rowPlaceIn(this.bySlot[database] ?? [], row);
   }
 
-  /** A head with these flags was written, now or in a WAL that is replayed. */
+  /** Applies the BORN or DIED flag of a head that was just written or replayed. */
   note(database: number, slot: number, flags: number): void {
     if ((flags & headFlag.BORN) !== 0) this.add(database, slot, 1);
     if ((flags & headFlag.DIED) !== 0) this.add(database, slot, -1);
   }
 
-  /** Written counts met in a WAL: they include everything before them. */
+  /** Replaces the counts with a record from the WAL, which covers everything before it. */
   replayCounts(bytes: Uint8Array): void {
     this.totals.fill(0);
     this.bySlot.fill(undefined);
@@ -158,7 +161,7 @@ export class RowCounts implements CountedRows {
     this.addWritten(bytes);
   }
 
-  /** No rows at all, before they are counted. */
+  /** Sets all counts to zero, before a recount. */
   reset(): void {
     this.totals.fill(0);
     this.bySlot.fill(undefined);
@@ -167,8 +170,7 @@ export class RowCounts implements CountedRows {
   }
 
   /**
-   * Ends the replay. `written`: the newest counts in the tables, and those of rows with deadlines, used if the WALs had
-   * none.
+   * Ends the replay. `written` and `expiring` are the newest counts in the SSTables. They are used if the WAL had none.
    */
   endReplay(written: Uint8Array | undefined, expiring?: Uint8Array): void {
     if (!this.baseKnown && written !== undefined) {
@@ -178,7 +180,8 @@ export class RowCounts implements CountedRows {
     this.baseKnown = true;
     this.setInReplay.clear();
     this.clearedInReplay.clear();
-    // A row of the system database may have been written by an owner, which does not count it, and deleted since.
+    // The system database is exempt: a replica writes its rows without counting them, and they may have been deleted
+    // since.
     for (let database = 0; database < SYSTEM_DATABASE; database++) {
       assert((this.totals[database] as number) >= 0, 'the key count of a database must not be negative');
     }
@@ -199,7 +202,10 @@ export class RowCounts implements CountedRows {
     return bytes;
   }
 
-  /** Returns the part of each database's written rows that was still there when the replay began. */
+  /**
+   * Adds stored counts. Returns, for each database, the fraction of its rows that the replay has not flushed or
+   * dropped.
+   */
   private addWritten(bytes: Uint8Array): Map<number, number> {
     const written = new Map<number, number>();
     const added = new Map<number, number>();

@@ -1,11 +1,11 @@
-/** What compaction is told about rows each time it begins: see row-filter.ts. */
+/** The state that the compaction filter (row-filter.ts) gets at the start of each compaction. */
 
 import type { KeyspaceState } from './keyspace-state.ts';
 import type { RowFilterState } from './row-filter.ts';
 
 /**
- * With one copy of the data every deleted head may be purged as soon as nothing older lies below it. Shared rows keep
- * theirs: a copy that missed the deletion would bring the row back (DESIGN.md, section 8).
+ * A standalone node may drop a tombstone as soon as no older record lies below it. In a cluster compaction keeps
+ * tombstones, because a replica that missed the deletion would bring the row back (docs/design/purge.md).
  */
 export function rowFilterState(state: KeyspaceState, isShared: boolean): RowFilterState {
   return {

@@ -1,12 +1,10 @@
 /**
- * The rule by which compaction may drop rows. The engine runs it in its thread: the engine knows keys and values,
- * this module knows rows.
+ * The compaction filter, which decides which records may be dropped. The engine runs it in its compaction thread.
  *
- * - A cell at or below its database's flush mark does not exist, nor does any older copy of it; the same holds below
- *   its slot's mark.
- * - A deleted head at or below the floor may go where nothing older of its key can lie below (the bottommost level).
- *   With one copy of the data every stamp is below the floor; in a cluster the floor is 0, and deleted rows are
- *   removed once all owners have them (purge/purge.ts).
+ * - A record at or below the flush marker of its database, or below that of its slot, is dropped.
+ * - A tombstone at or below `floor` is dropped at the bottommost level, where no older record can lie below it. On a
+ *   standalone node `floor` is above every stamp. In a cluster it is 0, and repl/purge/purge.ts removes tombstones once
+ *   all replicas have them.
  */
 
 import { headFlag, rowType } from './head.ts';
@@ -14,11 +12,11 @@ import { databaseOfHead, EXPIRY_PREFIX, headEnd, readStamp, slotOfHead, SYSTEM_D
 
 /** Sent to the thread with each compaction. */
 export interface RowFilterState {
-  /** Flush mark (stamp) of each of the 256 physical databases. */
+  /** The flush marker (a stamp) of each of the 256 physical databases. */
   readonly flushMarks: Float64Array;
   /** In a cluster, by database (255: all): for each slot the stamp below which its rows were flushed. */
   readonly slotMarks?: ReadonlyMap<number, Float64Array>;
-  /** Deleted heads with a stamp up to here may be purged. */
+  /** Tombstones with a stamp up to this one may be dropped. */
   readonly floor: number;
 }
 

@@ -1,17 +1,16 @@
 /**
- * Physical keys: where a row's cells stand in the engine.
+ * Physical keys: the keys under which the engine stores a row's records.
  *
  * ```
  * head of a row      slot u16 BE | database u8 | key, escaped | 0x00
  * element of a row   head | element tag u8 (1..0xfe) | element bytes
  * expiry index       0x4000 u16 BE | see deadline-index.ts
- * rows of this node  0x4001 u16 BE | name                                            (flush marks, counts, …)
+ * rows of this node  0x4001 u16 BE | name                                            (flush markers, counts, …)
  * ```
  *
- * Escaping writes a zero byte of the key as 0x00 0xff, so that rows are in key order within a slot and database, and
- * the cells of a row stand together, head first (as in FoundationDB's tuple encoding). Database 255 holds Kvorum's
- * own rows. The expiry index comes after all slots; it is derived from the heads by whoever writes them, and never
- * sent to another node.
+ * A zero byte in the key is escaped as 0x00 0xff, as in FoundationDB's tuple encoding. So rows are in key order within
+ * a slot and database, and the records of a row are adjacent, head first. Database 255 holds Kvorum's own rows. The
+ * expiry index sorts after all slots. It is derived from the heads, and never sent to another node.
  */
 
 import { copyOf } from '../../util/bytes.ts';
@@ -47,7 +46,7 @@ function writeHeadKey(target: Uint8Array, at: number, database: number, key: Uin
   return writeHeadKeyOf(target, at, database, key, 0, key.length);
 }
 
-/** As `writeHeadKey`, for the key bytes[start, keyEnd). */
+/** Like `writeHeadKey`, but for the key bytes[start, keyEnd). */
 export function writeHeadKeyOf(
   target: Uint8Array,
   at: number,
@@ -59,7 +58,7 @@ export function writeHeadKeyOf(
   let crc = 0;
   let mayHaveTag = false;
   let end = at + 3;
-  // One loop for everything: each byte costs more than what is done with it.
+  // Copy, escape and hash in one loop, since iterating costs more than the work on each byte.
   for (let i = start; i < keyEnd; i++) {
     const byte = bytes[i] as number;
     target[end++] = byte;

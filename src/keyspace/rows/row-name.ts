@@ -1,4 +1,4 @@
-/** The name of a row, and the names of the rows that a node keeps for itself. */
+/** Row names, and the names of the system rows that each slot has. */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 
@@ -17,22 +17,22 @@ export function isRowName(name: string): boolean {
   return name.length >= MIN_NAME_LENGTH && slotOfRow(name) < SLOT_COUNT;
 }
 
-/** The name of a slot's flush mark after the slot: database 255, then the key. */
+/** The name of a slot's flush marker row, after its two slot bytes: database 255, then the key. */
 const MARK_SUFFIX = '\u00ffflush\u0000';
 
-/** The row that keeps the flush marks of a slot. */
+/** Returns the row that stores the flush markers of a slot. */
 export function markRowOf(slot: number): RowName {
   return String.fromCharCode(slot >>> 8, slot & 0xff) + MARK_SUFFIX;
 }
 
 export function isMarkRow(row: RowName): boolean {
-  // Most rows differ in the database already.
+  // Check the database first, which rules out most rows.
   return row.charCodeAt(2) === 0xff && row.length === 2 + MARK_SUFFIX.length && row.endsWith(MARK_SUFFIX);
 }
 
 const JOURNAL_SUFFIX = '\u00ffjournal\u0000';
 
-/** The row that keeps the journal of a slot (owner/journal-state.ts). */
+/** Returns the row that stores the journal of a slot's lease. */
 export function journalRowOf(slot: number): RowName {
   return String.fromCharCode(slot >>> 8, slot & 0xff) + JOURNAL_SUFFIX;
 }
@@ -41,17 +41,17 @@ export function isJournalRow(row: RowName): boolean {
   return row.charCodeAt(2) === 0xff && row.length === 2 + JOURNAL_SUFFIX.length && row.endsWith(JOURNAL_SUFFIX);
 }
 
-/** Whether a promise for this row is one for every row of its slot. */
+/** Whether a promise for this row also applies to every other row of its slot. */
 export function speaksForSlot(row: RowName): boolean {
   return row.charCodeAt(2) === 0xff && (isMarkRow(row) || isJournalRow(row));
 }
 
-/** Whether the row is in the system's database: flush marks, journals, and what `isSystemRow` has. */
+/** Whether the row is in the system database. Unlike `isSystemRow`, this includes flush markers. */
 export function isInSystem(row: RowName): boolean {
   return row.charCodeAt(2) === 0xff;
 }
 
-/** Whether the row is one that nodes keep for themselves, such as the decision of a transaction; flush marks are not. */
+/** Whether the row is internal, such as a transaction record or a journal. Flush markers are excluded. */
 export function isSystemRow(row: RowName): boolean {
   return row.charCodeAt(2) === 0xff && !isMarkRow(row);
 }

@@ -1,4 +1,4 @@
-/** Names of rows from the words of requests: see `RowName`. */
+/** Builds row names (`RowName`) from the keys in requests. */
 
 import { JOINED_TEXT, latin1, type Latin1Buffer } from '../../util/bytes.ts';
 import { recurringText } from '../../util/recurring-text.ts';
@@ -18,7 +18,10 @@ export function rowNameOf(database: number, bytes: Uint8Array, start: number, en
   return recurringText(target, 0, writeHeadKeyOf(target, 0, database, bytes, start, end));
 }
 
-/** As `rowNameOf`, for the only key of a command: it is that of the last one, or it is not worth looking for among recent ones. */
+/**
+ * Like `rowNameOf`, but for the only key of a command. It reuses the previous command's name if the key is the same,
+ * and skips the cache of recent names, which rarely helps here.
+ */
 export function loneRowNameOf(database: number, bytes: Uint8Array, start: number, end: number): RowName {
   if (end - start > KEPT_KEY_BYTES) return rowNameOf(database, bytes, start, end);
   const length = writeHeadKeyOf(scratch, 0, database, bytes, start, end);
@@ -30,7 +33,7 @@ export function loneRowNameOf(database: number, bytes: Uint8Array, start: number
 /** Whether head[0, headLength) is the row with this name. */
 export function isNameOf(name: RowName, head: Uint8Array, headLength: number): boolean {
   if (name.length !== headLength) return false;
-  // From the end: names differ there more often than at the start, in slot and database.
+  // Compare from the end, where names differ more often than in their slot and database.
   for (let i = headLength - 1; i >= 0; i--) if (name.charCodeAt(i) !== head[i]) return false;
   return true;
 }

@@ -1,11 +1,11 @@
 /**
- * A walk over the live rows of one database in physical order: by slot, and by key within a slot.
+ * A scan over the live rows of one database in physical order: by slot, and by key within a slot.
  *
- * The walk sees the store as it was when it began, and the rows that its view has staged since. It skips slots that
- * are empty by the counts, other databases, and the elements of rows.
+ * The scan sees a snapshot of the store, plus the rows that its view has staged. It skips slots whose count is 0, other
+ * databases, and cells.
  *
- * Invariant: rows come in strictly ascending order (with `reverse`: descending within a slot), so a walk that
- * continues after any physical key misses no row that existed all the time.
+ * Invariant: rows come in strictly ascending order (with `reverse`, descending within a slot). So a scan that resumes
+ * after any physical key misses no row that existed throughout.
  */
 
 import { compareBytes, compareRanges, copyOf } from '../../util/bytes.ts';
@@ -24,11 +24,13 @@ import {
 } from './row-key.ts';
 import type { Row } from './row.ts';
 
-/** Outcome of a step; the first three as in `lookup`. PAUSE: the budget is used up, step again to go on. */
+/**
+ * The result of a step: those of `lookup`, or PAUSE if the budget is used up and the caller should step again later.
+ */
 export const scanStep = { ...lookup, PAUSE: 3 } as const;
 export type ScanStep = (typeof scanStep)[keyof typeof scanStep];
 
-/** A bound on keys, inclusive: see `boundAt`. */
+/** A lower or upper bound on keys; see `boundAt`. */
 export interface KeyBound {
   /** The key as in a head key, after slot and database. */
   readonly suffix: Uint8Array;
@@ -44,47 +46,47 @@ export interface ScanOptions {
   readonly slot?: number;
   /** Exclusive; default: all slots. */
   readonly endSlot?: number;
-  /** Physical key in slot `slot` after which the walk goes on. Not with `reverse`. */
+  /** A physical key in slot `slot` after which the scan resumes. Not allowed with `reverse`. */
   readonly after?: Uint8Array;
-  /** Keys at least this, in every slot. */
+  /** Lower bound on the keys, applied in every slot. */
   readonly lower?: KeyBound;
-  /** Keys at most this, in every slot. */
+  /** Upper bound on the keys, applied in every slot. */
   readonly upper?: KeyBound;
   /** Within each slot from the greatest key to the least; slots still ascend. */
   readonly reverse?: boolean;
-  /** Cells that the walk may look at before `next` says PAUSE; default: any number. */
+  /** The number of records that the scan may examine before `next` returns PAUSE. Unlimited by default. */
   readonly budget?: number;
-  /** About how many rows are wanted; default: all. Lists of other nodes are no longer than that needs. */
+  /** Roughly how many rows the caller wants; all by default. It limits the lists that other nodes send. */
   readonly wanted?: number;
 }
 
-/** What a walk needs of the keyspace. Databases are physical ones. */
+/** The part of the keyspace that a scan uses. Database numbers are physical. */
 export interface ScannedKeyspace {
-  /** The first slot in [from, end) with live rows; `end`: there is none. */
+  /** Returns the first slot in [from, end) with live rows, or `end` if there is none. */
   nextSlotWithRows(database: number, from: number, end: number): number;
-  /** Whether a row with this version is under a flush mark. */
+  /** Whether a row with this version is under a flush marker. */
   isFlushed(database: number, slot: number, stamp: number, actor: number): boolean;
 }
 
-/** The view that it is made for. */
+/** The part of the view that a scan uses. */
 interface ScannedView {
   readonly keyspace: ScannedKeyspace;
-  /** Logical. */
+  /** The logical database. */
   readonly database: number;
   readonly expiryMs: number;
-  /** Physical databases that it flushes. */
+  /** The physical databases that the view flushes. */
   readonly flushes: ReadonlySet<number>;
   sequenceSeen: number;
   physicalDatabase(logical: number): number;
-  /** The rows that it has changed. */
+  /** Returns the rows that the view has changed. */
   staged(): Row[];
 }
 
-/** A walk over live rows: `StoredRows`, or in a cluster the rows of all nodes. */
+/** A scan over live rows: those of the local store (`StoredRows`), or in a cluster those of all nodes. */
 export interface RowScan {
   /** A copy of the physical key of the current row's head. */
   readonly physicalKey: Uint8Array;
-  /** A copy of the user's key of the current row. To be asked for before the next step. */
+  /** A copy of the current row's user key. It must be read before the next step. */
   readonly key: Uint8Array;
   readonly slot: number;
   readonly type: RowType;
@@ -92,18 +94,16 @@ export interface RowScan {
   position(): Uint8Array;
   /** Goes to the next row. After MISS: `await load()`, then step again. */
   next(): ScanStep;
-  /** Need not show the rest of the current row's slot. */
+  /** Allows the scan to skip the rest of the current row's slot. */
   skipSlot(): void;
   load(): Promise<void>;
   close(): void;
 }
 
-/** Consecutive cells of one row that are stepped over before the walk seeks past the row. */
+/** After stepping over this many cells of one row, the scan seeks past the row. */
 const ELEMENTS_STEPPED = 2;
 
-/**
- * A string at least this long is not even stepped over: it stands in a block of its own, which then need not be read.
- */
+/** The scan seeks past a string of this length at once. It has a block of its own, which then need not be read. */
 const LONG_VALUE_BYTES = 16 * 1024;
 
 const NO_ROWS: readonly Row[] = [];
@@ -120,11 +120,11 @@ export class StoredRows implements RowScan {
   private cursor: Cursor;
   private spent = 0;
   private elements = 0;
-  /** Slot that the walk is in; endSlot when it is done. */
+  /** The current slot, or `endSlot` when the scan is done. */
   private current: number;
   /** Where to seek before the next step. */
   private target: Uint8Array | undefined = undefined;
-  /** A row with exactly this key is excluded: the walk continues after it, or a bound excludes it. */
+  /** A row with exactly this key is skipped, because the scan resumes after it or an exclusive bound names it. */
   private excluded: Uint8Array | undefined = undefined;
   /** The store's next row was read, but a staged row of the same slot comes before it. */
   private ahead = false;
@@ -221,7 +221,7 @@ export class StoredRows implements RowScan {
     return this.reverse ? -order : order;
   }
 
-  /** Moves the cursor to the next live head; on FOUND it stands there. */
+  /** Moves the cursor to the next live head. */
   private step(): ScanStep {
     for (;;) {
       if (this.current >= this.endSlot) return scanStep.ABSENT;
@@ -242,13 +242,13 @@ export class StoredRows implements RowScan {
     }
   }
 
-  /** Whether the cursor stands on a live head of this walk; past the slot's rows it seeks the next slot. */
+  /** Whether the cursor is at a live head that this scan returns. Past the slot's rows, it seeks the next slot. */
   private isWanted(key: Uint8Array): boolean {
     const slot = slotOfHead(key);
     const database = databaseOfHead(key);
     if (slot !== this.current || database !== this.physical) {
       const arrived = !this.reverse && slot > this.current && database === this.physical && slot < this.endSlot;
-      // A slot without live rows may still be full of deleted ones.
+      // A slot without live rows may still be full of tombstones.
       const hasRows = arrived && this.view.keyspace.nextSlotWithRows(this.physical, slot, slot + 1) === slot;
       if (!hasRows || this.options.lower !== undefined) {
         this.enterSlot(this.current + 1);
@@ -322,7 +322,7 @@ export class StoredRows implements RowScan {
     return this.store.cursor({ lower, upper: databaseStart(this.endSlot, 0), reverse: this.reverse });
   }
 
-  /** The staged rows of this walk, in its order. */
+  /** Returns the staged rows that belong to this scan, in scan order. */
   private staged(): readonly Row[] {
     const rows = this.view.staged().filter((row) => this.isInside(row));
     if (rows.length === 0) return NO_ROWS;
@@ -344,12 +344,12 @@ export class StoredRows implements RowScan {
   }
 }
 
-/** Whether a head is between the bounds of a walk. */
+/** Whether a head key is within the bounds of a scan. */
 export function isInBounds(head: Uint8Array, { lower, upper }: ScanOptions): boolean {
   return isWithin(head, lower, 1) && isWithin(head, upper, -1);
 }
 
-/** Whether a head is inside a bound: `side` 1: not below it, −1: not above it. */
+/** Whether a head key satisfies a bound. `side` is 1 for a lower bound and -1 for an upper bound. */
 function isWithin(head: Uint8Array, bound: KeyBound | undefined, side: 1 | -1): boolean {
   if (bound === undefined) return true;
   const order = compareRanges(head, 3, head.length, bound.suffix, 0, bound.suffix.length) * side;

@@ -1,4 +1,4 @@
-/** Entry point of the engine's threads: flushes and compactions that know the rule of row-filter.ts. */
+/** Entry point of the engine's threads. It runs flushes and compactions with the filter of row-filter.ts. */
 
 import { engineThread } from '../../engine/engine-thread.ts';
 import { createFilter, type RowFilterState } from './row-filter.ts';

@@ -1,17 +1,17 @@
 /**
- * The one writer of rows: it turns the head before and the row after into the records of a batch. Commits of this node
- * and its sweeps write through it, and so does an owner that accepts a state; only short strings have a shorter way
- * with the same bytes (owner/plain-requests.ts).
+ * The only writer of rows. It turns a row's old head and new value into the records of a batch. Local commits, expiry
+ * and replicated writes all use it. Only short strings have a shortcut, which produces the same bytes
+ * (repl/owner/plain-requests.ts).
  *
  * ```
- * value        at most MAX_INLINE_BYTES stand in the head; a longer string is an element of its own; the elements of a
+ * value        up to MAX_INLINE_BYTES go into the head; a longer string is an element of its own; the elements of a
  *              longer collection are cells of a generation
- * what was     the element is deleted, and the cells become garbage, unless the row still has them
- * head         says by BORN and DIED what became of the number of rows
- * indexes      the entries by deadline move (deadline-index.ts)
+ * old value    its element is deleted, and the cells become garbage, unless the row still has them
+ * head         BORN or DIED records the change in the number of rows
+ * indexes      the expiry index entries are updated (deadline-index.ts)
  * ```
  *
- * Use: `begin`, then set what `after` is to be, then at most one method for the value, then `end`.
+ * Usage: call `begin`, set the fields of `after`, call at most one method for the value, then call `end`.
  */
 
 import { type Bytes, copyInto, EMPTY } from '../../util/bytes.ts';
@@ -29,7 +29,7 @@ const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 
 export class RowWriter {
   readonly batch: Batch;
-  /** The row as it will be. Between `begin` and `end` its value is the part that stands in the head. */
+  /** The new head. Between `begin` and `end`, its value is the part that is stored in the head. */
   readonly after = new Head();
   private key: Bytes = EMPTY;
   private keyLength = 0;
@@ -37,15 +37,14 @@ export class RowWriter {
   private wasLive = false;
   private readonly firstDue: FirstDue;
 
-  /** `firstDue`: of the keyspace. */
   constructor(batch: Batch, firstDue: FirstDue) {
     this.batch = batch;
     this.firstDue = firstDue;
   }
 
   /**
-   * Begins with the row key[0, keyLength). `before`: its record in the store, or a head that was reset; `wasLive`:
-   * whether that counts as a row. Returns `after`, a deleted row without a version.
+   * Starts writing the row key[0, keyLength). `before` is its stored head, or a reset one. `wasLive` says whether it
+   * was counted as a row. Returns `after`, initialized as a deleted row without a version.
    */
   begin(key: Bytes, keyLength: number, before: Head, wasLive: boolean): Head {
     const { after } = this;
@@ -57,7 +56,7 @@ export class RowWriter {
     return after;
   }
 
-  /** The value stays as it was. */
+  /** Keeps the row's old value. */
   keepValue(): void {
     const { before, after } = this;
     after.flags |= before.flags & VALUE_FLAGS;
@@ -87,7 +86,10 @@ export class RowWriter {
     bytes.set(value, at + ELEMENT_HEADER);
   }
 
-  /** value[0, length) stands in the head: a short string, a small collection, or what is in front of the cells. */
+  /**
+   * Stores value[0, length) in the head: a short string, a small collection, or the count and meta bytes of a large
+   * one.
+   */
   putInHead(value: Bytes, length = value.length): void {
     const { after } = this;
     after.bytes = value;
@@ -95,7 +97,7 @@ export class RowWriter {
     after.valueEnd = length;
   }
 
-  /** Adds changes of elements in cells of this generation, which the row now has. */
+  /** Adds the changes of the row's cells, and makes the head refer to this generation. */
   putCells(generation: number, changes: CellChanges): void {
     const { after, key: head, keyLength } = this;
     after.flags |= headFlag.CELLS;
@@ -104,14 +106,15 @@ export class RowWriter {
     putCellChanges(this.batch, { head, headLength: keyLength, generation, stamp, actor }, changes);
   }
 
-  /** The row's cells were written ahead of it: they are no garbage. */
+  /** Removes the garbage marker of cells that were written ahead of this head. */
   adoptCells(): void {
     this.batch.delete(garbageKey(this.after.generation, this.key, this.keyLength));
   }
 
   /**
-   * Adds all that is left. `mayReplace`: the new head may take the place of the old one in memory, since nobody reads
-   * that any more (`Batch.replaceLast`). `emptied`: the collection from which a view has taken all elements.
+   * Deletes what is left of the old value, and adds the head and its index entries. If `mayReplace`, no reader refers
+   * to the old head, so the new one may overwrite it in memory (`Batch.replaceLast`). `emptied` is the collection from
+   * which a view has removed all elements, if any.
    */
   end(mayReplace = false, emptied?: Elements): void {
     const { batch, key, keyLength, before, after, wasLive } = this;
@@ -127,7 +130,7 @@ export class RowWriter {
     if (isLive !== wasLive) flags |= isLive ? headFlag.BORN : headFlag.DIED;
     after.flags = flags;
     this.putHead();
-    // Replay must meet every record that counts a row.
+    // WAL replay must see every head that changes the counts.
     const isCounted = ((flags | before.flags) & (headFlag.BORN | headFlag.DIED)) !== 0;
     if (mayReplace && !isCounted) batch.replaceLast();
     indexRow(batch, this.firstDue, key, keyLength, before, after);

@@ -11,7 +11,7 @@ export interface RowMark {
   readonly actor: number;
 }
 
-/** Whether a row that had the mark `then` has changed since. */
+/** Whether a row has changed since WATCH recorded `then`. */
 export function isRowChanged(then: RowMark, now: RowMark): boolean {
   if (now.live !== then.live) return true;
   // The tombstone may have been purged since: a row that was absent then, and is unknown now, has not changed.
@@ -32,28 +32,28 @@ export class Row {
   live = false;
   /** It was live, but its deadline has passed. */
   expired = false;
-  /** Whether a keyspace event says so already; several commands may share a view. */
+  /** Whether the `expired` event has already been recorded. Several commands may share a view. */
   isExpiryNoted = false;
-  /** Whether the view has removed expired fields of this hash, and no keyspace event says so yet. */
+  /** Whether the view has removed expired fields of this hash, and has not recorded a keyspace event for that yet. */
   hasLostFields = false;
-  /** The store's record is under a flush mark: readers never see it. */
+  /** The stored head is under a flush marker, so readers never see it. */
   flushed = false;
   type: RowType = rowType.DELETED;
   expiresAtMs = LARGE;
-  /** The string that this view has set; undefined: none. */
+  /** The string that this view has set, if any. */
   value: Uint8Array | undefined = undefined;
   /** The elements of a collection, once this view has looked at them. */
   elements: Elements | undefined = undefined;
-  /** The elements of the collection that this view has emptied first; their deletion is staged. */
+  /** The elements of the first collection that this view has emptied under this key. Their deletion is staged. */
   emptied: Elements | undefined = undefined;
   /** The siblings that this view has set, including `value`. */
   siblings: SiblingRow | undefined = undefined;
   dirty = false;
   /** The value or the existence has changed, not just the deadline. */
   replaced = false;
-  /** WATCH and client-side caches see the change; they do not see those of a stream's consumer groups (`unseen`). */
+  /** Whether WATCH and client-side caches see the change. They do not see changes to a stream's consumer groups. */
   isSeen = false;
-  /** Its elements are in the store already (cells-ahead.ts), under a generation that no head names yet. */
+  /** The row's cells are already in the store (cells-ahead.ts), under a generation that no head refers to yet. */
   isWrittenAhead = false;
 
   constructor(capacity: number) {

@@ -34,10 +34,10 @@ import { type RowSource, WholeDatabase } from './row-source.ts';
 import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
 import { EMPTY_ROW, type Sibling, type SiblingRow } from '../versions/siblings.ts';
 
-/** What a view needs of its keyspace. */
+/** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
-  /** Rows of long changes, by the text of their head's key. */
+  /** The rows that long changes hold, by the text of their head keys. */
   readonly held: ReadonlyMap<string, LongRun>;
   readonly paused: PausedView | undefined;
   readonly expected: ExpectedRows;
@@ -48,21 +48,23 @@ interface ViewedKeyspace extends ScannedKeyspace {
   copyDatabases(): Uint8Array;
 }
 
-/** The head's long value is missing, or is another one: `kvorum repair` has lost it. */
+/** The error for a long value whose record is missing or does not match its head, because `kvorum repair` lost it. */
 const LOST_VALUE = 'the value of this key was lost with a damaged SSTable; set or delete the key';
 
-/** Beyond this many rows a map finds them: keys with one hash tag, as those of a queue, differ at their ends only. */
+/**
+ * With more rows than this, they are found through a map. Below it a linear search is fast, since it compares key ends.
+ */
 const LINEAR_ROWS = 32;
 
-/** Among up to this many rows one is recognized by its key, before its head key is made. */
+/** With up to this many rows, a known row is found by its user key, without building its head key. */
 const FAMILIAR_ROWS = 32;
 
 /** Slot, database and terminator. */
 const HEAD_BYTES_BESIDE_KEY = 4;
 
 /**
- * Rows that a view reuses for its next command, and room for their keys, so that a small command creates no objects.
- * Nobody may keep a row beyond the command that asked for it.
+ * The number of row objects that a view reuses, and the room for each key, so that a small command allocates nothing. A
+ * row must not be kept after the command that looked it up.
  */
 const POOLED_ROWS = 256;
 const POOLED_HEAD_BYTES = 256;
@@ -77,37 +79,40 @@ export class View {
   database = 0;
   /** The command's wall clock in ms: the same moment for all its keys. */
   nowMs = 0;
-  /** Deadlines up to this time have passed. It is `nowMs`, except for commands of a source (run/following.ts). */
+  /**
+   * Deadlines up to this time have passed. It equals `nowMs`, except for commands from a REPLICAOF source
+   * (run/following.ts).
+   */
   expiryMs = 0;
   /** The highest sequence of a record that was read or written: the reply waits for it. */
   sequenceSeen = 0;
-  /** Whether somebody may still read bytes of the rows' old values after the commit. */
+  /** Whether a pending reply may still refer to bytes of the rows' old values after the commit. */
   showsBytes = true;
-  /** The rows that it has looked up: rows[0, rowCount). Those after that belong to earlier commands. */
+  /** rows[0, rowCount) are the rows that have been looked up. Later entries are left over from earlier commands. */
   readonly rows: Row[] = [];
   rowCount = 0;
   private readonly pool: Row[] = [];
   /** The pool's rows in use: pool[0, taken). */
   private taken = 0;
   private byHead: Map<string, Row> | undefined = undefined;
-  /** Of more than FAMILIAR_ROWS rows, the one that was asked for last in each place. */
+  /** A direct-mapped cache of recently used rows. It is used when there are more than FAMILIAR_ROWS. */
   private recent: (Row | undefined)[] | undefined = undefined;
   /** The row of the last commit. */
   private readonly kept = new KeptRow();
   /** Physical databases that this view flushes. */
   readonly flushes = new Set<number>();
-  /** The map of databases after this view's SWAPDBs; undefined: as before. */
+  /** The map of databases after this view's SWAPDBs, or undefined if there were none. */
   databases: Uint8Array | undefined = undefined;
-  /** Whether looking at a row held by a long change is a miss until that is done; readers need not wait. */
+  /** Whether looking up a row that a long change holds throws a `Miss` until that is done. Readers need not wait. */
   waitsForHeld = true;
-  /** It has counted, walked over or changed a whole database. */
+  /** Whether the view has counted, scanned or changed a whole database. */
   private hasSeenAll = false;
   /** Whether a handler may throw `LongChange`. */
   mayTakeTurns = false;
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
 
-  /** With a `source` rows come from there, and only walks and counts use the store. */
+  /** With a `source`, rows are read from there instead of from the store. */
   constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
     this.keyspace = keyspace;
     this.store = store;
@@ -140,7 +145,7 @@ export class View {
     return this.databases === undefined ? this.keyspace.physicalDatabase(logical) : (this.databases[logical] as number);
   }
 
-  /** Whether its rows were given to it: all others are missed. */
+  /** Whether the rows come from a `RowSource`, so that any row that it lacks is a `Miss`. */
   get isGiven(): boolean {
     return this.source !== undefined;
   }
@@ -177,7 +182,7 @@ export class View {
   private rowByHead(bytes: Uint8Array, start: number, end: number, physical: number): Row {
     const row = this.blank(end - start);
     row.headLength = writeHeadKeyOf(row.head, 0, physical, bytes, start, end);
-    // Whoever compared the key itself has seen them all, unless zero bytes in it are escaped.
+    // `rowIn` has already compared this key with all known rows, unless the key has zero bytes, which are escaped.
     const isNew = this.rowCount <= FAMILIAR_ROWS && row.headLength === end - start + HEAD_BYTES_BESIDE_KEY;
     const known = isNew ? undefined : this.known(row);
     if (known !== undefined) return known;
@@ -189,7 +194,7 @@ export class View {
     return row;
   }
 
-  /** Called after its commit, with the last head written and the sequence. */
+  /** Called after a commit, with the last head written and the sequence number. Keeps the row for the next command. */
   keep(head: Head, sequence: number): void {
     const row = this.rows[0];
     // Rows of the pool are reset when the next command begins.
@@ -197,7 +202,7 @@ export class View {
     if (this.flushes.size === 0) this.kept.note(row, head, sequence, this.store.writeCount);
   }
 
-  /** The kept row, if it is the first one that the command asks for. */
+  /** Returns the kept row, if it is the first row that the command asks for. */
   private takeKept(bytes: Uint8Array, start: number, end: number, physical: number): Row | undefined {
     const { kept } = this;
     const row = kept.take(this.store.writeCount, physical, bytes, start, end);
@@ -226,14 +231,14 @@ export class View {
     return (before.flags & headFlag.APART) !== 0 ? before.apartLength : before.valueEnd - before.valueStart;
   }
 
-  /** Bytes of a string row, valid until the turn ends. Requires: row.live, type STRING. Throws `Miss`. */
+  /** Returns the bytes of a string row, valid until the tick ends. Requires: row.live, type STRING. Throws `Miss`. */
   string(row: Row): Bytes {
     if (row.value !== undefined) return row.value;
     const bytes = this.stored(row);
     return (row.before.flags & headFlag.SIBLINGS) === 0 ? bytes : visibleSibling(bytes);
   }
 
-  /** The siblings of a string row; without siblings its value alone. Throws `Miss`. */
+  /** Returns the siblings of a string row. A plain string counts as one sibling. Throws `Miss`. */
   siblings(row: Row): SiblingRow {
     if (row.siblings !== undefined) return row.siblings;
     if (!row.live) return EMPTY_ROW;
@@ -243,7 +248,7 @@ export class View {
     return { vector: [dot], values: [{ dot, value: this.string(row), expiresAtMs: 0 }] };
   }
 
-  /** Gives a row siblings, at least one; its deadline stays. */
+  /** Sets the siblings of a row, of which there must be at least one. The row keeps its deadline. */
   setSiblings(row: Row, siblings: SiblingRow): void {
     this.setString(row, (siblings.values.at(-1) as Sibling).value, row.expiresAtMs);
     row.siblings = siblings;
@@ -271,13 +276,16 @@ export class View {
       (flags & headFlag.CELLS) === 0
         ? new PackedElements(value, end)
         : new CellElements(this.store, row.head, row.headLength, generation, this.saw, this.keyspace.cells);
-    // If the row was given: changes of earlier commands that are not written yet.
+    // A state from a `RowSource` may be a delta, with changes of earlier commands that are not in the cells yet.
     const isDelta = this.source !== undefined && base instanceof CellElements;
     row.elements = new Elements(row, base, count, meta, isDelta ? readDelta(value, end) : undefined);
     return row.elements;
   }
 
-  /** As `elements`, without a view of the whole head. The meta bytes are copied: see KeptRow. */
+  /**
+   * A shortcut of `elements` for a local collection in cells. It copies the meta bytes, because `KeptRow` may reuse
+   * them.
+   */
   private elementsInCells(row: Row): Elements {
     const { head, headLength, before } = row;
     const { count, meta } = readCollectionHead(before.bytes as Uint8Array, before.valueStart, before.valueEnd);
@@ -286,8 +294,8 @@ export class View {
   }
 
   /**
-   * As `elements`, for walks that take more than one turn; nothing may be changed in them. If the same EXEC or script
-   * has changed something, the walk must end within the turn. Throws `Miss`.
+   * Like `elements`, but for read-only scans that take more than one tick. If the same EXEC or script has changed the
+   * row, the scan must still end within the tick. Throws `Miss`.
    */
   lastingElements(row: Row): Elements {
     const elements = this.elements(row);
@@ -341,7 +349,7 @@ export class View {
     row.isSeen = true;
   }
 
-  /** Deletes the row; true when it was live. */
+  /** Deletes the row. Returns true if it was live. */
   remove(row: Row): boolean {
     if (!row.live) return false;
     row.live = false;
@@ -355,7 +363,10 @@ export class View {
     return true;
   }
 
-  /** Deletes a collection that has lost its last element. Requires: whatever belonged to an element went with it. */
+  /**
+   * Deletes a collection that has lost its last element. Requires: the elements' auxiliary entries were removed with
+   * them.
+   */
   removeIfEmpty(row: Row): void {
     const { elements } = row;
     if (!row.live || elements?.count !== 0) return;
@@ -386,12 +397,15 @@ export class View {
     to.expiresAtMs = from.expiresAtMs;
   }
 
-  /** What this command's long change has made for the row; undefined: nothing, or rows have changed since. */
+  /**
+   * Returns what this command's long change has prepared for the row, or undefined if there is nothing or it is
+   * outdated.
+   */
   made(row: Row): Made | undefined {
     return this.long?.madeFor(this, row);
   }
 
-  /** Makes the row the collection of these elements, whatever it was; without elements the row is removed. */
+  /** Replaces the row with a collection whose cells were written ahead. If there are no cells, the row is removed. */
   setWritten(row: Row, type: RowType, cells: CellsAhead, expiresAtMs: number): void {
     if (cells.count === 0) {
       this.remove(row);
@@ -413,7 +427,7 @@ export class View {
     if (cells.meta.length > 0) row.elements.meta = cells.meta;
   }
 
-  /** Forgets rows that were only read: for walks over many. */
+  /** Forgets the rows that were only read, so that a command that reads many rows does not keep them all. */
   forgetUnchanged(): void {
     this.keepRows((row) => row.dirty);
   }
@@ -443,7 +457,7 @@ export class View {
     this.hasSeenAll = true;
   }
 
-  /** Whether what it has read depends on this row of another view. */
+  /** Whether this view's reads depend on `row`, which belongs to another view. */
   hasSeen(row: Row): boolean {
     return this.hasSeenAll || this.known(row) !== undefined;
   }
@@ -460,12 +474,18 @@ export class View {
     return this.counts.inSlot(this.physicalDatabase(this.database), slot);
   }
 
-  /** The slot of the live row with this index in its database, and its index there. As `sizeOfSlot`. */
+  /**
+   * Returns the slot of the live row with this index in the database, and its index in that slot. Throws like
+   * `sizeOfSlot`.
+   */
   slotOfRow(index: number): { readonly slot: number; readonly row: number } {
     return this.counts.slotOfRow(this.physicalDatabase(this.database), index);
   }
 
-  /** Number of live rows of its database, expired ones that were not met yet included. As `sizeOfSlot`. */
+  /**
+   * Returns the number of rows in the database, including expired ones that are not removed yet. Throws like
+   * `sizeOfSlot`.
+   */
   size(): number {
     const physical = this.physicalDatabase(this.database);
     let size = this.flushes.has(physical) ? 0 : this.counts.total(physical);
@@ -475,7 +495,7 @@ export class View {
     return size;
   }
 
-  /** A walk over the live rows of the client's database. Must be closed. Throws `WholeDatabase`. */
+  /** Starts a scan over the live rows of the client's database. The caller must close it. Throws `WholeDatabase`. */
   scan(options: ScanOptions = {}): RowScan {
     const { source } = this;
     this.hasSeenAll = true;
@@ -484,13 +504,13 @@ export class View {
     return source.scan(options);
   }
 
-  /** To be awaited before these keys are looked up one after another; undefined: there is nothing to wait for. */
+  /** Prefetches these keys. The caller awaits the promise, if there is one, before it looks them up one by one. */
   bring(keys: readonly Uint8Array[]): Promise<void> | undefined {
     const physical = this.physicalDatabase(this.database);
     return this.source?.bring?.(keys.map((key) => latin1(headKey(physical, key))));
   }
 
-  /** The rows that it changes. */
+  /** Returns the rows that this view changes. */
   staged(): Row[] {
     return this.rows.filter((row, i) => i < this.rowCount && row.dirty);
   }
@@ -575,7 +595,7 @@ export class View {
     this.show(row);
   }
 
-  /** The row exists; it is live unless its deadline has passed. */
+  /** Marks the row as existing. It is live unless its deadline has passed. */
   private show(row: Row): void {
     const before = row.before;
     row.counted = true;

@@ -1,7 +1,7 @@
 /**
- * The rows of a coordinated command: states sent by owners, given to a view in place of the store.
+ * The rows of a command in a cluster. A view reads these states, which came from replicas, instead of the store.
  *
- * Invariant: a row that was not given is a `Miss`, never an absent row; a row given as `undefined` was never written.
+ * Invariant: a row that was not given is a `Miss`, never an absent row. A row given as `undefined` was never written.
  */
 
 import { recurringText } from '../../util/recurring-text.ts';
@@ -29,25 +29,24 @@ import type { RowSource } from '../rows/row-source.ts';
 import type { View } from '../rows/view.ts';
 import type { Row, RowMark } from '../rows/row.ts';
 
-/** Beyond this many rows a map finds them. */
+/** With more rows than this, they are found through a map. */
 const LINEAR_ROWS = 8;
 
 export class GivenRows implements RowSource {
-  /** The first `count` are given: a lone one stays in its place until the next takes it. */
+  /** Only the first `count` entries are valid. A single leftover entry stays in the array until it is overwritten. */
   private readonly names: RowName[] = [];
   private readonly states: (Uint8Array | undefined)[] = [];
   private count = 0;
   private places: Map<RowName, number> | undefined = undefined;
   /** Rows that were asked for but not given, when a `Miss` was thrown; several if the handler caught it and went on. */
   missed: Set<RowName> | undefined = undefined;
-  /** What is assumed of rows that are not given; it may know nothing. */
+  /** Supplies a guessed state for a row that was not given, or undefined if it has no guess. */
   guess: ((row: RowName) => { readonly value: Uint8Array | undefined } | undefined) | undefined = undefined;
-  /** Whether anything was assumed since `clear`. */
+  /** Whether any guess was used since `clear`. */
   hasGuessed = false;
 
-  /** Forgets all rows. */
   clear(): void {
-    // An emptied array loses its memory, and most commands need one place.
+    // An emptied array loses its memory, and most commands need just one entry.
     if (this.count > 1) {
       this.names.length = 0;
       this.states.length = 0;
@@ -74,7 +73,7 @@ export class GivenRows implements RowSource {
     readRowState(state, before);
   }
 
-  /** Throws `Miss` if nothing is assumed of the row. */
+  /** Throws `Miss` if there is no guess for the row. */
   private guessed(row: RowName): Uint8Array | undefined {
     const guess = this.guess?.(row);
     if (guess === undefined) {
@@ -86,7 +85,7 @@ export class GivenRows implements RowSource {
     return guess.value;
   }
 
-  /** What was given or assumed of the row. */
+  /** Returns the state that was given or guessed for the row. */
   stateOf(row: RowName): Uint8Array | undefined {
     const at = this.count > LINEAR_ROWS ? this.placesByName().get(row) : this.placeByName(row);
     return at === undefined ? undefined : this.states[at];
@@ -111,8 +110,8 @@ export class GivenRows implements RowSource {
 }
 
 /**
- * The state of a view's row after its staged changes; `before` itself when nothing was staged. `dot`: given if the
- * row's policy keeps siblings; a plain write then replaces all that are there.
+ * Returns the state of a view's row after its staged changes, or `before` itself if nothing was staged. `dot` is given
+ * if the row's policy keeps siblings. A plain write then replaces all existing siblings.
  */
 export function stateAfter(
   view: View,
@@ -156,7 +155,7 @@ function vectorOf(state: Uint8Array): VersionVector {
   return siblings === true ? decodeSiblings(value).vector : [modified];
 }
 
-/** The tombstone of a state whose deadline has passed: the modification version stays. */
+/** Returns the tombstone of an expired state. It keeps the modification version. */
 export function tombstoneOf(state: Uint8Array): Uint8Array {
   return deletedRowState(decodeRowState(state).modified);
 }

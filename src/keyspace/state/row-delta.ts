@@ -1,19 +1,20 @@
 /**
- * The state of a large collection as a delta against a base version: one changed element costs one cell, on the bus
- * and on disk, whatever the size of the collection. It compresses a state and is no register of its own:
+ * Encodes the state of a large collection as a delta against a base version. Changing one element then costs one cell,
+ * on the bus and on disk, whatever the size of the collection. A delta is only a compressed state, not a new protocol:
  *
  * ```
- * state(B) = state(m) + the changes of B       for an owner that holds exactly m, the changes say as much as state(B)
+ * state(B) = state(m) + the changes of B       on a replica that holds exactly m
  * ```
  *
- * A version (ballot) determines one state. An owner that holds m has exactly the cells of state(m), since each ACCEPT
- * is written in one batch. So an owner that may take B by the one rule, and holds m, makes exactly the state(B) that
- * others are sent whole. An owner that holds anything else changes nothing and answers `need` (acceptor.ts): it is
- * sent state(B) whole, or brought up to date later. Promises, ballots, unknown outcomes, marks and epochs are not
+ * A version (ballot) identifies one state. A replica that holds m has exactly the cells of state(m), since each ACCEPT
+ * is written in one batch. So if it may accept B, it produces exactly the state(B) that other replicas are sent whole.
+ * A replica that holds any other version changes nothing and answers `need` (repl/register/acceptor.ts). It is then
+ * sent state(B) whole, or repaired later. Promises, ballots, unknown outcomes, flush markers and epochs are not
  * affected.
  *
- * The coordinator runs handlers over the cells of its own owner, which must hold the base in that very turn. An empty
- * delta is a *reference*: it stands for the elements at its base version, wherever they are. Encoded as in row-state.ts with flag CELLS; the value is, big-endian:
+ * The coordinator runs handlers over its own cells, which must be at the base version in that same tick. An empty delta
+ * is a *reference*: it denotes the elements at its base version, wherever they are stored. A delta is encoded as in
+ * row-state.ts, with flag CELLS. Its value is, big-endian:
  *
  * ```
  * number of elements and meta bytes after the changes (element-pack.ts), then nothing: no changes; or
@@ -23,8 +24,9 @@
  *                             u32 length, key | u32 length, value
  * ```
  *
- * Ranges are deleted first; the size of a range excludes what earlier ranges had. A key is changed once at most.
- * Sizes are packed sizes; they limit a row's size, and tell when a collection moves back into its head.
+ * Ranges are deleted first, and the size of a range excludes elements of earlier ranges. Each key is changed at most
+ * once. Sizes are those of the packed form. They limit a row's size, and decide when a collection moves back into its
+ * head.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -45,7 +47,7 @@ import {
   type RowState,
 } from './row-state.ts';
 
-/** A collection in cells moves back into its head when its elements are no longer than this. */
+/** A collection in cells moves back into its head when its packed size is at most this. */
 const MIN_CELLS_BYTES = MAX_INLINE_BYTES / 2;
 
 /** Bytes of a change besides its key and value, and of a range besides its bounds. */
@@ -65,7 +67,7 @@ export interface DeltaRange extends DroppedRange {
   readonly bytes: number;
 }
 
-/** The changes in a delta, after the part that stands in front of cells. */
+/** The changes in a delta, which follow the count and meta bytes. */
 export interface Delta extends EarlierChanges {
   readonly staged: readonly DeltaChange[];
   readonly dropped: readonly DeltaRange[];
@@ -73,7 +75,7 @@ export interface Delta extends EarlierChanges {
 
 const NO_CHANGES: Delta = { staged: [], dropped: [] };
 
-/** The changes that begin at value[end…], as views of it. Throws `DamagedError`. */
+/** Decodes the changes that begin at value[end]. The result refers to the bytes of `value`. Throws `DamagedError`. */
 export function readDelta(value: Uint8Array, end: number): Delta {
   if (end === value.length) return NO_CHANGES;
   let at = end + 4;
@@ -116,7 +118,7 @@ export function readDelta(value: Uint8Array, end: number): Delta {
   return { staged, dropped };
 }
 
-/** Number of elements of the base, if its changes begin at value[end…]; without changes the present number. */
+/** Returns the number of elements in the base of a delta whose changes begin at value[end]. */
 export function countBefore(value: Uint8Array, count: number, end: number): number {
   return end === value.length ? count : readU32(value, end);
 }

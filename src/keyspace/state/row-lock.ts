@@ -1,18 +1,21 @@
 /**
- * The lock of a transaction on a row (DESIGN.md, section 8): while it is there, nobody changes the row without asking
- * what became of the transaction. 24 bytes, big-endian, in the row's state and in its head:
+ * The lock of a transaction on a row (docs/design/transactions.md). A node that wants to change a locked row must first
+ * find out the transaction's outcome. The lock is stored in the row's state and head. It has 24 bytes, big-endian:
  *
  * ```
  * u64 stamp  u32 actor     the transaction
- * u16 slot   u16 lane      where its decision stands: see `decisionRow`
- * u64 deadline in ms since 1970, after which others may end it
+ * u16 slot   u16 lane      where its transaction record is: see `decisionRow`
+ * u64 deadline in ms since 1970, after which other nodes may abort it
  * ```
  *
- * A **lane** is a register of the node that runs the transaction, used by one transaction after another. For a
- * transaction T: if the lane is absent or from an earlier transaction, T is undecided. If it is from T, it holds the
- * decision. If it is from a later one, T is over, so a lock of T that still stands came too late and is void. A node
- * gives a lane to its next transaction only when the last one is certainly over: aborted, or committed with every row
- * written. After a start it does not know that of its last life, and takes only lanes that are absent.
+ * A **lane** is the register that holds a transaction record. It belongs to the node that runs the transaction, which
+ * reuses it for one transaction after another. For a transaction T:
+ * - If the lane is absent, or holds an earlier transaction, T is undecided.
+ * - If it holds T, it has T's decision.
+ * - If it holds a later transaction, T is over. A remaining lock of T arrived too late, and is void.
+ *
+ * A node reuses a lane only when its last transaction is certainly over: aborted, or committed with every row written.
+ * After a restart it does not know that for the lanes of its previous run, so it takes only lanes that are absent.
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -48,7 +51,7 @@ export function readLock(source: Uint8Array, at: number): RowLock {
   };
 }
 
-/** The register that holds the decision of the lock's transaction: database 255 of its slot, key `tx:actor:lane`. */
+/** Returns the row of the lock's transaction record: database 255 of its slot, key `tx:actor:lane`. */
 export function decisionRow({ id, slot, lane }: Pick<RowLock, 'id' | 'slot' | 'lane'>): RowName {
   const place = String.fromCharCode(slot >>> 8, slot & 0xff, SYSTEM_DATABASE);
   return `${place}tx:${id.actor.toString(16)}:${lane.toString(16)}\0`;

@@ -1,5 +1,5 @@
 /**
- * The state of a row as its register has it: what PREPARE and READ answer, what ACCEPT proposes, what a hint keeps.
+ * The state of a row: the value of its register, which PREPARE and READ return, ACCEPT proposes, and a hint stores.
  * Format 1, big-endian:
  *
  * ```
@@ -9,19 +9,19 @@
  * u64  modified: stamp     u32  modified: actor
  * [u64 deadline in ms]                          flag EXPIRES
  * [24 bytes: lock of a transaction]             flag LOCKED, see row-lock.ts
- * [36 bytes: what the value is told against]    flag CELLS, see row-delta.ts
+ * [36 bytes: the base of the delta]             flag CELLS, see row-delta.ts
  * string: its value, to the end (with flag SIBLINGS several, see sibling-codec.ts)
  * collection: see element-pack.ts
  * ```
  *
- * `modified` is the version of the last change of the value or of the row's existence: WATCH and the level `session`
- * compare it. The version of the state itself (its ballot) travels beside it and is not part of it, so that a no-op
- * change proposes the same bytes again.
+ * `modified` is the version of the last change of the row's value or existence. WATCH and the level `session` compare
+ * it. The version of the state itself (its ballot) is sent separately, so that a no-op write proposes the same bytes
+ * again.
  *
- * Valid if and only if the format is 1, the type and the flags are known, numbers are below 2^53, and a deleted row
- * has neither deadline nor value; anything else is a `DamagedError`. A row that was never written has no state
- * (`undefined`). The encoding is deterministic: owners with the same version have the same bytes. With flag CELLS the
- * bytes are a delta, and make a state only together with their base (row-delta.ts).
+ * A state is valid if and only if the format is 1, the type and flags are known, numbers are below 2^53, and a deleted
+ * row has neither deadline nor value. Anything else is a `DamagedError`. A row that was never written has no state
+ * (`undefined`). The encoding is deterministic, so replicas with the same version have the same bytes. With flag CELLS
+ * the bytes are a delta, which is a state only together with its base (row-delta.ts).
  */
 
 import { copyInto, EMPTY, pooledBytes, pooledCopy } from '../../util/bytes.ts';
@@ -40,8 +40,8 @@ const CELLS = 8;
 const ALL_FLAGS = EXPIRES | SIBLINGS | LOCKED | CELLS;
 
 /**
- * The longest state, in bytes, that a change of a shared row may produce: with the row's name it must fit into one
- * message between nodes (bus-core.ts), or its owners could never agree on it.
+ * The largest state, in bytes, that a write in a cluster may produce. Together with the row's name it must fit into one
+ * bus message (cluster/bus-core.ts), or its replicas could never agree on it.
  */
 export const MAX_STATE_BYTES = 31 * 1024 * 1024;
 
@@ -59,16 +59,16 @@ export const CELLS_BYTES = 36;
 
 /** The base of a delta. */
 export interface CellsBase {
-  /** Whoever holds this version can apply the delta. */
+  /** The version that a replica must hold to apply the delta. */
   readonly base: Version;
-  /** Of the base's cells, at the node that made the delta; no other node looks at it. */
+  /** The generation of the base's cells on the node that made the delta. Other nodes ignore it. */
   readonly generation: number;
   /** Packed size of the elements: in the base, and after the changes. */
   readonly sizeBefore: number;
   readonly size: number;
 }
 
-/** A row that has a version, but no state. */
+/** The state that stands in for a row that was never written, when that row is locked. */
 export const NEVER_WRITTEN: RowState = {
   type: rowType.DELETED,
   expiresAtMs: LARGE,
@@ -78,7 +78,7 @@ export const NEVER_WRITTEN: RowState = {
   cells: undefined,
   value: EMPTY,
 };
-// All decoded states have its shape.
+// Starting from LARGE gives this object the same V8 shape as all decoded states.
 Object.assign(NEVER_WRITTEN, { expiresAtMs: 0 });
 
 export interface RowState {
@@ -135,7 +135,7 @@ export function encodeRowState(state: RowState): Uint8Array {
   return bytes;
 }
 
-/** As `encodeRowState`, with room for `valueLength` bytes at the end, which the caller fills. */
+/** Like `encodeRowState`, but leaves `valueLength` bytes at the end for the caller to fill. */
 export function newRowState(state: Omit<RowState, 'value'>, valueLength: number): Uint8Array {
   const { type, expiresAtMs, modified, lock, cells } = state;
   let flags = (expiresAtMs === 0 ? 0 : EXPIRES) | (state.siblings === true ? SIBLINGS : 0);
@@ -159,7 +159,7 @@ export function deletedRowState(modified: Version, lock?: Uint8Array): Uint8Arra
   return newRowState({ type: rowType.DELETED, expiresAtMs: 0, modified, lock }, 0);
 }
 
-/** The parts; `value` is a view into `bytes`. Throws `DamagedError`. */
+/** The returned `value` is a view into `bytes`. Throws `DamagedError`. */
 export function decodeRowState(bytes: Uint8Array): RowState {
   if (bytes.length < STATE_HEADER_BYTES || bytes[0] !== FORMAT)
     throw new DamagedError('a row state has an unknown format');
@@ -222,7 +222,7 @@ export function readRowState(bytes: Uint8Array, head: Head): void {
   head.valueEnd = bytes.length;
 }
 
-/** Whether bytes[start, end) are the state of a string with nothing but a value, which begins at STATE_HEADER_BYTES. */
+/** Whether bytes[start, end) are the state of a string without flags. Its value then begins at STATE_HEADER_BYTES. */
 export function isPlainString(bytes: Uint8Array, start: number, end: number): boolean {
   return (
     start + STATE_HEADER_BYTES <= end &&
@@ -253,7 +253,7 @@ export function baseOf(state: Uint8Array): Version {
   return { stamp: readStamp(state, at), actor: readU32(state, at + 8) };
 }
 
-/** The lock. Requires: isLockedState. */
+/** Requires: isLockedState(state). */
 export function lockOfState(state: Uint8Array): RowLock {
   const end = lockEndOf(state[2] as number);
   return readLock(state, end - LOCK_BYTES);

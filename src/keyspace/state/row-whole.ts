@@ -1,4 +1,4 @@
-/** Applies deltas (row-delta.ts) where their base is held: their elements, and whole states. */
+/** Expands deltas (row-delta.ts) into elements or whole states, on a node that holds their base. */
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -12,7 +12,7 @@ import { readDelta } from './row-delta.ts';
 import { decodeRowState, encodeRowState, type RowState } from './row-state.ts';
 import { Row } from '../rows/row.ts';
 
-/** A delta's state without its changes: it only names the row, for a hint. */
+/** Returns a delta without its changes. A hint stores this as a placeholder for the row. */
 export function markerOf(state: Uint8Array): Uint8Array {
   const decoded = decodeRowState(state);
   const { end } = readCollectionHead(decoded.value);
@@ -38,8 +38,8 @@ export function wholeState(store: Store, row: RowName, state: Uint8Array): Uint8
 }
 
 /**
- * The value of a collection with these elements, which were read from cells. Throws an `EngineError` `corruption` if
- * some are missing (`kvorum repair` has lost them): others would take the rest for the state of the row's version.
+ * Packs elements that were read from cells. Throws an `EngineError` `corruption` if `kvorum repair` has lost some of
+ * them, because other replicas would mistake the rest for the complete state of this version.
  */
 export function packWhole(count: number, meta: Uint8Array, elements: readonly PackedElement[]): Uint8Array {
   let counted = 0;

@@ -1,18 +1,18 @@
 /**
- * The flush marks of slots, in a cluster: everything at or below a slot's mark was flushed. A mark is an ordinary
- * row, a register of its slot (flush-core.ts); the record here is derived from it by each owner that applies it:
+ * The flush markers of slots in a cluster. Every row at or below its slot's marker has been flushed. The marker itself
+ * is a register in its slot (repl/owner/flush-core.ts). Each replica that applies it derives this local record:
  *
  * ```
  * key     row of this node "mark" | u16 BE slot                                  (rows of this node: row-key.ts)
  * value   u16 BE length of the marks | marks | what is left
  * marks   repeated: u8 database, 255 = every one | u64 BE stamp | u32 BE actor
  * left    repeated: u8 database | u32 BE live rows of the slot after the flush, for each database that lost some;
- *         where any are left the mark came late, and is not for compaction
+ *         if any are left, the marker arrived late, and compaction must not apply it
  * ```
  *
- * `left` makes a WAL's replay exact without reading old values. The record is valid if its lengths fit.
+ * `left` lets WAL replay restore exact counts without reading old values. The record is valid if its lengths fit.
  *
- * Invariant: a database's mark in a slot never goes down, until the slot itself goes.
+ * Invariant: a database's marker in a slot never decreases, until the slot leaves this node.
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -21,7 +21,7 @@ import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { localKey, SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { compareVersions, readVersion, VERSION_BYTES, writeVersion, type Version } from '../versions/version.ts';
 
-/** In a mark: every database. */
+/** As the database of a flush marker, this means all databases. */
 export const EVERY_DATABASE = 255;
 
 const MARK_BYTES = 1 + VERSION_BYTES;
@@ -39,14 +39,14 @@ export interface RowsLeft {
 }
 
 export class SlotMarks {
-  /** Marks of every database, by slot. */
+  /** The markers that apply to all databases, by slot. */
   private every: (Version | undefined)[] = [];
-  /** By database, then by slot. */
+  /** The markers of single databases, by database and then by slot. */
   private readonly single: ((Version | undefined)[] | undefined)[] = [];
-  /** Whether there is any mark at all: most nodes never see one, and each look-up then costs one test. */
+  /** Whether there is any marker. Most nodes never see one, and each lookup then costs a single test. */
   private isUsed = false;
 
-  /** The mark of a database in a slot; undefined: it was never flushed, as the system database never is. */
+  /** Returns the marker of a database in a slot, or undefined if it was never flushed. The system database never is. */
   of(slot: number, database: number): Version | undefined {
     if (!this.isUsed || database === SYSTEM_DATABASE) return undefined;
     const every = this.every[slot];
@@ -55,7 +55,7 @@ export class SlotMarks {
     return single === undefined || compareVersions(single, every) < 0 ? every : single;
   }
 
-  /** The mark of every database in a slot; undefined: they were never flushed together. */
+  /** Returns the slot's marker for all databases, or undefined if they were never flushed together. */
   ofEvery(slot: number): Version | undefined {
     return this.every[slot];
   }
@@ -67,7 +67,7 @@ export class SlotMarks {
     return stamp < mark.stamp || (stamp === mark.stamp && actor <= mark.actor);
   }
 
-  /** Raises the marks of a slot; those below the known ones change nothing. */
+  /** Raises the markers of a slot. Markers below the known ones are ignored. */
   raise(slot: number, marks: readonly DatabaseMark[]): void {
     for (const { database, mark } of marks) {
       this.isUsed = true;
@@ -90,7 +90,7 @@ export class SlotMarks {
     for (const slots of this.single) if (slots !== undefined) slots[slot] = undefined;
   }
 
-  /** The marks of a slot, by database. */
+  /** Returns the markers of a slot, by database. */
   list(slot: number): DatabaseMark[] {
     const marks: DatabaseMark[] = [];
     for (let database = 0; database < EVERY_DATABASE; database++) {
@@ -103,7 +103,7 @@ export class SlotMarks {
   }
 }
 
-/** Key of the record that keeps a slot's marks. */
+/** Returns the key of the record that stores a slot's markers. */
 export function slotMarkKey(slot: number): Uint8Array {
   const prefix = SLOT_MARK_PREFIX;
   const key = new Uint8Array(prefix.length + 2);
@@ -115,7 +115,7 @@ export function slotMarkKey(slot: number): Uint8Array {
 
 const SLOT_MARK_PREFIX: Uint8Array = localKey('mark');
 
-/** The slot of a key of `slotMarkKey`; undefined: it is another key. */
+/** Returns the slot of a key made by `slotMarkKey`, or undefined for any other key. */
 export function slotOfMarkKey(key: Uint8Array): number | undefined {
   const { length } = SLOT_MARK_PREFIX;
   if (key.length !== length + 2) return undefined;
@@ -123,7 +123,7 @@ export function slotOfMarkKey(key: Uint8Array): number | undefined {
   return ((key[length] as number) << 8) | (key[length + 1] as number);
 }
 
-/** The marks as encoded in the state of a mark's row. */
+/** Encodes markers as they appear in the state of a flush marker row. */
 export function encodeMarks(marks: readonly DatabaseMark[]): Uint8Array {
   const bytes = new Uint8Array(marks.length * MARK_BYTES);
   let at = 0;

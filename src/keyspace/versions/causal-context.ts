@@ -17,7 +17,7 @@ import { readVersion, VERSION_BYTES, writeVersion, type Version } from './versio
 const FORMAT = 1;
 const HEADER_BYTES = 11;
 
-/** Entries of a context at most: nodes that ever coordinated a write of one row. */
+/** The maximum number of entries in a context. There is one for each node that ever coordinated a write of the row. */
 const MAX_CONTEXT_ENTRIES = 4_096;
 
 /** `rowName`: the bytes of the row's physical head key. */
@@ -35,7 +35,7 @@ export function encodeContext(vector: VersionVector, rowName: Uint8Array): strin
   return bytes.toString('base64url');
 }
 
-/** The vector; undefined when the text is no context, or one of another row. The empty text has seen nothing. */
+/** Returns undefined if the text is not a valid context for this row. The empty text is the empty context. */
 export function decodeContext(text: string, rowName: Uint8Array): VersionVector | undefined {
   if (text === '') return [];
   const bytes = Buffer.from(text, 'base64url');

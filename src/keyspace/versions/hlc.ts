@@ -1,35 +1,40 @@
 /**
- * Hybrid logical clock (Kulkarni et al. 2014): stamps that follow the wall clock and never go back.
+ * Hybrid logical clock (Kulkarni et al. 2014). Its timestamps ("stamps") follow the wall clock and never go backwards.
  *
- * A stamp is one safe integer, `milliseconds × 2048 + counter`, exact until the year 2109. Together with the actor
- * (the node, u32) it is a version: ballot, last-write-wins timestamp, dot and session token in one.
+ * A stamp is one safe integer, `milliseconds × 2048 + counter`, which is exact until the year 2109. Together with the
+ * actor (the node's id, u32) it forms a version, which serves as ballot, last-write-wins timestamp, dot and session
+ * token.
  *
- * Invariants: stamps given strictly increase; no stamp above the persisted ceiling is given, so that after a restart
- * the clock starts above every stamp it ever gave.
+ * Invariants: issued stamps strictly increase. No stamp exceeds the persisted ceiling, so after a restart the clock
+ * starts above every stamp that it has ever issued.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
 
 export const STAMPS_PER_MS = 2048;
 
-/** Name of the durable value that holds the ceiling. It moves with the data, so that no stamp is ever given twice. */
+/**
+ * The name of the durable value that holds the ceiling. It is copied with the data, so that no stamp is issued twice.
+ */
 export const CLOCK_CEILING = 'clock-ceiling';
 
 /** How far ahead of the last stamp the ceiling is persisted: one durable write per this time, not per stamp. */
 export const CEILING_STEP_MS = 3_000;
 
 /**
- * The same at a start that finds the ceiling more than a step ahead, as in a loop of crashes. It is less than a start takes: otherwise
- * each would put the clock further ahead, and the node would be of no use to its cluster until the wall clock had caught up.
+ * The step at a start that finds the ceiling more than a normal step ahead, as in a crash loop. It is shorter than a
+ * start takes. Otherwise each restart would push the clock further ahead, and the node would be useless to its cluster
+ * until the wall clock had caught up.
  */
 export const SHORT_STEP_MS = 250;
 
-/** Persist when the clock comes this near to the ceiling, so that nobody waits for the disk. */
+/** A new ceiling is persisted when the clock comes this close to the old one, so that no write waits for the disk. */
 const CEILING_MARGIN_MS = 1_000;
 
 /**
- * After this long without a stamp the ceiling is no longer kept ahead, so that an idle node writes nothing. The next stamp then
- * blocks until a ceiling is durable: without that it would lag behind the wall clock, and foreign ones would be refused.
+ * After this long without a stamp, the ceiling is no longer renewed, so that an idle node writes nothing. The next
+ * stamp then blocks until a new ceiling is durable. Otherwise it would lag behind the wall clock, and other nodes'
+ * stamps would be refused.
  */
 export const IDLE_MS = 5_000;
 
@@ -40,18 +45,18 @@ export const IDLE_MS = 5_000;
 export const MAX_AHEAD_MS = 500;
 
 export class Hlc {
-  /** Settles when the first ceiling is durable: no stamp may be used before that. */
+  /** Resolves when the first ceiling is durable. No stamp may be used before that. */
   readonly ready: Promise<void>;
   private last: number;
   private ceiling: number;
-  /** The highest foreign stamp that was acceptable when the wall clock was last read for one. */
+  /** The highest acceptable foreign stamp, as of the last time that the wall clock was read to check one. */
   private nearEnough = 0;
   private raising: Promise<void> | undefined = undefined;
-  /** A short step is enough until stamps pass this one, or the wall clock comes near. */
+  /** After a short step, `keepAhead` ignores issued stamps up to this one, and looks only at the wall clock. */
   private shortUpTo = 0;
-  /** The ceiling has fallen behind since no stamps were needed. */
+  /** Whether the ceiling has been allowed to fall behind because no stamps were needed. */
   private isIdle = false;
-  /** The stamp of the wall clock when it last ceased to be idle. */
+  /** The stamp at which the clock last stopped being idle. */
   private woken = 0;
   private readonly persistNow: ((ceiling: number) => boolean) | undefined;
   private readonly wallMs: () => number;
@@ -63,9 +68,9 @@ export class Hlc {
   private readonly reserved: number;
 
   /**
-   * `ceiling` is the persisted one (0 on a fresh disk). `persist` makes a new ceiling durable before it returns or
-   * its promise is fulfilled; after a failure it is called again later. `persistNow` does the same at once, or returns
-   * false; without it the ceiling is kept ahead on an idle node too.
+   * `ceiling` is the persisted ceiling, or 0 on a fresh disk. `persist` makes a new ceiling durable before it returns
+   * or resolves; after a failure it is called again later. `persistNow` does so synchronously, or returns false.
+   * Without `persistNow`, the ceiling is renewed on an idle node too.
    */
   constructor(options: {
     wallMs(): number;
@@ -88,15 +93,17 @@ export class Hlc {
     const isShort = this.aheadMs > this.ceilingStepMs && SHORT_STEP_MS < this.ceilingStepMs;
     if (isShort) this.shortUpTo = this.last + (SHORT_STEP_MS / 8) * STAMPS_PER_MS;
     this.ready = this.raiseCeiling(0, isShort ? SHORT_STEP_MS : this.ceilingStepMs);
-    // Whoever awaits `ready` sees the failure; for all others `keepAhead` tries again.
+    // Callers that await `ready` see the failure. Otherwise `keepAhead` retries.
     this.ready.catch(() => {});
   }
 
   /**
-   * A stamp above all given before. While the wall clock is close to the ceiling or ahead of it (the disk is slow,
-   * the loop was blocked, or the clock was set), stamps count on from where it came close until a higher ceiling is
-   * durable: 2 million are left then. (Not from the last one: of a node that was idle that may be hours old.) When they are used up it throws an `EngineError` `refused`, as for a full disk, and
-   * nothing has changed. `wallMs`: the wall clock, if the caller has just read it.
+   * Returns a stamp above all earlier ones. Pass `wallMs` if the wall clock has just been read.
+   *
+   * The wall clock may be close to the ceiling or past it, because the disk is slow, the event loop was blocked or the
+   * clock was set. Until a higher ceiling is durable, stamps then count up through the 2 million reserved below the
+   * ceiling. (They do not continue from the last stamp, which may be hours old on an idle node.) When those are used
+   * up, this throws an `EngineError` `refused`, as for a full disk, and changes nothing.
    */
   next(wallMs = this.wallMs()): number {
     if (this.isIdle) this.wake();
@@ -113,8 +120,8 @@ export class Hlc {
   }
 
   /**
-   * Whether stamps follow the wall clock now; if not, a higher ceiling is being made durable. Where nothing but the stamps decides
-   * which write is the newest, one that lags behind would lose to others that were made before it.
+   * Whether stamps currently follow the wall clock. If not, it starts to persist a higher ceiling. Last-write-wins
+   * needs this check, because a write with a lagging stamp would lose to writes that were made before it.
    */
   isOnTime(): boolean {
     if (this.isIdle) this.wake();
@@ -124,16 +131,16 @@ export class Hlc {
   }
 
   /**
-   * Notes a foreign stamp: stamps given from now on are above it, and the durable ceiling is at or above it. False:
-   * it is too far ahead of the wall clock, or the ceiling is not durable yet; nothing was noted, and the caller must
-   * refuse it for now.
+   * Records another node's stamp, so that later stamps are above it and the durable ceiling is at or above it. Returns
+   * false, and records nothing, if the stamp is too far ahead of the wall clock or the ceiling is not durable yet. The
+   * caller must then refuse it for now.
    */
   observe(stamp: number): boolean {
     if (stamp <= this.last) return true;
     if (stamp > this.nearEnough) this.nearEnough = (this.wallMs() + this.maxAheadMs) * STAMPS_PER_MS;
     if (stamp > this.nearEnough) return false;
     if (this.isIdle) this.wake();
-    // Foreign stamps do not use up all that is reserved for this node's.
+    // Foreign stamps must not use up the whole reserve, which this node needs for its own.
     if (stamp > this.ceiling - this.reserved / 4) this.tryToRaise(stamp);
     if (stamp > this.ceiling - this.reserved / 4) return false;
     this.last = stamp;
@@ -145,15 +152,15 @@ export class Hlc {
     return this.ceiling;
   }
 
-  /** The highest stamp given or noted. */
+  /** The highest stamp issued or observed. */
   get newest(): number {
     return this.last;
   }
 
   /**
-   * How far the last stamp is ahead of the wall clock, in ms; 0 if it is not. After a quick restart that is up to
-   * `CEILING_STEP_MS`, after several twice that, and other nodes refuse ballots so far ahead: a node coordinates only once this is below half
-   * of `MAX_AHEAD_MS`. As an owner it may answer from the start.
+   * How far the last stamp is ahead of the wall clock, in ms, or 0. After a quick restart this is up to
+   * `CEILING_STEP_MS`, and after several up to twice that. Other nodes refuse ballots that far ahead, so a node
+   * coordinates writes only once this is below half of `MAX_AHEAD_MS`. It may answer as a replica from the start.
    */
   get aheadMs(): number {
     return Math.max(0, this.last / STAMPS_PER_MS - this.wallMs());
@@ -169,7 +176,9 @@ export class Hlc {
     if (!this.isIdle) this.tryToRaise();
   }
 
-  /** If the ceiling cannot be persisted at once, the callers go on as they do when the disk is slow. */
+  /**
+   * Ends the idle state. If the ceiling cannot be persisted synchronously, callers proceed as they do on a slow disk.
+   */
   private wake(): void {
     this.isIdle = false;
     this.woken = Math.max(this.last, this.wallMs() * STAMPS_PER_MS);

@@ -48,7 +48,10 @@ export function decodeSiblings(bytes: Uint8Array): SiblingRow {
   return { vector, values };
 }
 
-/** The value that a plain GET shows: that of the highest dot, on every owner the same; a view into `bytes`. */
+/**
+ * Returns the value that a plain GET shows, as a view into `bytes`. It has the highest dot, so all replicas agree on
+ * it.
+ */
 export function visibleSibling(bytes: Uint8Array): Uint8Array {
   return (decodeSiblings(bytes).values.at(-1) as Sibling).value;
 }

@@ -1,6 +1,6 @@
 /**
- * Rows under the policy `siblings`: concurrent values side by side, each with its dot, under one version vector
- * (dotted version vectors, Preguiça et al. 2012).
+ * Rows under the policy `siblings` keep concurrent values side by side, each with its dot, under one version vector.
+ * This is a vector clock in the form of a dotted version vector (Preguiça et al. 2012).
  *
  * ```
  * row          vector: actor → highest stamp seen,   values: [(dot, value)]
@@ -8,21 +8,22 @@
  * remove(c)    drop the values whose dot c has seen; vector := vector ⊔ c        (no values left: a tombstone)
  * ```
  *
- * Copies are never merged: a row with siblings is the state of a register, as any other row (register-core.ts).
+ * Replicas never merge their copies. A row with siblings is the state of a register, like any other row.
  *
  * Invariants:
- * - every value's dot is seen by the row's vector; no two values have the same dot;
- * - a value that was seen by the context of a write, or of a removal, never comes back;
- * - a dot is an HLC stamp and the actor that gave it, given once: an actor is a node's identity, which a node that lost
- *   its disk does not get back, so it cannot give its former dots again (Riak's kv679).
+ * - The row's vector covers every value's dot, and no two values have the same dot.
+ * - A value that the context of a write or removal has covered never comes back.
+ * - A dot is an HLC stamp plus its actor, and is issued once. A node that loses its disk gets a new actor, so it cannot
+ *   issue its former dots again (Riak's bug kv679).
  *
- * Pure: rows are immutable values. GET shows one value, chosen the same way everywhere (`visible`).
+ * The functions here are pure, and rows are immutable. GET shows one value, which `visible` chooses in the same way
+ * everywhere.
  */
 
 import type { Bytes } from '../../util/bytes.ts';
 import { compareVersions, type Version } from './version.ts';
 
-/** A write to a row with this many siblings is refused: its writers never read. */
+/** A write to a row with this many siblings is refused. It indicates that the row's writers never read it. */
 export const MAX_SIBLINGS = 100;
 
 /** The highest stamp seen of each actor, ascending by actor. At most one entry for each. */
@@ -31,7 +32,7 @@ export type VersionVector = readonly Version[];
 export interface Sibling {
   readonly dot: Version;
   readonly value: Bytes;
-  /** Deadline in ms since 1970; 0: none. An expired value is not shown, yet its dot stays seen. */
+  /** Deadline in ms since 1970, or 0 for none. An expired value is not shown, but the vector still covers its dot. */
   readonly expiresAtMs: number;
 }
 
@@ -43,13 +44,13 @@ export interface SiblingRow {
 
 export const EMPTY_ROW: SiblingRow = { vector: [], values: [] };
 
-/** Whether whoever holds `vector` has seen the write with this dot. */
+/** Whether `vector` covers the write with this dot. */
 export function hasSeen(vector: VersionVector, dot: Version): boolean {
   for (const entry of vector) if (entry.actor === dot.actor) return entry.stamp >= dot.stamp;
   return false;
 }
 
-/** Everything that either has seen. */
+/** Returns the pointwise maximum of two vectors. */
 export function joinVectors(a: VersionVector, b: VersionVector): VersionVector {
   const joined: Version[] = [];
   let i = 0;
@@ -94,7 +95,7 @@ export function liveValues(row: SiblingRow, nowMs: number): Sibling[] {
   return row.values.filter((sibling) => sibling.expiresAtMs === 0 || sibling.expiresAtMs > nowMs).reverse();
 }
 
-/** The value that a plain GET shows: that of the highest dot, the same on every owner. */
+/** Returns the value that a plain GET shows. It has the highest dot, so all replicas agree on it. */
 export function visible(row: SiblingRow, nowMs: number): Sibling | undefined {
   return liveValues(row, nowMs)[0];
 }

@@ -1,4 +1,4 @@
-/** Versions in messages and states that are written field by field: u64 stamp | u32 actor, as `writeVersion` has them. */
+/** Reads and writes versions in messages and states: u64 stamp | u32 actor, the same bytes as `writeVersion`. */
 
 import type { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { Version } from './version.ts';

@@ -1,11 +1,11 @@
 /**
- * Kvorum's one version type: an HLC stamp and the actor that gave it. It serves as ballot, last-write-wins timestamp,
- * dot of a sibling, and session token.
+ * Kvorum's only version type: an HLC stamp and the actor (node) that issued it. It serves as ballot, last-write-wins
+ * timestamp, dot of a sibling, and session token.
  *
- * On the bus and on disk: u64 stamp, u32 actor, big-endian (12 bytes), so that bytes compare as versions do.
+ * On the bus and on disk it is u64 stamp, u32 actor, big-endian (12 bytes), so the bytes sort like the versions.
  *
- * Versions are immutable values, and none is given twice: two versions of one node differ in their stamp, also across
- * restarts (hlc.ts), those of two nodes in their actor.
+ * Versions are immutable and unique. Two versions of one node differ in their stamp, also across restarts (hlc.ts).
+ * Those of two nodes differ in their actor.
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -20,7 +20,7 @@ export interface Version {
   readonly actor: number;
 }
 
-/** Below every version that is ever given: that of a row that was never written. */
+/** The version of a row that was never written. It is below every issued version. */
 export const ZERO_VERSION: Version = { stamp: 0, actor: 0 };
 
 const MAX_ACTOR = 0xffff_ffff;
@@ -50,7 +50,7 @@ export function actorOf(identity: string): number {
   return Number.parseInt(identity.slice(0, 8), 16) || 1;
 }
 
-/** The member whose versions have this actor; undefined: there is none. */
+/** Returns the member whose versions have this actor, or undefined if there is none. */
 export function memberWithActor(topology: Pick<Topology, 'members'> | undefined, actor: number): MemberId | undefined {
   return topology?.members.find(({ identity }) => actorOf(identity) === actor)?.id;
 }
@@ -64,13 +64,13 @@ export function readVersion(source: Uint8Array, at: number): Version {
   return { stamp: readStamp(source, at), actor: readU32(source, at + 8) };
 }
 
-/** A version that is read again and again, by code that creates no objects. */
+/** A mutable version, which hot paths reuse to avoid allocating. */
 export interface VersionCell {
   stamp: number;
   actor: number;
 }
 
-/** As `readVersion`, into an object that exists. */
+/** Like `readVersion`, but fills an existing object. */
 export function readVersionInto(cell: VersionCell, source: Uint8Array, at: number): void {
   cell.stamp = readStamp(source, at);
   cell.actor = readU32(source, at + 8);
