@@ -1,6 +1,7 @@
 /**
- * Runs changes of rows at their coordinator. Those of large collections run over this node's own elements, and are sent as
- * deltas (keyspace/state/row-delta.ts). An owner that cannot apply a delta gets the whole, or copies it in parts (owner/row-copies.ts).
+ * Runs the handlers of writes at the row's coordinator. A write to a large collection runs on this node's copy of the
+ * elements and is sent as a delta (keyspace/state/row-delta.ts). A replica that cannot apply the delta is sent the
+ * complete state, or copies the collection in parts (owner/row-copies.ts).
  */
 
 import { priority } from '../../cluster/frame.ts';
@@ -20,7 +21,7 @@ import type { MissedWrites } from './missed-writes.ts';
 import { type OwnerAsks, UNSENT } from './owner-asks.ts';
 import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
 
-/** How often an owner is asked whether it has copied a large collection by now. */
+/** How often a replica that is copying a large collection is sent the ACCEPT again. */
 const COPIER_POLL_MS = 10;
 
 type Request = AcceptRequest<Uint8Array>;
@@ -35,9 +36,9 @@ export interface ChangeRunnerOptions {
   readonly missed: MissedWrites;
   readonly links: CoordinatorOptions['links'];
   readonly core: () => Pick<RegisterCore<Uint8Array, RowTask, undefined>, 'mayStillAsk' | 'isUnderWay' | 'isNeeded'>;
-  /** Whether another owner would coordinate the slot's rows while this node lacks elements of one. */
+  /** Whether another replica could coordinate the slot while this node lacks the elements of one of its rows. */
   hasStandIn(slot: number): boolean;
-  /** The data that the row's changes wanted to read is in memory. */
+  /** Called when the data that the row's writes were waiting for is in memory. */
   loaded(row: RowName): void;
   ask(attempt: number, to: MemberId, request: Request): void;
   answered(attempt: number, to: MemberId, request: Request, answer: OwnerAnswer<Uint8Array>): void;
@@ -46,7 +47,7 @@ export interface ChangeRunnerOptions {
 export class ChangeRunner {
   private readonly options: ChangeRunnerOptions;
   private isClosed = false;
-  /** The row whose changes run. */
+  /** The row whose writes are running. */
   private row: RowName = '';
   private readonly whole: Whole = (state) => this.options.owner.whole(this.row, state);
 
@@ -58,13 +59,13 @@ export class ChangeRunner {
     this.isClosed = true;
   }
 
-  /** Makes whole states of this row's deltas, until the next call. */
+  /** Returns a function that expands this row's deltas into complete states. It is valid until the next call. */
   wholeOf(row: RowName): Whole {
     this.row = row;
     return this.whole;
   }
 
-  /** Runs changes on `value`. The caller proposes the result. */
+  /** Runs the writes on `value`. The caller proposes the result. */
   run(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const ran = this.runOnCopy(row, tasks, value, modified);
     if (typeof ran === 'string') return ran;
@@ -72,7 +73,7 @@ export class ChangeRunner {
     return ran;
   }
 
-  /** A delta is only valid while this node's copy is still the version that it is against. */
+  /** Runs the writes on the local copy if `value` is a delta. That copy must have the delta's base version. */
   private runOnCopy(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const { owner, copies, hasStandIn } = this.options;
     const whole = this.wholeOf(row);
@@ -87,7 +88,7 @@ export class ChangeRunner {
       const copied = copies?.at(row, base);
       if (copied !== undefined) return runTasks(tasks, copied.state, modified, whole);
       const mayPassOn = (): boolean => hasStandIn(slotOfRow(row)) && tasks.every(canBePassedOn);
-      // The slot may have moved to other owners.
+      // The slot may have moved to other replicas.
       if (held === undefined && mayPassOn()) return 'elsewhere';
       if (held === undefined || compareVersions(held.version, base) > 0 || copies === undefined) return 'moved';
       copies.missed(row, isDelta(held.value) ? held.version : ZERO_VERSION, base);
@@ -96,15 +97,15 @@ export class ChangeRunner {
       return 'later';
     } catch (thrown) {
       if (!(thrown instanceof Miss) && !(thrown instanceof EngineError)) throw thrown;
-      // What cannot be read is tried again until the callers give up; commands report errors themselves.
+      // A failed read is retried until the writes time out. Commands report their own storage errors.
       if (thrown instanceof Miss) thrown.load().then(loaded, loaded);
       return 'later';
     }
   }
 
   /**
-   * An owner wants an attempt's proposal whole: it is made from this node's copy, if that has it. A large collection is
-   * not sent: the owner copies it in parts, and takes a later version (row-copies.ts).
+   * Resends a proposal with the complete state, read from the local copy, to a replica that could not apply the delta.
+   * A collection above the copy threshold is not sent: the replica copies it in parts (owner/row-copies.ts).
    */
   sendWhole(attempt: number, to: MemberId, request: Request): void {
     const { copies, asks, missed, self } = this.options;
@@ -119,12 +120,12 @@ export class ChangeRunner {
       if (isThere && core.mayStillAsk(attempt)) {
         this.options.ask(attempt, to, { kind: 'accept', row, ballot, value: answer.value, next });
       } else if (isThere && !core.isUnderWay(attempt)) missed.late(to, row);
-      // The owner took nothing and is sent nothing.
+      // The replica has accepted nothing and is sent nothing, so this counts as a permanent refusal.
       else this.options.answered(attempt, to, request, UNSENT);
     });
   }
 
-  /** An owner that is copying a large collection took nothing. It is asked again while there is no majority without it. */
+  /** Polls a replica that is still copying a large collection, for as long as the majority depends on its vote. */
   private askCopier(attempt: number, to: MemberId, request: Request): void {
     const core = this.options.core();
     if (!core.isNeeded(attempt, to) || !core.mayStillAsk(attempt)) {
@@ -136,7 +137,7 @@ export class ChangeRunner {
       if (this.isClosed) return;
       if (!core.mayStillAsk(attempt)) this.options.answered(attempt, to, request, UNSENT);
       else {
-        // By its name, for which it is copied even if that node's threshold is higher.
+        // Sends a reference, which makes the replica copy the collection even if its own threshold is higher.
         const held = owner.held(request.row);
         const isHere = held !== undefined && equalVersions(held.version, request.ballot);
         const again = isHere ? { ...request, value: held.value } : request;
@@ -157,7 +158,7 @@ function needsNoElements(task: RowTask): boolean {
   return task.elements === 'none';
 }
 
-/** For tasks that leave the elements alone; if one of a batch needs them all the same, it runs again later. */
+/** Replaces `Whole` for writes that declare no need for elements. If one does need them, the batch runs again later. */
 function noElements(): never {
   throw new Miss(() => Promise.resolve());
 }

@@ -1,4 +1,4 @@
-/** What a coordinator of rows (coordinator.ts) needs of the node around it. */
+/** The interfaces through which the coordinator (coordinator.ts) uses the rest of the node. */
 
 import type { Asker, Bundle } from '../../cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
@@ -18,7 +18,7 @@ import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import type { Held, RegisterLimits } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** What a coordinator needs of the node's view of the cluster; `ClusterView` has it. */
+/** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView {
   readonly topology: { readonly epoch: number } | undefined;
   readonly self: MemberId;
@@ -29,22 +29,22 @@ export interface CoordinatorView {
   learn(from: MemberId, epoch: number): void;
 }
 
-/** What it needs of the bus. */
+/** The part of the bus that the coordinator uses. */
 export interface CoordinatorBus {
   request(to: string, outgoing: Outgoing, ended: (outcome: BusOutcome) => void): void;
   ask<T>(to: string, outgoing: Outgoing, asker: Asker<T>, about: T): void;
-  /** As `Bus.sendTogether`. */
+  /** Queues a bundle of requests for the end of the tick. Returns false if it cannot be queued. */
   sendTogether(to: string, bundle: Bundle): boolean;
 }
 
-/** What it needs of this node's owner. States that it hands out are copies. */
+/** The part of the local replica that the coordinator uses. The states that it returns are copies. */
 export interface CoordinatorOwner {
-  /** The whole state, made from a delta against this owner's copy (row-delta.ts). Throws `Miss`, `EngineError`. */
+  /** Expands a delta against the local copy into the complete state (row-delta.ts). Throws `Miss`, `EngineError`. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
-  /** Answers at once, or does nothing; the answer must not leave before the group is durable. */
+  /** Answers immediately, or does nothing and returns undefined. The answer counts only once `group` is durable. */
   answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
-  /** As `Owner.answerPlain`. */
+  /** Like `answerNow`, but works on an encoded request and handles only the most frequent kinds. */
   answerPlain(
     bytes: Uint8Array,
     start: number,
@@ -55,29 +55,32 @@ export interface CoordinatorOwner {
   isDurable(sequence: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
   held(row: RowName): Held<Uint8Array> | undefined;
-  /** As `Owner.baseFor`. */
+  /** Returns the local copy for a fast-path write to build on, or undefined if the row must use the general path. */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude' | 'hidden'>;
-  /** Whether this owner has promised to refuse the ballot for all rows of the slot, and so probably the others too. */
+  /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;
   readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
 }
 
-/** Rows that change together with others (lease/leases.ts). */
+/** The coordinator's view of leases (lease/leases.ts). */
 export interface RowLeases {
-  /** Takes a change of a row that a journal covers; false: none does. */
+  /** Takes over the write if a lease covers its row. Returns false otherwise. */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
-  /** Whether changes of the slot's rows go into a journal here, or are held back for one. */
+  /** Whether writes to the slot go into this node's journal, or are held back while a lease is being acquired. */
   keeps(slot: number): boolean;
-  /** The node that writes the journal which covers the slot, and so coordinates its rows; undefined: none does. */
+  /** Returns the slot's leaseholder, which coordinates all its rows, or undefined if the slot has no lease. */
   leaseholderOf(slot: number): MemberId | undefined;
-  /** The member has not begun a change of the slot's rows. If it is their writer, nobody else can until its journal is closed. */
+  /**
+   * Reports that a member declined a write to the slot. If it is the leaseholder, its lease must end before another
+   * node can make the write.
+   */
   declined(slot: number, member: MemberId): void;
-  /** As `leaseholderOf`, if it is one for all these rows. */
+  /** Returns the leaseholder if a single lease covers all these rows. */
   leaseholderFor(rows: Iterable<RowName>): MemberId | undefined;
-  /** Whether the member is known to understand journals, in the life that it is in. */
+  /** Whether the member's current process is known to support leases. */
   knows(member: MemberId): boolean;
-  /** What has come here and is not answered yet. */
+  /** The number of unanswered requests. */
   readonly pending: number;
   /** For INFO. */
   readonly metrics: Readonly<Record<string, number>>;
@@ -89,19 +92,19 @@ export interface CoordinatorOptions {
   readonly bus: CoordinatorBus;
   readonly owner: CoordinatorOwner;
   readonly hlc: Hlc;
-  /** Of this node, in all its versions. */
+  /** Identifies this node in all versions that it issues. */
   readonly actor: number;
-  /** Large collections that this node lacks; without it they are always sent whole. */
+  /** Copies the large collections that this node lacks. If it is omitted, collections are always sent complete. */
   readonly copies?: Pick<RowCopies, 'counts' | 'lacking' | 'isCopied' | 'isBehind' | 'at' | 'missed' | 'want'>;
-  /** Whether the member is known to take direct changes, in the life that it is in; default: none is. */
+  /** Whether the member's current process is known to support the fast path. By default no member is. */
   readonly takesDirect?: (member: MemberId) => boolean;
-  /** Whether the member is known to keep the order of a series of requests; default: none is. */
+  /** Whether the member is known to keep the order of a series of requests. By default no member is. */
   readonly takesSeries?: (member: MemberId) => boolean;
   /** Records what this node proposes, so that the outcome of a write can be found out later. */
   readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp'>;
-  /** Keeps a write for an owner that missed it. */
+  /** Stores a hint for a replica that missed a write. */
   readonly keepHint?: KeepHint;
-  /** The target may lack rows of the slot, and no hint will bring them. */
+  /** Reports that the target may lack rows of the slot and no hint will bring them, so it needs anti-entropy repair. */
   readonly giveUp?: (target: MemberId, slot: number) => void;
   readonly limits?: Partial<RegisterLimits>;
 }

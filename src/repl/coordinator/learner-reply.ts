@@ -1,18 +1,18 @@
 /**
- * Learner replies: a forwarded change is answered after one round trip between nodes instead of two, if the client's
- * node owns the row itself. In Paxos' terms that node is a learner, and learns of the choice from its own acceptor.
+ * Answers a forwarded write after one round trip between nodes instead of two, if the client's node is a replica of the
+ * row. In Paxos terms that node is a learner: it learns from its own acceptor that the value is chosen.
  *
  * ```
  * client's node ── FORWARD ──▶ coordinator ── ACCEPT of version B ──▶ the client's node and the other owners
  *                              coordinator ── "done, once your own copy is B" ──▶ the client's node
  * ```
  *
- * The reply leaves once only the learner is missing from a majority. So when the learner's own copy is B, and durable, a
- * majority has accepted: B is chosen, and the client is answered. If its copy does not become B (it had promised another
- * coordinator more, or its disk is full or slow), the learner asks what became of B, and the coordinator answers once its
- * attempt is over.
+ * The coordinator sends the reply as soon as the learner's vote is the only one missing from a majority. So once the
+ * learner has durably accepted B, B is chosen and the learner answers the client. The learner may fail to accept B,
+ * because it has promised a higher ballot or its disk is full or slow. It then asks the coordinator whether B was
+ * chosen, and the coordinator answers when its attempt has ended.
  *
- * Where the rows have a journal (journal/), B is a version of the journal.
+ * For rows under a lease, B is a version of the lease's journal.
  *
  * ```
  * learner reply   u8 5 | u64 stamp | u32 actor | the answer that holds then, as FORWARD's (run/cluster/forward-codec.ts)
@@ -21,7 +21,7 @@
  * its answer      u8 5 chosen | u8 3 uncertain
  * ```
  *
- * Big-endian; these are messages of method FORWARD.
+ * These are messages of the bus method FORWARD. Numbers are big-endian.
  */
 
 import { copyInto, latin1, pooledBytes } from '../../util/bytes.ts';
@@ -46,14 +46,14 @@ const NOBODY: Answer = () => undefined;
 
 const AFTER_VERSION = 1 + VERSION_BYTES;
 
-/** What holds once the learner's copy of `row` has this version: payload[start] and all that follows. */
+/** The answer in payload[start…] becomes valid once the learner's copy of `row` has this version. */
 export interface LearnerNotice {
   readonly row: RowName;
   readonly version: Version;
   readonly start: number;
 }
 
-/** `answer`: what holds then. `home`: as in `RowTask.tellLearner`. */
+/** `answer` is valid once the learner accepts `version`. `home` is the journal's anchor slot, for a leased row. */
 export function encodeLearnerReply(version: Version, answer: Uint8Array, home?: number): Uint8Array {
   const start = AFTER_VERSION + (home === undefined ? 0 : 2);
   const bytes = pooledBytes(start + answer.length);
@@ -68,7 +68,7 @@ export function isLearnerReply({ 0: first }: Uint8Array): boolean {
   return first === LEARNER || first === JOURNAL_LEARNER;
 }
 
-/** `row`: of the forwarded change. undefined: it is damaged. Requires: `isLearnerReply`. */
+/** `row` is the forwarded write's row. Returns undefined if the payload is malformed. Requires: `isLearnerReply`. */
 export function decodeLearnerReply(payload: Uint8Array, row: RowName): LearnerNotice | undefined {
   const isOfJournal = payload[0] === JOURNAL_LEARNER;
   const start = AFTER_VERSION + (isOfJournal ? 2 : 0);
@@ -79,7 +79,7 @@ export function decodeLearnerReply(payload: Uint8Array, row: RowName): LearnerNo
   return { row: journalRowOf(home), version, start };
 }
 
-/** The question what became of a version that a learner was told of. */
+/** Encodes a learner's question whether the version in a learner reply was chosen. */
 export function encodeQuestion(row: RowName, version: Version): Uint8Array {
   const bytes = Buffer.allocUnsafe(AFTER_VERSION + row.length);
   bytes[0] = QUESTION_FORMAT;
@@ -96,22 +96,22 @@ export function decodeQuestion(payload: Uint8Array): { readonly row: RowName; re
 }
 
 /**
- * Versions that learners were told of, and that were not chosen or not known to be: few, and soon asked for. The changes of one version
- * share its entry, so nothing is said of what was chosen instead.
+ * The versions that were announced in learner replies but are not known to be chosen. They are rare, and learners ask
+ * about them soon. All writes of one version share its entry, so it cannot record their individual outcomes.
  */
 export class NotChosen {
   private readonly stamps = new Set<number>();
   private readonly limit: number;
-  /** Nothing is known of some stamps up to this one. */
+  /** Entries up to this stamp may have been dropped, so their outcome is unknown. */
   private forgotten: number;
 
-  /** `earlier`: the newest stamp that an earlier process of this node may have given. */
+  /** `earlier` is the newest stamp that an earlier process of this node may have issued. */
   constructor(earlier: number, limit = 10_000) {
     this.forgotten = earlier;
     this.limit = limit;
   }
 
-  /** Requires: stamps of one node. */
+  /** Requires: all stamps were issued by this node. */
   add(stamp: number): void {
     this.stamps.add(stamp);
     if (this.stamps.size <= this.limit) return;
@@ -120,18 +120,18 @@ export class NotChosen {
     this.forgotten = Math.max(this.forgotten, oldest);
   }
 
-  /** The answer to the question about a version whose attempt is over. */
+  /** Answers a learner's question. Requires: the attempt that proposed the stamp has ended. */
   answerOf(stamp: number): Uint8Array {
     return stamp <= this.forgotten || this.stamps.has(stamp) ? UNCERTAIN : IS_CHOSEN;
   }
 }
 
 /**
- * What a coordinator answers to the node that forwarded a change: its outcome; or a learner reply, and after that only
- * whether that version was chosen, if asked.
+ * The coordinator's reply to one forwarded write. It is either the write's outcome or a learner reply. After a learner
+ * reply the coordinator sends nothing more unless the learner asks.
  */
 export class LearnerReply {
-  /** For the request that is under way. */
+  /** Sends the answer to the current request. */
   answer: Answer = NOBODY;
   private readonly otherwise: NotChosen;
   private told: Version | undefined = undefined;
@@ -140,19 +140,19 @@ export class LearnerReply {
     this.otherwise = otherwise;
   }
 
-  /** The learner was told: nobody waits for another answer. */
+  /** Whether a learner reply was sent, in which case no further answer is expected. */
   get isTold(): boolean {
     return this.told !== undefined;
   }
 
-  /** To be called when the change runs: what a learner was told of an earlier run is not in the row's state. */
+  /** Must be called whenever the write runs. A second run means that the announced version was not chosen. */
   noteRun(): void {
     if (this.told !== undefined) this.otherwise.add(this.told.stamp);
   }
 
   /**
-   * Only the first call counts. `answered` makes the answer that holds once the learner has accepted this version. `home`: as in
-   * `RowTask.tellLearner`.
+   * Sends a learner reply, unless one was sent already. `answered` builds the answer that is valid once the learner has
+   * accepted `version`. `home` is the journal's anchor slot, for a leased row.
    */
   tellLearner(version: Version, answered: () => Uint8Array, home?: number): void {
     if (this.told !== undefined) return;
@@ -160,13 +160,13 @@ export class LearnerReply {
     this.answer(encodeLearnerReply(version, answered(), home));
   }
 
-  /** The change is over with this answer; if the learner was told another one, its version was not chosen. */
+  /** Sends the final answer. If a learner reply was sent instead, records that its version was not chosen. */
   end(payload: Uint8Array): void {
     if (this.told === undefined) this.answer(payload);
     else this.otherwise.add(this.told.stamp);
   }
 
-  /** Resets it for the next request. */
+  /** Resets the object for the next request. */
   clear(): void {
     this.answer = NOBODY;
     this.told = undefined;

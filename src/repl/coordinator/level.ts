@@ -1,31 +1,31 @@
 /**
- * Levels of consistency of plain reads and overwrites (DESIGN.md, section 8): how many owners must answer, and which.
- * Changes that look at the old value, changes of several rows and EXEC always need a majority; a level above that is
- * waited for after the majority, for every row that was written.
+ * The consistency levels: how many replicas, and which ones, must answer a plain read or an overwrite
+ * (docs/consistency.md). Read-modify-write commands and transactions always need a majority. If their level asks for
+ * more, they wait for the further replicas of every written row after the majority has accepted.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { ConsistencyLevel, Policy } from '../../cluster/policy.ts';
 import { bitCount, isMajority, type Tally } from '../register/quorum.ts';
 
-/** The members of each data centre, as masks of a tally; this node's first. */
+/** Returns one mask of the tally for each data centre, starting with this node's. */
 export type Centres = (tally: Tally) => readonly number[];
 
-/** Whether the owners in `mask` are enough. */
+/** Whether the replicas in `mask` satisfy the level. */
 type Enough = (tally: Tally, mask: number, centres: Centres) => boolean;
 
 interface Meaning {
   readonly isEnoughToRead: Enough;
   readonly isEnoughToWrite: Enough;
   /**
-   * What a write of a key with so many owners needs, beside a majority. `fewer`: it is sent to the owners without a PREPARE; `more`: they are
-   * waited for after the majority.
+   * How the write quorum compares with a majority of this many replicas. With `fewer`, an overwrite is an eventual
+   * write, sent without Paxos. With `more`, it waits for further replicas after the majority.
    */
   readonly writeNeeds: (owners: number) => 'fewer' | 'majority' | 'more';
-  /** Owners to read from and to write to, where it names numbers: a key with fewer refuses it. */
+  /** Explicit read and write quorums, if the level has them. A key with fewer replicas refuses the level. */
   readonly r?: number;
   readonly w?: number;
-  /** A read shows what it finds, without asking what became of a transaction that has locked the row. */
+  /** Whether a read returns what it finds, without resolving a transaction's lock on the row. */
   readonly takesAnyCopy?: boolean;
 }
 
@@ -40,7 +40,7 @@ function alike(isEnough: Enough, writeNeeds: ReturnType<Meaning['writeNeeds']>):
   return { isEnoughToRead: isEnough, isEnoughToWrite: isEnough, writeNeeds: () => writeNeeds };
 }
 
-/** `r` owners to read and `w` to write; 0: a majority. */
+/** Builds a level that reads from `r` replicas and writes to `w`. A count of 0 means a majority. */
 function counted(r: number, w: number): Meaning {
   const soMany = (count: number): Enough => (count === 0 ? aMajority : (tally, mask) => hasCount(tally, mask, count));
   const writeNeeds: Meaning['writeNeeds'] = (owners) => {
@@ -53,12 +53,12 @@ function counted(r: number, w: number): Meaning {
 const MEANINGS: Readonly<Record<ConsistencyLevel, Meaning>> = {
   // Single keys are linearizable.
   quorum: alike(aMajority, 'majority'),
-  // What is read may be old, and an overwrite gives way to a newer one.
+  // Reads may be stale, and the last write wins.
   one: { ...alike(anyOwner, 'fewer'), takesAnyCopy: true },
   all: alike((tally, mask) => tally.isAll(mask), 'more'),
-  // An owner that has all that this connection has read and written, else more of them (row-reader.ts).
+  // A read asks further replicas until one has all that this connection has read and written (reads/row-reader.ts).
   session: alike(anyOwner, 'fewer'),
-  // A kept hint stands in for an owner, and reads take what answers (level-run.ts).
+  // Sloppy quorum: a stored hint counts as a replica, and reads use the replicas that answer (eventual/).
   available: {
     ...alike(aMajority, 'fewer'),
     isEnoughToRead: (tally, mask) => isMajority(mask, tally.currentMask),
@@ -84,17 +84,20 @@ const levels = new Map(
 export const QUORUM = levelNamed('quorum') as Level;
 export const ONE = levelNamed('one') as Level;
 
-/** The level with this name in lower case; undefined: there is none. */
+/** Looks up a level by its lower-case name. */
 export function levelNamed(name: string): Level | undefined {
   return levels.get(name);
 }
 
-/** Explicit numbers of owners; undefined where not given. */
+/** Builds a level from explicit read and write quorums. An omitted count means a majority. */
 export function levelOfCounts(r: number | undefined, w: number | undefined): Level {
   return { name: 'counts', ...counted(r ?? 0, w ?? 0) };
 }
 
-/** The level that a policy asks for; undefined: it does not say. One that only a later release knows is met by all owners, whatever it means. */
+/**
+ * Returns the level that a policy specifies, if any. A level that only a later release knows is treated as `all`, which
+ * satisfies it whatever it means.
+ */
 export function levelOfPolicy(policy: Policy | undefined): Level | undefined {
   if (policy === undefined) return undefined;
   if (policy.r !== undefined || policy.w !== undefined) return levelOfCounts(policy.r, policy.w);
@@ -106,23 +109,23 @@ export function levelText({ name, r = 0, w = 0 }: Level): string {
   return [r > 0 ? `r ${r}` : '', w > 0 ? `w ${w}` : ''].filter((part) => part !== '').join(' ');
 }
 
-/** The owners that a key must have for this level: fewer would be a silent downgrade. */
+/** Returns how many replicas a key must have for this level. Accepting fewer would be a silent downgrade. */
 export function ownersAskedFor({ r = 0, w = 0 }: Level): number {
   return Math.max(r, w);
 }
 
-/** Whether a reader that meets a row past its deadline deletes it before it replies: that takes a majority. */
+/** Whether a read at this level deletes an expired row before it replies. The deletion needs a majority. */
 export function endsExpired(level: Level): boolean {
   return level === QUORUM || level.name === 'all';
 }
 
-/** As many of the present owners as asked for, or all if there are fewer. */
+/** Whether `mask` has `count` of the current replicas, or all of them if there are fewer. */
 function hasCount(tally: Tally, mask: number, count: number): boolean {
   const present = mask & tally.currentMask;
   return bitCount(present) >= count || present === tally.currentMask;
 }
 
-/** Masks of the members of each data centre, that of `self` first. */
+/** Returns one mask of members for each data centre, starting with that of `self`. */
 export function centresOf(tally: Tally, self: MemberId, centreOf: (id: MemberId) => string): readonly number[] {
   const own = centreOf(self);
   const masks = new Map<string, number>([[own, 0]]);

@@ -1,20 +1,20 @@
 /**
- * Turns writes that were chosen, but missed by an owner, into hints.
+ * Creates hints for replicas that missed a chosen write.
  *
- * A hint is delivered later as an ACCEPT, when the attempt is long forgotten; so only a version known to be chosen
- * may become one. A missed write is kept back until its attempt has succeeded; if an owner turns out to have missed
- * it only after that, the row is read again at a quorum, and what is chosen by then becomes the hint.
+ * A hint is delivered as an ACCEPT long after its attempt has ended, so only a version that is known to be chosen may
+ * become a hint. A missed write is therefore buffered until its attempt succeeds. If the miss is noticed only after the
+ * attempt has ended, the row is read at a quorum, and the result becomes the hint.
  *
- * An owner that has refused a direct change is mostly about to get a later one, with which that has collided. So it is asked a little
- * later, and gets a hint only if it is still behind.
+ * A replica that refused a fast-path write is usually about to receive the later write that it collided with. It is
+ * asked for its version a little later, and gets a hint only if it is still behind.
  *
- * An owner that loses the slot, and is out of reach, gets no hints: while a lost node is forgotten, each row that is
- * settled would be stored once more for it. It is given up, which matters only if the move is cancelled.
+ * An unreachable replica that is losing the slot gets no hints. Otherwise, removing a dead node would store an extra
+ * copy of every row that the move rewrites. This matters only if the move is cancelled.
  *
- * The hint of a large collection has only its name and version (row-delta.ts): what is chosen at delivery is sent.
+ * The hint for a large collection holds only a reference. The version that is chosen at delivery time is sent.
  *
- * Invariants: no hint carries a version that was not seen chosen; what is kept back is bounded, and for `FORGET_MS`
- * only. What does not become a hint is given up: the owner must then be compared with others (anti-entropy.ts).
+ * Invariants: a hint carries only a version that was seen to be chosen. The buffer is bounded in size, and in time by
+ * `FORGET_MS`. A miss that does not become a hint is reported to `giveUp`, which schedules anti-entropy repair.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -24,23 +24,23 @@ import { isDelta } from '../../keyspace/state/row-state.ts';
 import { markerOf } from '../../keyspace/state/row-whole.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** Attempts kept back at most, and bytes of their names and states. */
+/** The buffer's limits: the number of attempts, and the total size of their names and states. */
 const MAX_KEPT = 20_000;
 export const MAX_KEPT_BYTES = 64 * 1024 * 1024;
 
-/** Rows read again at a time, and rows that wait for that: while slots move, a new owner may miss many in a moment. */
+/** The limits on concurrent and on queued quorum reads. During a move, a new replica may miss many writes at once. */
 const MAX_READS = 64;
 const MAX_WAITING = 20_000;
 
-/** For the change that a direct one has collided with to reach all owners. */
+/** How long after a refusal the competing write is given to reach all replicas. */
 const COLLIDED_MS = 50;
 
-/** An attempt is decided within a phase or two. */
+/** A buffered write is dropped after this long. An attempt is normally decided within one or two phases. */
 const FORGET_MS = 5_000;
 
 /**
- * Keeps a write for an owner that is out of reach. Nobody may change the state's bytes. `loose`: it is not known to
- * be chosen. False: it cannot be kept.
+ * Stores a hint for an unreachable replica, and returns false if it cannot. The state's bytes must not be modified
+ * afterwards. `loose` marks a version that is not known to be chosen.
  */
 export type KeepHint = (
   target: MemberId,
@@ -52,17 +52,17 @@ export type KeepHint = (
 
 export interface MissedWritesOptions {
   readonly keepHint: KeepHint;
-  /** A quorum read; `found` is called only when there is an answer, and before `over`. */
+  /** Makes a quorum read. Calls `found` only if it succeeds, and then always calls `over`. */
   readonly read: (
     row: RowName,
     found: (version: Version, state: Uint8Array | undefined) => void,
     over: () => void,
   ) => void;
-  /** Asks for the target's version of the row; undefined: it does not tell. */
+  /** Asks the target for its version of the row. The callback gets undefined if the target does not report one. */
   readonly versionAt: (target: MemberId, row: RowName, told: (version: Version | undefined) => void) => void;
-  /** The target may lack rows of the slot, and no hint will bring them. */
+  /** Reports that the target may lack rows of the slot and no hint will bring them, so it needs anti-entropy repair. */
   readonly giveUp: (target: MemberId, slot: number) => void;
-  /** It is out of reach, and the slot moves to owners among which it is not. */
+  /** Whether the target is unreachable and the slot is moving away from it. */
   readonly isLeaving: (target: MemberId, slot: number) => boolean;
 }
 
@@ -81,12 +81,12 @@ interface Refused {
 
 export class MissedWrites {
   private readonly options: MissedWritesOptions;
-  /** By the ballot object, of which an attempt has one; in the order in which they came. */
+  /** The buffered writes in order of arrival, keyed by the identity of their attempt's ballot object. */
   private readonly kept = new Map<Version, Missed>();
   private keptBytes = 0;
   private reads = 0;
   private readonly waiting: { readonly target: MemberId; readonly row: RowName }[] = [];
-  /** The oldest first. */
+  /** Refused fast-path writes, oldest first. */
   private readonly refusals: Refused[] = [];
   private asking = 0;
 
@@ -94,12 +94,12 @@ export class MissedWrites {
     this.options = options;
   }
 
-  /** Refusals of which it is not known yet whether they need a hint. */
+  /** The number of refusals that may still need a hint. */
   get pending(): number {
     return this.refusals.length + this.asking;
   }
 
-  /** The target has refused a direct change that another owner took. */
+  /** Records that the target refused a fast-path write that another replica accepted. */
   refused(refusal: Refused): void {
     if (this.pending < MAX_WAITING) this.refusals.push(refusal);
     else this.options.giveUp(refusal.target, slotOfRow(refusal.row));
@@ -116,7 +116,7 @@ export class MissedWrites {
     }
   }
 
-  /** `target` missed this ACCEPT, whose attempt is not decided yet. */
+  /** Records that `target` missed an ACCEPT whose attempt is not decided yet. */
   undecided(target: MemberId, request: AcceptRequest<Uint8Array>, nowMs: number): void {
     if (this.isLeft(target, request.row)) return;
     const missed = this.kept.get(request.ballot);
@@ -133,7 +133,7 @@ export class MissedWrites {
     this.kept.set(request.ballot, { request, targets: [target], sinceMs: nowMs });
   }
 
-  /** What was proposed under this ballot is chosen. */
+  /** Creates hints for the buffered write under this ballot, which is now chosen. */
   chosen(ballot: Version): void {
     if (this.kept.size === 0) return;
     const missed = this.kept.get(ballot);
@@ -143,7 +143,7 @@ export class MissedWrites {
     for (const target of missed.targets) this.options.keepHint(target, row, ballot, kept(value));
   }
 
-  /** `target` missed an ACCEPT of the row whose attempt is over. */
+  /** Records that `target` missed an ACCEPT of the row whose attempt has already ended. */
   late(target: MemberId, row: RowName): void {
     if (this.isLeft(target, row)) return;
     if (this.reads < MAX_READS) this.readAgain(target, row);
@@ -177,12 +177,15 @@ export class MissedWrites {
     );
   }
 
-  /** `target` has an older version of a large collection than this one, which is chosen. */
+  /** Read repair of a large collection: stores a hint for `target`, which is behind this chosen version. */
   repair(target: MemberId, { row, ballot, value }: AcceptRequest<Uint8Array>): void {
     this.options.keepHint(target, row, ballot, kept(value));
   }
 
-  /** Gives up what was never decided: some owners may have it, and others not. */
+  /**
+   * Follows up on refusals, and hands writes that were never decided to anti-entropy, since some replicas may have
+   * them.
+   */
   sweep(nowMs: number): void {
     this.askAgain(nowMs);
     for (const [ballot, missed] of this.kept) {
@@ -198,7 +201,7 @@ export class MissedWrites {
   }
 }
 
-/** The state that a hint keeps: a large collection only by name, since its delta is against one version. */
+/** Returns the state to store in a hint. A delta becomes a reference, because it applies to one version only. */
 function kept(state: Uint8Array | undefined): Uint8Array | undefined {
   return isDelta(state) ? markerOf(state) : state;
 }

@@ -1,15 +1,15 @@
 /**
- * Sends requests to owners: to this node's own, or over the bus (method OWNER).
+ * Sends requests to replicas: to the local one directly, and to others over the bus (method OWNER).
  *
- * How the bus's outcomes translate to an owner's answers:
+ * The outcome of a bus request maps to a replica's answer as follows:
  * ```
- * answered              what the owner said (bytes that are no answer: unable)
- * unsent                unsent: certainly nothing happened
- * unknown, busy, failed unable: what became of it is unknown
+ * answered              the replica's answer, or `unable` if it is malformed
+ * unsent                `unsent`: the request certainly had no effect
+ * unknown, busy, failed `unable`: the request may or may not have had an effect
  * ```
  *
- * Invariants: a request is encoded once for all the owners that get it; an answer's bytes are copied before the call
- * that delivers it ends.
+ * A request is encoded once for all its recipients. An answer's state is copied out of the bus's buffer before it is
+ * passed on.
  */
 
 import { pooledCopy } from '../../util/bytes.ts';
@@ -34,7 +34,7 @@ const ACCEPTED = { kind: 'accepted' } as const;
 
 export type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
 
-/** What an attempt at a change asks of all owners. */
+/** The request that one Paxos attempt sends to all replicas. */
 export interface AskedChange {
   readonly attempt: number;
   readonly request: OwnerRequest<Uint8Array>;
@@ -60,14 +60,14 @@ export class OwnerAsks {
   private readonly view: OwnerAsksOptions['view'];
   private readonly bus: OwnerAsksOptions['bus'];
   private readonly owner: OwnerAsksOptions['owner'];
-  /** The request that was encoded last, in the form that the bus takes. */
+  /** The most recently encoded request, and its encoding for the bus. */
   private encoded: OwnerRequest<Uint8Array> | undefined = undefined;
   private outgoing: Outgoing | undefined = undefined;
-  /** Who takes the answers of each other owner to changes. */
+  /** One reusable receiver of answers for each remote replica. */
   private readonly askers = new Map<MemberId, Asker<AskedChange>>();
   private readonly answeredChange: AnsweredChange;
 
-  /** `answeredChange`: called for what `askForChange` has asked. */
+  /** `answeredChange` receives the answers to the requests of `askForChange`. */
   constructor(options: OwnerAsksOptions, answeredChange: AnsweredChange) {
     this.answeredChange = answeredChange;
     this.env = options.env;
@@ -76,11 +76,11 @@ export class OwnerAsks {
     this.owner = options.owner;
   }
 
-  /** Sends one request to one owner, which may be this node; `answered` is called at most once, perhaps at once. */
+  /** Sends a request to a replica, which may be this node. Calls `answered` at most once, possibly synchronously. */
   ask(to: MemberId, request: OwnerRequest<Uint8Array>, level: Priority, answered: Answered): void {
     const { view } = this;
     if (to === view.self) {
-      // The same bytes are sent to the other owners.
+      // The encoding is not wasted, since the same bytes are sent to the other replicas.
       const isTaken = request.kind === 'accept' && this.takePlain(this.outgoingFor(request, level).payload, answered);
       if (!isTaken) this.owner.ask(request, this.epoch, answered);
       return;
@@ -89,7 +89,7 @@ export class OwnerAsks {
     this.bus.request(view.nameOf(to), outgoing, (outcome) => answered(this.answerOf(to, outcome)));
   }
 
-  /** Whether this node's owner takes the ACCEPT from its bytes; else nothing was done. */
+  /** Offers the encoded ACCEPT to the local replica. Returns false, with no effect, if it needs the decoded request. */
   private takePlain(request: Uint8Array, answered: Answered): boolean {
     const group = { sequence: 0 };
     if (this.owner.answerPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
@@ -97,7 +97,9 @@ export class OwnerAsks {
     return true;
   }
 
-  /** As `ask`, for an attempt at a change: by far the most frequent, so that it goes without closures. */
+  /**
+   * Sends the request of a Paxos attempt. This is the most frequent case, so it avoids a closure per remote request.
+   */
   askForChange(to: MemberId, asked: AskedChange): void {
     const { view } = this;
     const { request } = asked;
@@ -114,7 +116,7 @@ export class OwnerAsks {
     return asker;
   }
 
-  /** Whether an owner is not asked at all: it is out of reach, and the others are enough without it. */
+  /** Whether to skip a replica because it is unreachable and the healthy replicas form a quorum. */
   isLeftOut(to: MemberId, row: RowName): boolean {
     const { view } = this;
     if (view.isHealthy(to)) return false;
@@ -128,7 +130,7 @@ export class OwnerAsks {
     return this.view.topology?.epoch ?? 0;
   }
 
-  /** The request as the bus takes it: the same object for all owners. */
+  /** Encodes the request for the bus, reusing the previous encoding if the request is the same. */
   private outgoingFor(request: OwnerRequest<Uint8Array>, level: Priority): Outgoing {
     const { epoch } = this;
     let { outgoing } = this;
@@ -142,7 +144,7 @@ export class OwnerAsks {
     return outgoing;
   }
 
-  /** What an owner has said, by the outcome of the request. */
+  /** Converts the outcome of a bus request into the replica's answer. */
   answerOf(from: MemberId, outcome: BusOutcome): OwnerAnswer<Uint8Array> {
     if (outcome.kind === 'unsent') return UNSENT;
     if (outcome.kind === 'unknown' || outcome.message.method !== METHOD_ANSWERED) return REFUSED;
@@ -157,7 +159,7 @@ export class OwnerAsks {
   }
 }
 
-/** A copy of the answer's state: the bus's bytes are valid only during the call. */
+/** Copies the answer's state, because the bus's buffer is valid only during the call. */
 function ownState(answer: OwnerAnswer<Uint8Array>): OwnerAnswer<Uint8Array> {
   if ((answer.kind !== 'held' && answer.kind !== 'promised') || answer.value === undefined) return answer;
   return { kind: answer.kind, version: answer.version, value: pooledCopy(answer.value) };

@@ -1,39 +1,42 @@
 /**
- * How quickly owners answer, and in which order to ask them: this node, then the healthy ones, the fastest first.
+ * Ranks replicas for reads, like Cassandra's dynamic snitch: this node first, then the healthy ones, fastest first.
  *
- * The hedging delay is the smoothed answer time plus four times its mean deviation (Jacobson 1988, as TCP's
- * retransmission timer): about the 99th percentile, so that one request in a hundred is sent twice.
+ * It also computes the hedging delay, after which a read asks further replicas. The delay is the smoothed latency plus
+ * four times its mean deviation, as in TCP's retransmission timer (Jacobson 1988). That is about the 99th percentile,
+ * so one request in a hundred is sent twice.
  *
- * Invariant: ranks and delays are hints: they change what an answer costs, never what it is.
+ * Ranks and delays affect only the cost of a read, never its result.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Clock, Random } from '../../env/env.ts';
 
-/** Bounds of the hedging delay: below the first a busy turn of an event loop looks like a slow owner. */
+/**
+ * The bounds of the hedging delay. Below the minimum, one long tick of an event loop would look like a slow replica.
+ */
 const MIN_HEDGE_MS = 8;
 const MAX_HEDGE_MS = 250;
 
-/** The delay for an owner that was not measured yet. */
+/** The delay for a replica whose latency has not been measured yet. */
 const FIRST_HEDGE_MS = 50;
 
-/** Weight of a new answer in the mean and in the deviation: TCP's. */
+/** The weights of a new sample in the mean and in the deviation. These are TCP's values. */
 const MEAN_GAIN = 1 / 8;
 const DEVIATION_GAIN = 1 / 4;
 
-/** How long an order of owners is kept before health and round trips are looked at again. */
+/** How long a ranking is cached before health and round-trip times are checked again. */
 const RANK_MS = 10;
 
-/** Orders kept; beyond that all are forgotten. A cluster has about as many as sets of owners. */
+/** The cache is cleared at this size. It normally has one ranking for each replica set. */
 const MAX_RANKS = 4_096;
 
-/** Round trips within this factor of each other count as equal, and chance decides. */
+/** Round-trip times within this factor of each other count as equal, and ties are broken at random. */
 const NEAR = 2;
 
-/** Round trips below this count as equal too; an owner that was not measured yet counts as `MAX_HEDGE_MS`. */
+/** Round-trip times below this count as equal too. An unmeasured replica counts as `MAX_HEDGE_MS`. */
 const MIN_RTT_MS = 0.05;
 
-/** Above the cost of any round trip. */
+/** Exceeds the cost of any round-trip time, so that unhealthy replicas come last. */
 const UNHEALTHY_COST = 1_000;
 
 export interface RankingView {
@@ -61,7 +64,7 @@ export class OwnerRanking {
     this.random = options.random;
   }
 
-  /** An owner took this long to answer a read. */
+  /** Records how long a replica took to answer a read. */
   took(member: MemberId, ms: number): void {
     const pace = this.paces.get(member);
     if (pace === undefined) {
@@ -73,7 +76,7 @@ export class OwnerRanking {
     pace.deviationMs += (Math.abs(error) - pace.deviationMs) * DEVIATION_GAIN;
   }
 
-  /** How long to wait for these owners before others are asked too. */
+  /** Returns how long to wait for these replicas before asking others too. */
   hedgeAfterMs(members: readonly MemberId[]): number {
     let longest = MIN_HEDGE_MS;
     for (let i = 0; i < members.length; i++) {
@@ -84,7 +87,7 @@ export class OwnerRanking {
     return longest < MAX_HEDGE_MS ? longest : MAX_HEDGE_MS;
   }
 
-  /** `members` in the order in which to ask them. The same array keeps its order for `RANK_MS`. */
+  /** Returns `members` in order of preference. The result for the same array is cached for `RANK_MS`. */
   rank(members: readonly MemberId[]): readonly MemberId[] {
     const nowUs = this.clock.monotonicUs();
     if (nowUs >= this.ranksUntilUs || this.ranks.size >= MAX_RANKS) {

@@ -1,20 +1,21 @@
 /**
- * The first round of quorum reads, for all reads of a turn together, where this node and one other owner are a quorum.
+ * Batches the first round of all quorum reads of a tick, for slots where this node and one other replica are a quorum.
  *
  * ```
- * look at the own copy ─ one bundle asks the other owner for its versions ─ the same, and durable here ─▶ done
- *                                                                         └─ anything else, or overdue ─▶ read-core
+ * read the local copy ─ ask the other replica for its versions ─ equal, and durable here ───▶ done
+ *                                                              └ anything else, or overdue ─▶ read-core
  * ```
  *
- * That is the rule of read-core.ts for its most frequent case, without its bookkeeping for each read; the messages are the same.
+ * This is the most frequent case of register/read-core.ts, with the same messages but without its per-read bookkeeping.
  *
- * Reads that a client has pipelined form a *series* if they are neighbours in one group. The other owner answers one only if it has just
- * answered the one before it. If this node's copy has that version both before and after, then a majority had it at that moment, and the
- * read takes effect then. Any other read of a series, and all behind it, have `collided`; only the first one may leave for the core.
+ * Pipelined reads of one client form a *series* if they are adjacent in one group. The other replica answers a read of
+ * a series only if it has just answered the previous one. If the local copy has the same version before and after, a
+ * majority had that version at that moment, which is when the read takes effect. Otherwise the read and all later ones
+ * in the series end with `collided`. Only the first read of a series may fall back to the core.
  *
  * Invariants:
- * - A read ends here once: it is `done`, has `left` for the core, or has `collided`.
- * - A read joins only a group that has not been sent: both owners are looked at after it began.
+ * - A read ends here exactly once: with `done`, with `collided`, or by falling back to the core (`left`).
+ * - A read joins only a group that has not been sent, so both replicas are consulted after the read began.
  */
 
 import { writeU32 } from '../../cluster/big-endian.ts';
@@ -48,12 +49,12 @@ export interface Read {
   readonly done: ReadDone;
 }
 
-/** What a read has asked already when it leaves its group: the other owner, for its version. */
+/** The digest request that a read has already sent when it falls back to the core. */
 export interface Asked {
   readonly owner: MemberId;
   readonly epoch: number;
   readonly sentMs: number;
-  /** `ended` is called once, perhaps at once. To be called, if at all, in the call that has brought this. */
+  /** Registers a callback for the request's outcome, which may run immediately. Call this only during `left`. */
   whenEnded(ended: Ended): void;
 }
 
@@ -64,26 +65,26 @@ export interface ReadGroupsOptions {
   readonly ranking: OwnerRanking;
   takesSeries(member: MemberId): boolean;
   nowMs(): number;
-  /** `wakeAtMs` may have changed. */
+  /** Called when `wakeAtMs` may have changed. */
   waits(): void;
-  /** The read is for the core now. */
+  /** Hands the read over to read-core.ts. */
   left(read: Read, asked: Asked): void;
 }
 
-/** A read in its group, and what this node's own copy has shown. */
+/** A read in a group, with the state of the local copy. */
 class GroupedRead implements Read {
   readonly row: RowName;
   readonly elements: ElementsSent;
   readonly deadlineMs: number;
   readonly done: ReadDone;
-  /** Undefined once the read is done, or has left. */
+  /** The local copy; undefined once the read has ended or fallen back to the core. */
   own: Held<Uint8Array> | undefined = undefined;
-  /** What must be durable before `own` may be shown. */
+  /** The log sequence number that must be durable before `own` may be returned. */
   sequence = 0;
-  /** Takes the other owner's answer after the read has left. */
+  /** Receives the other replica's answer after the read has fallen back to the core. */
   ended: Ended | undefined = undefined;
   task: SeriesRead | undefined = undefined;
-  /** Whether it follows another read in a series, and the read that follows it. */
+  /** Whether this read follows another one in a series, and the read that follows it. */
   isFollowing = false;
   next: GroupedRead | undefined = undefined;
 
@@ -95,18 +96,18 @@ class GroupedRead implements Read {
   }
 }
 
-/** The reads of a turn for which one other owner is asked. */
+/** The reads of one tick that ask the same remote replica. */
 class ReadGroup extends Bundle {
   readonly owner: MemberId;
   readonly openedMs: number;
-  /** From `seal` on: when it was sent, and when other owners are to be asked too. */
+  /** When the group was sent, and when its hedging delay ends. Both are set by `seal`. */
   sentMs = 0;
   dueMs = 0;
-  /** Those that the other owner has not answered yet; the rest would keep their commands from dying young. */
+  /** Answered reads are cleared from this array, so that their commands can be garbage-collected early. */
   readonly reads: (GroupedRead | undefined)[] = [];
   length = 0;
   isTimed = false;
-  /** Whether the other owner keeps the order of a series; undefined: nobody has asked yet. */
+  /** Whether the other replica supports series; undefined until that is first needed. */
   takesSeries: boolean | undefined = undefined;
   private readonly groups: ReadGroups;
 
@@ -158,29 +159,29 @@ class ReadGroup extends Bundle {
   }
 }
 
-/** A row with a longer name is read by the core: it would fill a batch. */
+/** A row with a longer name goes to the core, because it would take up too much of a batch. */
 const MAX_NAME_BYTES = 1_024;
 
-/** A group with a series waits so many times longer for its answer, since the reads of an overdue series are all sent again. */
+/** Multiplies the hedging delay of a group with a series, because all reads of an overdue series are sent again. */
 const SERIES_DELAY_FACTOR = 4;
 
 export class ReadGroups {
-  /** Reads that are neither done nor have left. */
+  /** The number of unfinished reads in groups. */
   pending = 0;
-  /** When `wake` is wanted next; Infinity: nothing is under way. */
+  /** When `wake` must next be called; Infinity while no read is in progress. */
   wakeAtMs = Number.POSITIVE_INFINITY;
   private readonly options: ReadGroupsOptions;
-  /** Those that take reads, one for each other owner; and those that were sent, until the next `wake` after their end. */
+  /** The groups that still accept reads, and those that were sent. `wake` removes finished groups from `sent`. */
   private open: ReadGroup[] = [];
   private sent: ReadGroup[] = [];
-  /** The open group for the slots with these owners. */
+  /** Caches the open group for each replica set. */
   private routes: Map<Owners, ReadGroup> | undefined = undefined;
 
   constructor(options: ReadGroupsOptions) {
     this.options = options;
   }
 
-  /** Begins the read; false: it is for the core, or cannot join the series that it wants to, and nothing was sent. */
+  /** Starts the read in a group. Returns false, with nothing sent, if it needs the core or cannot join its series. */
   add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const { view, owner } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
@@ -203,7 +204,7 @@ export class ReadGroups {
     return true;
   }
 
-  /** The open group that ends with the read of this task, if a read of a row with these owners can follow it there. */
+  /** Returns the open group that ends with `task`'s read, if a read from these replicas can follow it in a series. */
   private groupBehind(task: object, owners: Owners, epoch: number): ReadGroup | undefined {
     const group = this.open.find(({ reads }) => reads.at(-1)?.task === task);
     if (group?.takes(epoch) !== true) return undefined;
@@ -224,7 +225,7 @@ export class ReadGroups {
     return group;
   }
 
-  /** The owner that the core would ask beside this node, if the two are the smallest quorum. */
+  /** Returns the best-ranked other replica, if it and this node form a minimal quorum. */
   private partnerAmong(owners: Owners): MemberId | undefined {
     const { view, ranking } = this.options;
     const tally = tallyOf(owners);
@@ -279,7 +280,7 @@ export class ReadGroups {
     return now?.kind === 'held' && equalVersions(now.version, version);
   }
 
-  /** Ends this read of a series, and all behind it, without an outcome. */
+  /** Ends this read of a series, and all later ones, with `collided`. */
   private drop(first: GroupedRead | undefined): void {
     for (let read = first; read?.own !== undefined; read = read.next) {
       this.forget(read);
@@ -302,7 +303,7 @@ export class ReadGroups {
     this.pending--;
   }
 
-  /** Leaves what is overdue to the core. */
+  /** Hands overdue reads to the core. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     const { sent } = this;

@@ -1,11 +1,13 @@
-/** The ballots that a coordinator keeps for its rows: which of them may be used, and which would be refused. */
+/** The coordinator's ballot cache, which adds rules for special rows to register/ballot-cache.ts. */
 
 import type { Owners } from '../../cluster/owners.ts';
 import { BallotCache, type CachedBallot } from '../register/ballot-cache.ts';
 import { isInSystem, isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { CoordinatorOwner } from './coordinator-deps.ts';
 
-/** The ballot of a system's row is used for so long. */
+/**
+ * How long a system row's ballot stays usable. These rows are compared by version, which must be close to write time.
+ */
 const SYSTEM_BALLOT_MS = 60_000;
 
 export class RowBallots extends BallotCache {
@@ -16,15 +18,14 @@ export class RowBallots extends BallotCache {
     this.owner = owner;
   }
 
-  /** A flush mark must be above every version of its slot, so its ballot is always a fresh one. */
+  /** A flush marker must be above every version in its slot, so it always gets a fresh ballot. */
   override put(row: RowName, cached: CachedBallot): void {
     if (!isMarkRow(row)) super.put(row, cached);
   }
 
-  /** Rows of the system are compared by their versions, which must tell when they were written. */
   override take(row: RowName, owners: Owners, nowMs: number): CachedBallot | undefined {
     const cached = super.take(row, owners, nowMs);
-    // For instance since deleted rows of the slot are to be removed (purge/purge.ts).
+    // A slot-wide promise, for example that of a purge (purge/purge.ts), has invalidated the ballot.
     if (cached !== undefined && this.owner.refusesAll(slotOfRow(row), cached.ballot)) return undefined;
     return cached !== undefined && isInSystem(row) && nowMs - cached.sinceMs >= SYSTEM_BALLOT_MS ? undefined : cached;
   }

@@ -1,11 +1,11 @@
 /**
- * Brings a collection to an owner that is behind. Its hint is only its name (missed-writes.ts), so what is chosen at
- * delivery is what is sent: the whole collection, or if that is large only its version, which makes the owner copy it
- * (row-copies.ts). Changes of the row wait meanwhile: otherwise each would find the owner one version behind again
- * (row-delta.ts).
+ * Delivers the hint for a large collection. Such a hint holds only a reference (missed-writes.ts), so the currently
+ * chosen version is read and sent. Above the copy threshold only the version is sent, which makes the replica copy the
+ * collection in parts (owner/row-copies.ts). While a complete collection is being delivered, writes to the row wait.
+ * Otherwise each delta would again find the replica one version behind.
  *
- * Invariants: a row's changes wait for one delivery at a time, and for `MAX_WAIT_MS` at most; then they go on in
- * their order. The read that begins a delivery, and the change that settles it, do not wait.
+ * Invariants: a row's writes wait for one delivery at a time, and for at most `MAX_WAIT_MS`. They then continue in
+ * order. The delivery's own read, and any no-op write that it needs, do not wait.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -17,18 +17,18 @@ import { isSendable } from '../../keyspace/state/row-delta.ts';
 import { type Answered, REFUSED } from './owner-asks.ts';
 import type { ElementsSent, ReadDone, ReadOutcome, RowTask } from './row-tasks.ts';
 
-/** For changes under way, one read and the delivery. */
+/** Allows one phase each for the writes in progress, the read and the delivery. */
 const MAX_WAIT_MS = 3 * PHASE_TIMEOUT_MS + 500;
 
-/** How often to check whether the changes under way are done. */
+/** How often to check whether the writes in progress have finished. */
 const IDLE_POLL_MS = 2;
 
 export interface CatchUpDeps {
   readonly timers: Pick<Env['timers'], 'after'>;
   nowMs(): number;
-  /** Whether changes of the row are under way. */
+  /** Whether the row has writes in progress. */
   isAtWork(row: RowName): boolean;
-  /** As `RowCopies.isCopied`. */
+  /** Whether the state is a collection above the copy threshold, which replicas copy in parts. */
   isCopied(state: Uint8Array | undefined): boolean;
   read(row: RowName, elements: ElementsSent, done: ReadDone): void;
   deliver(to: MemberId, request: AcceptRequest<Uint8Array>, answered: Answered): void;
@@ -42,14 +42,14 @@ export class RowCatchUp {
     this.deps = deps;
   }
 
-  /** Whether changes of some row wait. */
+  /** Whether the writes of any row are being held back. */
   get isBusy(): boolean {
     return this.waiting.size > 0;
   }
 
   /**
-   * Whether the row's changes have to wait: then `change` is called once it may begin, or the task fails if too many
-   * wait.
+   * Returns true if the write must wait for a delivery. `change` is then called when the write may start, unless too
+   * many are waiting and the task fails.
    */
   holdsBack(row: RowName, task: RowTask, change: () => void): boolean {
     const waiting = this.waiting.get(row);
@@ -65,7 +65,7 @@ export class RowCatchUp {
     else this.deliverWhole(to, row, answered);
   }
 
-  /** Has the owner copy a large collection; it takes the version once it has the elements. */
+  /** Sends only a reference. The replica copies the collection, and accepts the version once it has the elements. */
   private deliverName(to: MemberId, row: RowName, answered: Answered): void {
     const { deps } = this;
     const found = (outcome: ReadOutcome): void => {

@@ -1,8 +1,8 @@
 /**
- * Quorum reads of rows: the shell of read-core over the bus and this node's own owner. Most of them end in their first
- * round, which read-groups.ts makes for a whole turn.
+ * Runs quorum reads: the I/O shell of register/read-core.ts. Most reads finish in their first round, which
+ * read-groups.ts batches for a whole tick.
  *
- * A read that no majority agrees on is repeated as a no-op change, by whoever coordinates the row.
+ * If no majority agrees on a version, the row's coordinator repeats the read as a no-op write.
  */
 
 import { priority } from '../../cluster/frame.ts';
@@ -18,32 +18,32 @@ import { type ElementsSent, type ReadDone, readOutcome, type RowTask, type Serie
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 
-/** Asks the node that coordinates a row for its state; false: this node does. */
+/** Asks the row's coordinator for a no-op write. Returns false if this node is the coordinator. */
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
 export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'owner'> {
   readonly takesSeries?: (member: MemberId) => boolean;
   readonly env: Pick<Env, 'clock' | 'random'>;
   readonly asks: Pick<OwnerAsks, 'ask' | 'answerOf'>;
-  /** For INFO, since the start. */
+  /** Counters for INFO. */
   readonly counts: { reads: number; repairs: number; settles: number; noQuorum: number; overloaded: number };
   nowMs(): number;
-  /** An owner has an older version than this one, which is chosen. */
+  /** Read repair: sends a chosen version to a replica that has an older one. */
   repair(to: MemberId, request: AcceptRequest<Uint8Array>): void;
-  /** Runs a change of the row at this node. */
+  /** Runs a write of the row at this node. */
   change(row: RowName, task: RowTask, deadlineMs: number): void;
-  /** `wakeAtMs` may have changed. */
+  /** Called when `wakeAtMs` may have changed. */
   waits(): void;
 }
 
 export class RowReads {
-  /** Set by the layer that can forward. */
+  /** Set by run/cluster/, which can forward requests. */
   lookElsewhere: LookElsewhere | undefined = undefined;
   readonly ranking: OwnerRanking;
   private readonly options: RowReadsOptions;
   private readonly groups: ReadGroups;
   private readonly core: ReadCore<Uint8Array>;
-  /** Readers by number, and the free numbers. */
+  /** The pending reads by id, and the ids that are free for reuse. */
   private readonly readers: (Reader | undefined)[] = [];
   private readonly freeReaders: number[] = [];
 
@@ -92,14 +92,14 @@ export class RowReads {
     return true;
   }
 
-  /** A read that has left its group goes on as if the core had begun it, so that it neither asks nor waits twice. */
+  /** Starts a read in the core. A read that comes from a group reuses its request and start time (`asked`). */
   private startInCore(read: Read, asked?: Asked): void {
     const { row, deadlineMs } = read;
     let id = this.freeReaders.pop();
     if (id === undefined) id = this.readers.push(read) - 1;
     else this.readers[id] = read;
     const nowMs = this.options.nowMs();
-    // The core counts the owners of the present epoch.
+    // The core counts the replicas of the current epoch, so a request from an earlier epoch cannot be reused.
     const begun = asked?.epoch === this.options.view.topology?.epoch ? asked : undefined;
     const start = { kind: 'start', id, row, deadlineMs, byReference: read.elements === 'none' } as const;
     this.carryOut(this.core.step(start, begun?.sentMs ?? nowMs), nowMs, begun);
@@ -159,9 +159,9 @@ export class RowReads {
   }
 
   /**
-   * Finds out what the row is by a no-op change, made by whoever coordinates the row: made here it would take the
-   * ballot from a change under way there, which would then be uncertain. The change may fail where a read need not,
-   * since a kept ballot may be out of date; a read is safe to repeat.
+   * Determines the row's value by a no-op write. The row's coordinator makes that write, because another proposer would
+   * outbid the coordinator's writes in progress and make them uncertain. The write can fail where a read would not, for
+   * example under a stale cached ballot. The read is then repeated, which is always safe.
    */
   settle(row: RowName, { elements, done }: Reader, deadlineMs: number): void {
     const again = (): boolean => {

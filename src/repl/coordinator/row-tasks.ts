@@ -1,4 +1,4 @@
-/** What a coordinator does with a row: changes and reads, and how several changes become one. */
+/** The tasks that callers give to the coordinator, writes and reads of one row, and how a batch of writes is run. */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Receipted } from '../lineage/link-recorder.ts';
@@ -6,11 +6,11 @@ import type { ChangeOutcome } from '../register/register-deps.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** Makes the whole state from a delta against this node's copy. Throws `Miss`. */
+/** Expands a delta against this node's copy into the complete state. Throws `Miss`. */
 export type Whole = (state: Uint8Array) => Uint8Array;
 
 /**
- * What a reader or a change needs of a collection whose elements are cells.
+ * How much of a large collection a read or a write needs.
  *
  * ```
  * none    its head: the state may be a reference, an empty delta (keyspace/state/row-delta.ts), to any owner's copy
@@ -20,65 +20,65 @@ export type Whole = (state: Uint8Array) => Uint8Array;
  */
 export type ElementsNeeded = 'none' | 'here' | 'whole';
 
-/** The same as far as owners can tell. */
+/** The same choice as a remote replica sees it, for which `here` has no meaning. */
 export type ElementsSent = Exclude<ElementsNeeded, 'here'>;
 
 /**
- * A change of one row. `nextState` may be called several times, on whatever state is found; the task keeps its reply
- * itself. `ballot` is the version of this change: that of the result, or a later one if its ballot is old.
+ * A write of one row. `nextState` may be called several times, on different states, and the task stores its own reply.
+ * `ballot` is the write's modification version: the proposal's ballot, or a fresh stamp if that is old.
  */
 export interface RowTask extends Receipted {
   readonly elements: ElementsNeeded;
   /**
-   * It changes nothing and wants the state that belongs to the outcome's version, so it runs after all others in its
-   * batch. (Otherwise a hint could pair the version with the state from before another change of the same batch, and
-   * give an owner another state under that version than the others have.)
+   * Marks a no-op write, which returns the state of the chosen version. It runs last in its batch. Otherwise a hint
+   * could pair that version with an intermediate state, and replicas would store different states under one version.
    */
   readonly looks?: boolean;
   /**
-   * The new state; the same bytes: nothing changes. `whole`: turns a delta into the whole state. May throw `Miss` unless
-   * it is given whole states: it is then run again.
+   * Returns the new state, or the same array if nothing changes. `whole` expands a delta. Unless `elements` is `whole`,
+   * this may throw `Miss`, and is then called again after the data has been loaded.
    */
   nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined;
-  /** Has another owner run it, in place of `done`: this node does not have the row's elements yet. */
+  /** Called instead of `done` if another replica should run the write, because this node lacks the row's elements. */
   passOn?(): void;
-  /** The nodes of its clients that may be told the outcome as learners (learner-reply.ts). */
+  /** The clients' nodes that may get an early reply as Paxos learners (learner-reply.ts). */
   readonly learners?: readonly MemberId[];
   /**
-   * If the learner accepts this version, the outcome is `done` with the reply of the last `nextState`. `home`: it is a version not of the
-   * row, but of the journal in this slot (journal/). May be called again.
+   * Requests an early reply. Once the learner accepts `version`, the write has succeeded with the reply of the last
+   * `nextState`. If `home` is given, the version is that of the journal in this anchor slot. This may be called more
+   * than once.
    */
   tellLearner?(version: Version, learner: MemberId, home?: number): void;
   /**
-   * Called once. If the outcome is `done`, the reply is that of the last `nextState`, and `version` is the row's version
-   * now.
+   * Called once. If the outcome is `done`, the reply of the last `nextState` is valid, and `version` is the row's new
+   * version.
    */
   done(outcome: ChangeOutcome<undefined>): void;
 }
 
-/** A read or a direct change that may be part of a series: requests in one message that take effect in their order. */
+/** A read or a fast-path write that may join a series: adjacent requests in one message that take effect in order. */
 export interface SeriesTask {
-  /** The task behind which it wants to join a series. While this is set, it begins in no other way. */
+  /** The task that this one must directly follow in a series. While this is set, the task starts in no other way. */
   readonly follows?: object | undefined;
 }
 
 /** A read that may be part of a series (read-groups.ts). */
 export interface SeriesRead extends SeriesTask {
-  /** Whether it has used the outcome that it was given, and will not read again. */
+  /** Whether the task has used its outcome and will not read again. */
   readonly isAnswered: boolean;
-  /** In place of an outcome: the read has joined a series, but its order is not certain. */
+  /** Called instead of an outcome if the read joined a series but its order could not be guaranteed. */
   collided(): void;
 }
 
-/** A change that any owner may make (fast-path.ts). */
+/** A write that any replica may propose on the fast path (fast-path.ts). */
 export interface DirectTask extends RowTask, SeriesTask {
-  /** `nextState` makes the same of any state that has no lock, and need not be given one. */
+  /** Whether this is a blind write: `nextState` ignores any unlocked state, so the state need not be read. */
   readonly isBlind?: boolean;
-  /** In place of `done`: it, or an earlier change of its series, has collided with another change, and nothing has happened. */
+  /** Called instead of `done` if this write, or an earlier one of its series, collided and it had no effect. */
   collided(): void;
 }
 
-/** `too-large`: the collection is too large to be sent whole, which this reader wants. */
+/** `too-large`: the reader asked for all elements, but the collection does not fit into a message. */
 export type ReadFailure = 'no-quorum' | 'overloaded' | 'too-large';
 
 export type RowChange<R> = (
@@ -93,14 +93,14 @@ export type ReadOutcome =
 /** Called once. */
 export type ReadDone = (outcome: ReadOutcome) => void;
 
-/** The outcome of a read that has found this state. Owners send a reference in place of what is too large for a message. */
+/** Builds a read's outcome. A replica sends a reference instead of a collection that is too large for a message. */
 export function readOutcome(version: Version, state: Uint8Array | undefined, elements: ElementsSent): ReadOutcome {
   return elements === 'whole' && isDelta(state) ? { kind: 'too-large' } : { kind: 'done', version, state };
 }
 
 const NOBODY: readonly MemberId[] = [];
 
-/** As `RowTask.learners`; 0: there is none. */
+/** Returns a value for `RowTask.learners` with this one member, or with none if it is 0. */
 export function onlyLearner(learner: MemberId): readonly MemberId[] {
   return learner === 0 ? NOBODY : [learner];
 }
@@ -109,10 +109,10 @@ export function learnersOf({ learners }: RowTask): readonly MemberId[] {
   return learners ?? NOBODY;
 }
 
-/** Tasks keep their replies themselves. */
+/** Tasks store their own replies, so the core only gets placeholders. */
 const ONE_REPLY = [undefined] as const;
 
-/** Runs tasks one after another, those that only look last. Throws `Miss`. */
+/** Runs a batch of writes in order, with no-op writes last. Throws `Miss`. */
 export function runTasks(
   tasks: readonly RowTask[],
   value: Uint8Array | undefined,
@@ -133,14 +133,16 @@ function runTask(task: RowTask, state: Uint8Array | undefined, ballot: Version, 
   return after === given ? state : after;
 }
 
-/** A no-op change by which a read learns what the row is. */
+/** A no-op write that completes a read whose replicas disagreed. */
 export class Settle implements RowTask {
   readonly elements = 'none';
   readonly looks = true;
   private readonly reader: ReadDone;
-  /** Reads again; false: it is too late. */
+  /** Repeats the read. Returns false if the deadline has passed. */
   private readonly again: () => boolean;
-  /** Made here after another node has opened a journal, it would have that closed. */
+  /**
+   * Sends the write to the row's new coordinator. Proposing it here would revoke a lease that another node now holds.
+   */
   readonly passOn: () => void;
   private state: Uint8Array | undefined = undefined;
 
@@ -156,7 +158,7 @@ export class Settle implements RowTask {
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
-    // This node's copy of a large collection may have changed by now; but the owners agree on it again.
+    // A reference may be stale by now, so the read is repeated. The replicas agree again, so that should succeed.
     const isTold = outcome.kind === 'done' && !isDelta(this.state);
     if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
     else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())
@@ -165,8 +167,8 @@ export class Settle implements RowTask {
 }
 
 /**
- * A change of a series that the register core has taken over. The core runs a change again if its proposal was not chosen,
- * which could be out of order. So the second run changes nothing, and the task is told that it has collided.
+ * Wraps a write of a series that the register core has taken over. The core runs a write again if its proposal was not
+ * chosen, which could break the order of the series. So the second run changes nothing, and the task gets `collided`.
  */
 export class RunOnce implements RowTask {
   readonly elements = 'none';
@@ -175,7 +177,9 @@ export class RunOnce implements RowTask {
   private readonly ended: () => void;
   private isVoid = false;
 
-  /** `change`: the task, or what wraps it; it has run already. `ended` is called before either hears of the outcome. */
+  /**
+   * `change` is the task or its wrapper, and has already run once. `ended` is called before the outcome is reported.
+   */
   constructor(change: RowTask, task: DirectTask, ended: () => void) {
     this.change = change;
     this.task = task;

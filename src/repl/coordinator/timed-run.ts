@@ -1,16 +1,16 @@
-/** What the reads, writes and confirmations of level-run.ts have in common. */
+/** Timeouts and the timer interface shared by the operations at levels other than `quorum` (eventual/). */
 
-/** Wait before owners are asked again. */
+/** The delay before replicas are asked again. */
 export const RETRY_MS = 10;
 
-/** How long a run waits for an owner before that owner counts as unreachable. */
+/** How long an operation waits for a replica before it treats that replica as unreachable. */
 export const WRITE_PHASE_MS = 1_000;
 
-/** Something that waits for a time. */
+/** An operation with a timer. */
 export interface Run {
   readonly deadlineMs: number;
   dueMs: number;
-  /** `dueMs` has come. */
+  /** Called when `dueMs` has been reached. */
   wake(nowMs: number): void;
   isOver: boolean;
 }

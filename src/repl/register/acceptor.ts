@@ -1,9 +1,10 @@
 /**
- * The one rule by which an owner takes a write, whether it comes from a client, a hint, read repair or a move
- * (DESIGN.md, section 8; CASPaxos, Rystsov 2018, with the next ballot promised along).
+ * The Paxos acceptor: the rule by which a replica accepts a write, whether it comes from a client, a hint, read repair
+ * or a slot move. This is CASPaxos (Rystsov 2018), where an ACCEPT also asks for a promise of the proposer's next
+ * ballot. See docs/design/register.md.
  *
  * ```
- * an owner's state of a row: p (highest ballot promised), b (version held), its cells
+ * a replica's state of a row: p (highest ballot promised), b (version stored), its cells
  * PREPARE(B)           B > p and B > b  → p := B, answer (b, cells)                              else CONFLICT(max)
  * ACCEPT(B, cells, q)  B = b            → p := max(p, q), OK       (a repetition, or repair came first)
  *                      B ≥ p and B > b  → b := B, apply cells (durable), p := q ≥ B, OK          else CONFLICT(max)
@@ -12,19 +13,20 @@
  * READ                 → (b, cells)
  * ```
  *
- * DIRECT is PREPARE and ACCEPT at once. Its sender has promised B, holds m and has made the cells of it; with this owner that is a
- * majority whose highest version is m, so the cells are what PREPARE would have led to. The second condition is not needed for that: it keeps
- * a ballot that a majority has promised good for its ACCEPT, which would otherwise be uncertain.
+ * DIRECT is the fast path: PREPARE and ACCEPT in one message. The sender has promised B, stores version m and has
+ * computed the new cells from it. Together with this replica it forms a majority whose highest version is m, so a
+ * separate PREPARE would have led to the same cells. The second condition is not needed for safety. It protects a
+ * ballot that a majority has promised to another node, whose ACCEPT would otherwise have an uncertain outcome.
  *
  * Invariants:
- * - p ≥ every ballot ever promised for the row, by this process or an earlier one. Promises live in memory; after a
- *   restart everything up to the persisted clock ceiling counts as promised. So no promise above that ceiling is ever
- *   made: `clock.observe` persists a higher one before it says yes.
- * - b never goes down. A row without a record has b = its slot's floor: what was purged at or below the floor is
- *   never taken again.
+ * - p is at least every ballot ever promised for the row, by this process or an earlier one. Promises are kept in
+ *   memory only, so after a restart everything up to the clock's persisted ceiling counts as promised. No promise may
+ *   therefore exceed that ceiling: `clock.observe` persists a higher one before it returns true.
+ * - b never decreases. For a row that is not stored, b is the purge watermark of its slot, so a purged version is never
+ *   accepted again.
  *
- * This class only decides. Its caller reads the held version from the engine first and, on `apply`, writes the cells
- * in the same turn. An answer that reveals the held version (promised, held, accepted) must not leave before that
+ * This class only decides. The caller first reads the stored version from the engine and, on `apply`, writes the cells
+ * in the same tick. It must not send an answer that reveals the stored version (promised, held, accepted) before that
  * version is durable.
  */
 
@@ -33,11 +35,12 @@ import type { FinalRefusal, NeedsWhole, PassingRefusal } from './owner-message.t
 import type { PromiseTable } from './promise-table.ts';
 import { compareVersions, equalVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
-/** What the rule needs of the node's hybrid logical clock. */
+/** The part of the node's hybrid logical clock that the acceptor uses. */
 export interface BallotClock {
   /**
-   * Notes a stamp given elsewhere: later stamps of this node are above it, and the persisted ceiling is at or above
-   * it when this returns true. False: it is too far ahead of the wall clock and must be refused.
+   * Records a stamp issued by another node. If this returns true, all later stamps of this node are higher, and the
+   * persisted ceiling is at least as high. Returns false if the stamp is too far ahead of the wall clock; the caller
+   * must then refuse the request.
    */
   observe(stamp: number): boolean;
 }
@@ -45,8 +48,8 @@ export interface BallotClock {
 export type PrepareVerdict = { readonly kind: 'promise' } | FinalRefusal | PassingRefusal;
 
 /**
- * `apply`: write the cells under this ballot. `repeat`: they are there already. Either way answer accepted once they
- * are durable.
+ * `apply`: the caller must write the cells under this ballot. `repeat`: they are already stored. In both cases it
+ * answers `accepted` once they are durable.
  */
 export type AcceptVerdict =
   | { readonly kind: 'apply' }
@@ -61,7 +64,7 @@ const REPEAT = { kind: 'repeat' } as const;
 const NEED = { kind: 'need' } as const;
 const AHEAD = { kind: 'unable', reason: 'ahead' } as const;
 
-/** The conditions of DIRECT. `reservedFor`: as `PromiseTable.reserved`. */
+/** Checks the two extra conditions of DIRECT. `reservedFor` is the actor that holds an unused promise, or 0. */
 export function takesDirect(ballot: Version, builtOn: Version, held: Version, reservedFor: number): boolean {
   return compareVersions(held, builtOn) <= 0 && (reservedFor === 0 || reservedFor === ballot.actor);
 }
@@ -75,7 +78,7 @@ export class Acceptor {
     this.clock = options.clock;
   }
 
-  /** `held`: the version of the row's record, or the slot's floor when there is none. */
+  /** `held` is the row's stored version, or the slot's purge watermark if the row is not stored. */
   prepare(row: RowName, ballot: Version, held: Version): PrepareVerdict {
     const promised = this.promises.of(row);
     if (compareVersions(ballot, promised) <= 0 || compareVersions(ballot, held) <= 0) {
@@ -87,8 +90,8 @@ export class Acceptor {
   }
 
   /**
-   * Requires: next ≥ ballot. `held` as in `prepare`. `base`: the version that the state is a delta against;
-   * undefined: it is whole.
+   * `held` is the row's stored version, or the slot's purge watermark. `base` is given if the proposed state is a
+   * delta, and is the version that the delta applies to. Requires: next ≥ ballot.
    */
   accept(row: RowName, ballot: Version, next: Version, held: Version, base?: Version): AcceptVerdict {
     if (equalVersions(ballot, held)) {
@@ -105,7 +108,7 @@ export class Acceptor {
     return APPLY;
   }
 
-  /** What stands against a direct change besides the rule of `accept`; undefined: nothing. `held`: the row's version. */
+  /** Returns a refusal if a fast-path write violates the extra conditions of DIRECT. The caller also runs `accept`. */
   refuseDirect(row: RowName, ballot: Version, builtOn: Version, held: Version): FinalRefusal | undefined {
     if (equalVersions(ballot, held) || takesDirect(ballot, builtOn, held, this.promises.reserved(row, held)))
       return undefined;
@@ -113,8 +116,8 @@ export class Acceptor {
   }
 
   /**
-   * Whether a delta against this base may be applied to what is held. Broken by a mutant of
-   * test/sim/cluster/mutants.ts.
+   * Whether a delta against `base` may be applied to the stored version. A mutant in test/sim/cluster/mutants.ts
+   * overrides this method.
    */
   protected hasBase(base: Version, held: Version): boolean {
     return equalVersions(base, held);

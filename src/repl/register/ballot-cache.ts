@@ -1,11 +1,12 @@
 /**
- * Ballots that a majority has promised along with an ACCEPT, so that the next change of the row is one round trip.
+ * Caches the ballots that a majority promised along with an ACCEPT, so that the row's next write can skip PREPARE.
  *
- * Invariants: a ballot is handed out at most once (`take` removes it), whatever becomes of the attempt; an entry
- * older than `CACHED_BALLOT_MS`, or for a former set of owners, is never handed out. A lost entry costs one PREPARE.
+ * Invariants: a ballot is handed out at most once (`take` removes it), whatever the outcome of the attempt. An entry is
+ * never handed out if it is older than `CACHED_BALLOT_MS` or belongs to a former set of replicas. Losing an entry only
+ * costs one PREPARE.
  *
- * Two rows may share an entry, if their names have the same hash (row-records.ts). So a ballot is used only for a row
- * that is held in the entry's version, which is a ballot that only one row was ever accepted under.
+ * Two rows share an entry if their names have the same hash (row-records.ts). The caller therefore uses a ballot only
+ * if the row's stored version equals the entry's version. Only one row can ever have that version.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -17,34 +18,35 @@ import type { Version } from '../../keyspace/versions/version.ts';
 const CACHED_BALLOT_MS = 3_600_000;
 
 /**
- * A change carries the stamp of its ballot as the time of the row's last modification. Under an older ballot it gets a stamp of
- * its own: else it would lose to writes below quorum that were made before it, and that only a hint has. Clocks may be as far apart.
+ * A write normally uses its ballot's stamp as the row's modification time. If the ballot is older than this, the write
+ * gets a fresh stamp. Otherwise it would lose to eventual writes that were made before it but exist only as hints so
+ * far. The limit is about the clock skew that is tolerated anyway.
  */
 const STAMP_MS = 250;
 
 /**
- * Rows whose ballot is kept, about 72 bytes each; the oldest are dropped. However many coordinators there are, an owner is
- * asked to keep promises for three times as many rows at most, if slots have three owners; it keeps more than that
- * (promise-table.ts). So ballots are dropped here before owners forget them. An owner that has forgotten refuses, and where
- * only some have, the change is in doubt.
+ * Entries take about 72 bytes each, and the oldest are evicted. With three replicas per slot, a replica must remember
+ * the promises of at most three full caches, and its table is larger than that (promise-table.ts). So the coordinator
+ * drops a ballot before the replicas forget it. This matters because a replica that has forgotten a promise refuses the
+ * write, and if only some do, the write's outcome is in doubt.
  */
 const MAX_CACHED_BALLOTS = 250_000;
 
 export interface CachedBallot {
   readonly ballot: Version;
-  /** The version that was accepted when the ballot was promised: still the row's, if the ballot still stands. */
+  /** The version that was accepted when the ballot was promised. The ballot is valid only while the row has it. */
   readonly version: Version;
   readonly owners: Owners;
-  /** When a majority was known to have promised, on the monotonic clock. */
+  /** When a majority's promises had arrived, on the monotonic clock. */
   readonly sinceMs: number;
 }
 
-/** Whether a change under this ballot needs a stamp of its own: see STAMP_MS. */
+/** Whether a write under this ballot needs a fresh modification stamp: see STAMP_MS. */
 export function isOld({ sinceMs }: Pick<CachedBallot, 'sinceMs'>, nowMs: number): boolean {
   return nowMs - sinceMs >= STAMP_MS;
 }
 
-/** Fields of a record, as offsets from its start. `OWNERS`: number of the owners' object; 0: taken. */
+/** Field offsets within a record. `OWNERS` is the number of the replica set, or 0 once the ballot has been taken. */
 const field = {
   BALLOT_STAMP: FIRST_FIELD,
   BALLOT_ACTOR: FIRST_FIELD + 1,
@@ -58,7 +60,7 @@ const FIELDS = 6;
 export class BallotCache {
   private readonly rows: RowRecords;
   private readonly maxAgeMs: number;
-  /** Owners by the number that entries know them by, from 1. */
+  /** Numbers the replica sets, starting at 1, because a record can hold only numbers. */
   private readonly numbers = new WeakMap<Owners, number>();
   private lastNumber = 0;
 
@@ -80,7 +82,7 @@ export class BallotCache {
     numbers[at + field.OWNERS] = this.numberOf(owners);
   }
 
-  /** Takes the row's ballot out of the cache; undefined: there is none that may be used. */
+  /** Removes the row's ballot from the cache and returns it. Returns undefined if there is no usable ballot. */
   take(row: RowName, owners: Owners, nowMs: number): CachedBallot | undefined {
     const at = this.rows.find(row);
     if (at < 0) return undefined;
@@ -108,7 +110,7 @@ export class BallotCache {
     if (at >= 0) this.rows.numbers[at + field.OWNERS] = 0;
   }
 
-  /** As in `RowRecords`. */
+  /** Queues a prefetch of the entry for the row whose name is bytes[start, end). */
   expect(bytes: Uint8Array, start: number, end: number): void {
     this.rows.expect(bytes, start, end);
   }

@@ -1,10 +1,11 @@
 /**
- * A map for what comes and goes all the time. V8 replaces the table of a `Map` whenever its deleted entries have filled it, and once
- * one table is in the old generation so are all later ones. Each of them keeps what it held last alive until the next full
- * collection: a seventh of all that a change allocates. So this begins a new `Map` before the present one grows old.
+ * A map for short-lived entries. V8 reallocates the table of a `Map` whenever deleted entries have filled it, and once
+ * one table is in the old generation, all later ones are allocated there too. Each discarded table then keeps its last
+ * entries alive until the next full garbage collection. This class avoids that by starting a new `Map` before the
+ * current one is promoted.
  */
 
-/** Entries added before that, at least; and as a multiple of those that have to be copied. */
+/** The map is replaced after MIN_ADDED insertions, plus ADDED_FACTOR for each entry that must be copied. */
 const MIN_ADDED = 256;
 const ADDED_FACTOR = 8;
 
@@ -36,7 +37,7 @@ export class InFlight<K, V> {
     this.map.delete(key);
   }
 
-  /** The oldest first; none that is deleted meanwhile, and perhaps none that is added. */
+  /** Yields the oldest value first. It skips values deleted during the iteration, and may skip those that are added. */
   *values(): Generator<V, void> {
     const { map } = this;
     for (const [key, value] of map) if (this.map === map || this.map.get(key) === value) yield value;

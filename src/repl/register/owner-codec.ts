@@ -1,15 +1,12 @@
 /**
- * Requests to owners and their answers in bytes: payloads of the bus. Big-endian; a version is u64 stamp, u32 actor.
+ * The wire format of requests to replicas and of their answers. Big-endian; a version is u64 stamp, u32 actor.
  *
  * ```
  * request   u8 kind | u32 length of the row's name | name | …
  *   1 prepare   version ballot | version have
  *   2 accept    version ballot | version next | u8 has a state | state
  *   3 read      u8: 0 whole, 1 digest, 2 by reference
- *   4 direct    version ballot | version built on | u8 has a state | state       only to nodes that know it (capability `fast-path`)
- *   An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind, for nodes that know that (capability `eventual-requests`).
- *   A direct change or a read in a batch may add 0x20, for nodes that know that (capability `series`): it is refused unless the request
- *   before it was accepted, or answered with a version, at once.
+ *   4 direct    version ballot | version built on | u8 has a state | state
  * answer    u8 kind | …
  *   1 promised  version | u8 has a state | state          2 accepted
  *   3 held      version | u8 has a state | state          4 conflict  version max | version held
@@ -17,9 +14,14 @@
  *   7 need
  * ```
  *
- * A state is the whole row, up to the end of the payload. Valid if and only if the kind is known and the length fits
- * the fields; anything else is a `DamagedError`. Kinds are append-only. `unsent` comes from the node's own bus and is
- * never sent.
+ * A state is the complete row and extends to the end of the payload. A message is valid if and only if its kind is
+ * known and its length matches its fields; decoding anything else throws a `DamagedError`. Kinds are append-only. The
+ * answer `unsent` comes from the node's own bus and is never encoded.
+ *
+ * Earlier releases know neither kind 4 nor the following flags, so each is sent only to members that support it:
+ * - An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind.
+ * - A direct request or a read may add 0x20 within a batch, to continue a series. The replica then refuses it unless it
+ *   has just accepted the preceding request, or answered it with a version.
  */
 
 import { unreachable } from '../../util/assert.ts';
@@ -40,10 +42,10 @@ const answerKind = { PROMISED: 1, ACCEPTED: 2, HELD: 3, CONFLICT: 4, STALE: 5, U
 /** Append-only: a reason is encoded as its index. */
 const REASONS = ['ahead', 'amnesia', 'refused'] as const satisfies PassingRefusal['reason'][];
 
-/** Bytes of a request before its row's name. */
+/** The number of bytes in a request before the row's name. */
 const NAME_AT = 5;
 
-/** Shortest row name: slot, database, terminator. */
+/** The shortest row name consists of the slot, the database and the terminator. */
 const MIN_NAME_BYTES = 4;
 
 /** Returns a new array. */
@@ -83,7 +85,7 @@ function begin(kind: number, row: RowName, more: number): Uint8Array {
   return bytes;
 }
 
-/** Returns where the name ends. */
+/** Writes the kind and the row's name, and returns the offset after the name. */
 function writeStart(bytes: Uint8Array, at: number, kind: number, row: RowName): number {
   bytes[at] = kind;
   writeU32(bytes, at + 1, row.length);
@@ -94,19 +96,18 @@ export function digestRequestLength(row: RowName): number {
   return NAME_AT + row.length + 1;
 }
 
-/** Writes a READ of a digest to bytes[start…], and returns where it ends. Requires: there is room. */
+/** Writes a digest READ at `start`, and returns its end offset. Requires: `bytes` has enough room. */
 export function writeDigestRequest(bytes: Uint8Array, start: number, row: RowName): number {
   const at = writeStart(bytes, start, requestKind.READ, row);
   bytes[at] = 1;
   return at + 1;
 }
 
-/** Length of an ACCEPT in bytes. */
 export function acceptLength(row: RowName, value: Uint8Array | undefined): number {
   return NAME_AT + row.length + 2 * VERSION_BYTES + 1 + (value?.length ?? 0);
 }
 
-/** Writes an ACCEPT to bytes[start…], and returns where it ends. Requires: there is room. */
+/** Writes an ACCEPT at `start`, and returns its end offset. Requires: `bytes` has enough room. */
 export function writeAccept(bytes: Uint8Array, start: number, request: AcceptRequest<Uint8Array>): number {
   const { value, builtOn } = request;
   const kind = builtOn === undefined ? requestKind.ACCEPT | flagsOf(request) : requestKind.DIRECT;
@@ -117,7 +118,7 @@ export function writeAccept(bytes: Uint8Array, start: number, request: AcceptReq
   return at + 2 * VERSION_BYTES + 1 + (value?.length ?? 0);
 }
 
-/** The request in payload[start, end); its state is a view into `payload`. Throws `DamagedError`. */
+/** Decodes the request in payload[start, end). Its state is a view into `payload`. Throws `DamagedError`. */
 export function decodeRequest(payload: Uint8Array, start = 0, end = payload.length): OwnerRequest<Uint8Array> {
   const request = decodeFields(payload, start, end);
   const flags = (payload[start] as number) & ~KIND_MASK & ~kindFlag.FOLLOWING;
@@ -158,7 +159,7 @@ function decodeFields(payload: Uint8Array, start: number, end: number): OwnerReq
   }
 }
 
-/** Makes the request at bytes[start…] follow the one before it in a series. */
+/** Flags the request at `start` as continuing the series of the preceding request. */
 export function markFollowing(bytes: Uint8Array, start: number): void {
   bytes[start] = (bytes[start] as number) | kindFlag.FOLLOWING;
 }
@@ -167,17 +168,17 @@ export function isFollowing(payload: Uint8Array, start: number): boolean {
   return ((payload[start] as number) & kindFlag.FOLLOWING) !== 0;
 }
 
-/** Whether the request has this kind, and no flag except that of a series. */
+/** Whether the request has this kind and no flag other than the series flag. */
 function isOfKind(payload: Uint8Array, start: number, kind: number): boolean {
   return ((payload[start] as number) & ~kindFlag.FOLLOWING) === kind;
 }
 
-/** The slot of the row that a request begins with; any number if the request is damaged. */
+/** Returns the slot of the request's row. The result is arbitrary if the request is malformed. */
 export function slotOfRequest(payload: Uint8Array, start: number): number {
   return ((payload[start + NAME_AT] as number) << 8) | (payload[start + NAME_AT + 1] as number);
 }
 
-/** Where the name of a request's row begins, and ends; in a damaged request the end may equal the start. */
+/** These two functions return the bounds of the row's name. For a malformed request the range may be empty. */
 export function nameStartOf(start: number): number {
   return start + NAME_AT;
 }
@@ -188,25 +189,25 @@ export function nameEndOf(payload: Uint8Array, start: number, end: number): numb
   return nameEnd <= end ? nameEnd : start + NAME_AT;
 }
 
-/** Whether payload[start, end) is a READ of a digest. */
+/** Whether payload[start, end) is a digest READ. */
 export function isDigestRequest(payload: Uint8Array, start: number, end: number): boolean {
   if (end - start <= NAME_AT + MIN_NAME_BYTES || !isOfKind(payload, start, requestKind.READ)) return false;
   return nameEndOf(payload, start, end) === end - 1 && payload[end - 1] === 1;
 }
 
-/** Where the parts of an ACCEPT stand in its bytes. */
+/** The offsets of the fields of an encoded ACCEPT. */
 export class AcceptPlaces {
   nameStart = 0;
   nameEnd = 0;
   ballot = 0;
   next = 0;
-  /** -1: it is not direct. */
+  /** This is -1 unless the request is a fast-path write. */
   builtOn = -1;
-  /** The state goes from here to the request's end. */
+  /** The state extends from this offset to the end of the request. */
   state = 0;
 }
 
-/** Sets `places` if payload[start, end) is an ACCEPT with a state; false: it is something else, or damaged. */
+/** Fills in `places` if payload[start, end) is a well-formed ACCEPT with a state. Returns false otherwise. */
 export function findAccept(payload: Uint8Array, start: number, end: number, places: AcceptPlaces): boolean {
   const isDirect = isOfKind(payload, start, requestKind.DIRECT);
   const isAccept = ((payload[start] as number) & KIND_MASK) === requestKind.ACCEPT;
@@ -224,20 +225,20 @@ export function findAccept(payload: Uint8Array, start: number, end: number, plac
   return true;
 }
 
-/** By far the most frequent answer. Shared, so never to be written to. */
+/** The most frequent answer by far. The array is shared and must not be modified. */
 export const ACCEPTED_BYTES: Uint8Array = Uint8Array.of(answerKind.ACCEPTED);
 
 const NEED = Uint8Array.of(answerKind.NEED);
 
-/** Room for the answer to a READ of a digest. */
+/** A scratch buffer for the answer to a digest READ. */
 const DIGEST = new Uint8Array(2 + VERSION_BYTES);
 
-/** The answer to a READ of a digest: `held` without a state. A new array. */
+/** Encodes the answer to a digest READ, which is `held` without a state, in a new array. */
 export function encodeDigest(stamp: number, actor: number): Uint8Array {
   return writeDigest(pooledBytes(DIGEST.length), stamp, actor);
 }
 
-/** Whether a message is the answer to a READ of a digest, and has this version. */
+/** Whether the message answers a digest READ with exactly this version. */
 export function isDigestOf(message: Message, { stamp, actor }: Version): boolean {
   return hasPayload(message, writeDigest(DIGEST, stamp, actor));
 }
@@ -250,7 +251,7 @@ function writeDigest(bytes: Uint8Array, stamp: number, actor: number): Uint8Arra
   return bytes;
 }
 
-/** The bytes may be shared: nobody may change them. Requires: not `unsent`. */
+/** The result may be a shared array and must not be modified. */
 export function encodeAnswer(answer: Exclude<OwnerAnswer<Uint8Array>, { kind: 'unsent' }>): Uint8Array {
   switch (answer.kind) {
     case 'promised':
@@ -285,12 +286,12 @@ export function encodeAnswer(answer: Exclude<OwnerAnswer<Uint8Array>, { kind: 'u
   }
 }
 
-/** Whether a message brings the most frequent answer. */
+/** Whether the message is the answer `accepted`. */
 export function isAccepted(message: Message): boolean {
   return hasPayload(message, ACCEPTED_BYTES);
 }
 
-/** The answer; its state is a view into `payload`. Throws `DamagedError`. */
+/** Decodes an answer. Its state is a view into `payload`. Throws `DamagedError`. */
 export function decodeAnswer(payload: Uint8Array): OwnerAnswer<Uint8Array> {
   const { length } = payload;
   const code: number = length === 0 ? 0 : (payload[0] as number);
@@ -342,7 +343,7 @@ function writeState(bytes: Uint8Array, at: number, state: Uint8Array | undefined
   if (state !== undefined) bytes.set(state, at + 1);
 }
 
-/** From bytes[at] to `end`. Requires: at < end. */
+/** Reads an optional state from bytes[at, end). Requires: at < end. */
 function readState(bytes: Uint8Array, at: number, end = bytes.length): Uint8Array | undefined {
   if (bytes[at] === 1) return bytes.subarray(at + 1, end);
   expect(bytes[at] === 0 && at + 1 === end);

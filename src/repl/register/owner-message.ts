@@ -1,16 +1,16 @@
 /**
- * What a coordinator asks an owner about one row, and what the owner answers. `V` is the whole state of the row; a
- * row that was never written, or was purged, has the state `undefined`.
+ * The requests that a coordinator sends to a replica about one row, and the replica's answers. `V` is the row's
+ * complete state. A row that was never written, or was purged, has the state `undefined`.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** What requests at levels other than `quorum` say in addition. Only members with the capability `eventual-requests` are sent this. */
+/** Extra fields for consistency levels other than `quorum`. They need the capability `eventual-requests`. */
 interface LevelRequest {
-  /** The request is no part of a register's protocol, so it may park a write or see one (handoff/parked-writes.ts). */
+  /** The request is not part of Paxos, so it may park a write or read a parked one (handoff/parked-writes.ts). */
   readonly isEventual?: boolean;
-  /** The answer is no vote: it is enough by itself, at a level that needs one owner only. Requires: `isEventual`. */
+  /** The level needs only one replica, so the answer is not a vote towards a quorum. Requires: `isEventual`. */
   readonly isAlone?: boolean;
 }
 
@@ -18,7 +18,7 @@ export interface PrepareRequest extends LevelRequest {
   readonly kind: 'prepare';
   readonly row: RowName;
   readonly ballot: Version;
-  /** The version that the asker holds: an owner with the same one sends no state. */
+  /** The version that the proposer stores. A replica with the same version omits the state from its answer. */
   readonly have: Version;
 }
 
@@ -27,11 +27,11 @@ export interface AcceptRequest<V> extends LevelRequest {
   readonly row: RowName;
   readonly ballot: Version;
   readonly value: V | undefined;
-  /** Promised together with the acceptance: the sender's next ballot, or `ballot` itself. */
+  /** The ballot that the replica promises when it accepts: the proposer's next ballot, or `ballot` itself. */
   readonly next: Version;
   /**
-   * Set in a direct change, whose PREPARE is part of this request: the sender has promised the ballot, holds this version, and is a
-   * majority together with any other owner. `next` is then the ballot.
+   * Set on the fast path, where this request also serves as the PREPARE. The sender has promised the ballot, stores
+   * this version, and forms a majority with any other replica. `next` then equals `ballot`.
    */
   readonly builtOn?: Version | undefined;
 }
@@ -39,9 +39,9 @@ export interface AcceptRequest<V> extends LevelRequest {
 export interface ReadRequest extends LevelRequest {
   readonly kind: 'read';
   readonly row: RowName;
-  /** Only the version is wanted: a version has only one state. */
+  /** Asks for the version only. That is enough to compare replicas, because a version identifies one state. */
   readonly digest: boolean;
-  /** A collection in cells is answered as a reference, without its elements (row-delta.ts). */
+  /** For a large collection, asks for a reference to the replica's copy instead of the elements (row-delta.ts). */
   readonly byReference?: boolean;
   /** The read does not wait for a journal's pending entry. This is never sent to another node. */
   readonly skipsPending?: boolean;
@@ -53,27 +53,31 @@ export function isDirect(request: OwnerRequest<unknown>): boolean {
   return request.kind === 'accept' && request.builtOn !== undefined;
 }
 
-/** A refusal for good: this very request will never be taken, however often it arrives. */
+/** A permanent refusal: the replica will never accept this request, however often it arrives. */
 export type FinalRefusal =
-  /** A ballot at least as high stands in the way: `max`, promised or held. `held`: the owner's version. */
+  /** The replica has promised or accepted `max`, a ballot at least as high. `held` is its stored version. */
   | { readonly kind: 'conflict'; readonly max: Version; readonly held: Version }
-  /** The owner knows a newer epoch in which the slot's owners are others. */
+  /** The replica knows a newer topology epoch, in which the slot has different replicas. */
   | { readonly kind: 'stale'; readonly epoch: number }
-  /** Comes from the sender's own bus: the request never left this node. */
+  /** Reported by the sender's own bus: the request never left this node. */
   | { readonly kind: 'unsent' };
 
 /**
- * A refusal for now. A duplicate or delayed copy of the request may still be taken, so an ACCEPT refused this way has
- * an unknown outcome.
+ * A temporary refusal. The replica may still accept a duplicate or delayed copy of the request, so an ACCEPT that is
+ * refused in this way has an unknown outcome.
  */
 export interface PassingRefusal {
   readonly kind: 'unable';
-  /** The ballot is too far ahead of the owner's clock; the owner may have forgotten promises; writes are refused. */
+  /**
+   * `ahead`: the ballot is too far ahead of the replica's clock. `amnesia`: the replica is recovering and may have lost
+   * promises. `refused`: it cannot serve the request at the moment, for example because its disk is full.
+   */
   readonly reason: 'ahead' | 'amnesia' | 'refused';
 }
 
 /**
- * The state is a delta against a version that the owner does not hold: it changed nothing and wants the whole state.
+ * The proposed state is a delta against a version that the replica does not have. The replica changed nothing and asks
+ * for the complete state.
  */
 export interface NeedsWhole {
   readonly kind: 'need';
@@ -83,7 +87,7 @@ export type OwnerAnswer<V> =
   | {
       readonly kind: 'promised';
       readonly version: Version;
-      /** Left out if the asker holds this version. */
+      /** Omitted if the proposer already stores this version. */
       readonly value: V | undefined;
     }
   | { readonly kind: 'accepted' }

@@ -1,14 +1,15 @@
 /**
- * The promises of an owner: the highest ballot promised for each row, in memory only.
+ * A replica's Paxos promises: the highest ballot promised for each row. They are kept in memory only.
  *
- * Invariants: what `of` returns for a row never goes down while the process runs; it is at least every promise made
- * for the row, and `promisedBefore`, which covers all promises of earlier processes. A promise that is evicted raises
- * its slot's floor, so forgetting can only refuse more: raising a promise is always safe.
+ * Invariants: the result of `of` for a row never decreases while the process runs. It is at least every promise made
+ * for the row, and at least `promisedBefore`, which covers all promises of earlier processes.
  *
- * Rows with the same hash (row-records.ts) share a promise, the highest of theirs: that too can only refuse more.
+ * Raising a promise is always safe, because it only makes the replica refuse more. The table relies on this twice. An
+ * evicted promise raises the slot's floor, a promise that applies to all rows of the slot. And rows with the same hash
+ * (row-records.ts) share the highest of their promises.
  *
- * A slot's flush mark and its journal are registers of the whole slot: what is promised for them is promised for every
- * row of the slot, and their promise is at least the highest of any of them.
+ * A slot's flush marker and its lease journal are slot-wide registers. A promise for one of them applies to every row
+ * of the slot, and their own promise is at least the highest promise of any row in the slot.
  */
 
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
@@ -16,27 +17,29 @@ import { speaksForSlot, slotOfRow, type RowName } from '../../keyspace/rows/row-
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
-/** Promises kept: about 72 bytes each. The oldest are evicted; nobody uses ballots that old (ballot-cache.ts). */
+/** Promises take about 72 bytes each. The oldest are evicted, but ballot caches have dropped them by then. */
 const MAX_PROMISES = 1_000_000;
 
-/** Where a record has its promise: a stamp and an actor. */
+/** Offset of the promise (a stamp and an actor) in a record. */
 const PROMISE_FIELD = FIRST_FIELD;
 
-/** From here on a record has room for what `HeldRows` remembers: zero for a new row. */
+/** Offset of the fields that `HeldRows` keeps in the same record. They are zero for a new row. */
 export const HELD_FIELD = FIRST_FIELD + 2;
 const FIELDS = 6;
 
-/** Of a slot: what is promised for all its rows, and the highest promise ever made for one of them. Each is a stamp and an actor. */
+/** Each slot has two versions (stamp and actor): the promise for all its rows, and the highest promise for any one. */
 const slotField = { FLOOR: 0, HIGHEST: 2 } as const;
 const SLOT_FIELDS = 4;
 
 export class PromiseTable {
-  /** Records in use are kept: one that is evicted raises the promise of its slot, and so of all its rows. */
+  /** Eviction spares recently used records, because an evicted promise is raised for all rows of its slot. */
   readonly rows: RowRecords;
-  /** Side by side, since every ACCEPT looks at both: see `slotField`. The topology's register has the slot LOCAL_PREFIX. */
+  /**
+   * Holds the `slotField`s side by side, since every ACCEPT needs both. The topology register uses slot LOCAL_PREFIX.
+   */
   private readonly slots = new Float64Array((LOCAL_PREFIX + 1) * SLOT_FIELDS);
   private promisedBefore: Version;
-  /** The highest stamp of a slot's floor. Nearly all ballots are newer, and need no look at their slot's. */
+  /** The highest stamp of any slot's floor. Nearly all ballots are newer, so their slot's floor need not be read. */
   private highestFloor = 0;
 
   constructor(options: { promisedBefore: Version; limit?: number }) {
@@ -56,13 +59,13 @@ export class PromiseTable {
     return own === undefined ? general : maxVersion(own, general);
   }
 
-  /** Whether the row's promise is above the ballot: as `of`, without an object. */
+  /** Whether the row's promise is higher than the ballot. Unlike `of`, this allocates nothing for an ordinary row. */
   isAbove(row: RowName, ballot: Version): boolean {
     if (speaksForSlot(row)) return compareVersions(this.of(row), ballot) > 0;
     return this.isAboveAt(this.rows.find(row), slotOfRow(row), ballot);
   }
 
-  /** As `isAbove`, for the row with this record (-1: it has none), which does not speak for its slot. */
+  /** Whether an ordinary (not slot-wide) row's promise is higher than the ballot. `at` is its record, or -1. */
   isAboveAt(at: number, slot: number, ballot: Version): boolean {
     if (compareVersions(this.promisedBefore, ballot) > 0) return true;
     if (this.isSlotAbove(slot, ballot)) return true;
@@ -70,8 +73,8 @@ export class PromiseTable {
   }
 
   /**
-   * The actor for which the row with this record (-1: it has none) is reserved: it was promised a ballot that it may still use. 0: there
-   * is none. `held`: the row's version.
+   * Returns the actor for which the row is reserved, or 0. A row is reserved for an actor that was promised a ballot
+   * and can still use it. `at` is the row's record, or -1 if it has none; `held` is its stored version.
    */
   reservedAt(at: number, slot: number, held: Version): number {
     const { numbers } = this.rows;
@@ -80,7 +83,7 @@ export class PromiseTable {
     return this.isSlotAbove(slot, promise) ? 0 : promise.actor;
   }
 
-  /** As `reservedAt`. */
+  /** Returns the actor that holds a usable promise for the row, or 0. */
   reserved(row: RowName, held: Version): number {
     return this.reservedAt(this.rows.find(row), slotOfRow(row), held);
   }
@@ -100,14 +103,14 @@ export class PromiseTable {
     this.raiseAt(at < 0 ? this.add(row) : at, slotOfRow(row), ballot);
   }
 
-  /** As `raise`, for the row with this record, which does not speak for its slot. */
+  /** Raises the promise of an ordinary (not slot-wide) row whose record is `at`. */
   raiseAt(at: number, slot: number, ballot: Version): void {
     this.rows.use(at);
     raiseTo(this.rows.numbers, at + PROMISE_FIELD, ballot);
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
-  /** Reads what `raiseAt` will write of the slot; the result means nothing. */
+  /** Prefetches the slot's memory that `raiseAt` will write. The result has no meaning. */
   touch(slot: number): number {
     return this.slots[slot * SLOT_FIELDS + slotField.HIGHEST] as number;
   }
@@ -116,7 +119,7 @@ export class PromiseTable {
     return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }
 
-  /** A record for a new row; the promise of the row that had it before goes to its slot. */
+  /** Adds a record for a new row. If that evicts another row, its promise becomes a promise for its whole slot. */
   add(row: RowName): number {
     const at = this.rows.add(row);
     const { evictedSlot, numbers } = this.rows;
@@ -131,13 +134,13 @@ export class PromiseTable {
     this.promisedBefore = maxVersion(this.promisedBefore, ballot);
   }
 
-  /** At least every promise made for any row of the slot. */
+  /** Returns an upper bound of all promises in the slot, including slot-wide ones. */
   highestIn(slot: number): Version {
     const floor = versionAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR);
     return maxVersion(this.highestOfRows(slot), floor);
   }
 
-  /** At least every promise for the slot's rows, and so every version taken, not counting its flush mark. */
+  /** Returns an upper bound of the promises, and so of the accepted versions, of the slot's ordinary rows. */
   highestOfRows(slot: number): Version {
     const highest = versionAt(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST);
     return maxVersion(this.promisedBefore, highest);

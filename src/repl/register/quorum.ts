@@ -1,21 +1,21 @@
 /**
- * When enough owners have said yes.
+ * Decides whether a set of replicas is a quorum.
  *
- * While a slot moves it has two sets of owners, and every quorum is a majority of both (DESIGN.md, section 8).
- * Answers are bit masks over the distinct owners, so that a late or repeated one cannot count twice.
+ * While a slot moves it has two sets of replicas, and a quorum must be a majority of both (a joint quorum). Answers are
+ * counted in bit masks with one bit per replica, so that a repeated answer cannot count twice.
  */
 
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
 
-/** Bits of a mask; far more than the owners of a slot, even during a move. */
+/** The number of bits in a mask. A slot has far fewer replicas, even during a move. */
 const MAX_OWNERS = 30;
 
-/** Counts the answers of the distinct owners of a slot, given as masks. */
+/** Assigns a bit to each replica of a slot, and evaluates masks of these bits. */
 export class Tally {
   readonly members: readonly MemberId[];
-  /** The present owners: those that a slot moves to may not have its rows yet. */
+  /** The current replicas. This excludes those that the slot is moving to, which may not have its rows yet. */
   readonly currentMask: number;
   private readonly incomingMask: number;
   private readonly all: number;
@@ -28,20 +28,20 @@ export class Tally {
     this.all = this.currentMask | this.incomingMask;
   }
 
-  /** The bit of a member; 0: it is no owner. */
+  /** Returns the member's bit, or 0 if it is not a replica. */
   bitOf(member: MemberId): number {
     const place = this.placeOf(member);
     return place < 0 ? 0 : 1 << place;
   }
 
-  /** Its index in `members`; -1: it is no owner. */
+  /** Returns the member's index in `members`, or -1 if it is not a replica. */
   placeOf(member: MemberId): number {
     const { members } = this;
     for (let place = 0; place < members.length; place++) if (members[place] === member) return place;
     return -1;
   }
 
-  /** The owners in `mask` are a majority of the current owners and, during a move, of the incoming ones. */
+  /** Whether `mask` is a majority of the current replicas and, during a move, also of the incoming ones. */
   isQuorum(mask: number): boolean {
     return isMajority(mask, this.currentMask) && (this.incomingMask === 0 || isMajority(mask, this.incomingMask));
   }
@@ -50,7 +50,7 @@ export class Tally {
     return (mask & this.all) === this.all;
   }
 
-  /** Whether a quorum of yes is out of reach without the owners in `no`. */
+  /** Whether a quorum is impossible without the replicas in `no`. */
   isHopeless(no: number): boolean {
     return !this.isQuorum(this.all & ~no);
   }
@@ -64,7 +64,7 @@ export class Tally {
 
 const tallies = new WeakMap<Owners, Tally>();
 
-/** The tally of these owners; it is stateless, so all questions share one. */
+/** Returns the tally for a replica set. A tally is immutable, so all requests share one. */
 export function tallyOf(owners: Owners): Tally {
   let tally = tallies.get(owners);
   if (tally === undefined) {
@@ -74,7 +74,7 @@ export function tallyOf(owners: Owners): Tally {
   return tally;
 }
 
-/** Whether the members in `mask` are a majority of those in `of`; never of none. */
+/** Whether the members in `mask` are a majority of those in `of`. Returns false if `of` is empty. */
 export function isMajority(mask: number, of: number): boolean {
   return 2 * bitCount(mask & of) > bitCount(of);
 }

@@ -1,18 +1,18 @@
 /**
- * The coordinator of reads at level `quorum` (DESIGN.md, section 8).
+ * The state machine of quorum reads (docs/design/register.md).
  *
- * If a majority of the owners reports the same highest version, that version is chosen and its state is the answer.
- * Otherwise a no-op change decides what the row is (`settle`). Returning the highest version without a majority for
- * it would not be linearizable: it may never be chosen, and the next reader may not see it.
+ * If a majority of the replicas reports the same highest version, that version is chosen and the read returns its
+ * state. Otherwise a no-op write decides the row's value (effect `settle`). Returning the highest version without a
+ * majority would not be linearizable: that version may never be chosen, and the next read may not see it.
  *
- * At first only as many owners as a quorum needs are asked: the best one for the whole row, the others for a digest
- * (the version). The rest are asked as soon as one cannot answer, two disagree, or the hedging delay has passed (Dean
- * and Barroso, "The Tail at Scale", 2013).
+ * The first round asks only as many replicas as a quorum needs: the best-ranked one for the row, the others for a
+ * digest (the version). The remaining replicas are asked as soon as one fails, two disagree, or the hedging delay has
+ * passed (Dean and Barroso, "The Tail at Scale", 2013).
  *
- * A pure state machine: `step(event, nowMs)` returns effects.
+ * The class is pure: `step(event, nowMs)` returns effects, and coordinator/row-reads.ts carries them out.
  *
- * Invariants: a read is answered once; `done` is only said of a version that a quorum was seen to hold; `repair`
- * carries only such a version, with the state that was read for it.
+ * Invariants: a read is answered once. `done` and `repair` carry only a version that a quorum reported, together with
+ * the state that was read for that version.
  */
 
 import { AssertionError, must } from '../../util/assert.ts';
@@ -25,23 +25,23 @@ import type { Owners } from '../../cluster/owners.ts';
 import type { Held } from './register-deps.ts';
 import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
-/** Reads under way at this coordinator; more fail before anything is sent. */
+/** The maximum number of concurrent reads at this coordinator. Further reads fail before anything is sent. */
 export const MAX_READS = 100_000;
 
-/** Wait before asking again after too few owners could answer. */
+/** The delay before a retry when too few replicas could answer. */
 export const READ_RETRY_MS = 10;
 
-/** Longest wait for a quorum of answers before asking again. */
+/** How long a round waits for a quorum of answers before it is retried. */
 const READ_PHASE_TIMEOUT_MS = 1_000;
 
-/** How often timeouts are checked while reads are under way; see `REGISTER_TICK_MS`. */
+/** How often timeouts are checked while reads are in progress; see `REGISTER_TICK_MS`. */
 const READ_TICK_MS = 2;
 
 export interface ReadDeps {
   owners(slot: number): Owners;
-  /** The owners of a slot in the order in which to ask them: this node, then the healthy and quick ones. */
+  /** Orders a slot's replicas by preference: this node first, then the healthy ones, fastest first. */
   rank(members: readonly MemberId[]): readonly MemberId[];
-  /** How long to wait for these owners before others are asked too: their usual 99th percentile. */
+  /** How long to wait for these replicas before asking others too: about their 99th percentile of latency. */
   hedgeAfterMs(members: readonly MemberId[]): number;
 }
 
@@ -51,7 +51,7 @@ export type ReadEvent<V> =
       readonly id: number;
       readonly row: RowName;
       readonly deadlineMs: number;
-      /** As in `ReadRequest`. */
+      /** Asks for a reference instead of the elements of a large collection. */
       readonly byReference?: boolean;
     }
   | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: OwnerAnswer<V> }
@@ -59,7 +59,7 @@ export type ReadEvent<V> =
 
 export type ReadEffect<V> =
   | { readonly kind: 'ask'; readonly attempt: number; readonly to: MemberId; readonly request: ReadRequest }
-  /** The row's state is `value`, which has this version. */
+  /** The read has succeeded: `value` is the row's state at `version`. */
   | {
       readonly kind: 'done';
       readonly id: number;
@@ -67,36 +67,36 @@ export type ReadEffect<V> =
       readonly version: Version;
       readonly value: V | undefined;
     }
-  /** Make a no-op change of the row, and answer with what it finds. */
+  /** The replicas disagree. The shell must make a no-op write of the row and answer with the state that it finds. */
   | { readonly kind: 'settle'; readonly id: number; readonly row: RowName; readonly deadlineMs: number }
-  /** No quorum before the deadline. */
+  /** No quorum answered before the deadline, or too many reads are in progress. */
   | { readonly kind: 'fail'; readonly id: number; readonly reason: 'no-quorum' | 'overloaded' }
-  /** Deliver a chosen version to an owner with an older one. */
+  /** Read repair: the shell sends a chosen version to a replica that has an older one. */
   | { readonly kind: 'repair'; readonly to: MemberId; readonly request: AcceptRequest<V> }
   | { readonly kind: 'learn'; readonly from: MemberId; readonly epoch: number };
 
-/** One read. */
+/** The state of one read. */
 export class ReadWork<V> {
   readonly id: number;
   readonly row: RowName;
   readonly deadlineMs: number;
   readonly byReference: boolean;
   /**
-   * `quorum`: as many as needed were asked; `all`: all were; `others`: a quorum has answered without agreement;
-   * `rest`: waiting to try again.
+   * `quorum`: just enough replicas were asked. `all`: all replicas were asked. `others`: a quorum has answered but
+   * disagrees, and the read waits briefly for the rest. `backoff`: the read waits before a retry.
    */
   phase: 'quorum' | 'all' | 'others' | 'rest' = 'quorum';
-  /** Number of the present round; answers to earlier ones are ignored. */
+  /** Identifies the current round. Answers to earlier rounds are ignored. */
   attempt = 0;
   /** When this phase times out. */
   dueMs = 0;
   tally: Tally;
   ranked: readonly MemberId[] = [];
-  /** How many of `ranked` were asked. */
+  /** How many members of `ranked` have been asked. */
   asked = 0;
   /** Members that were asked for the version only, as a mask of `tally`. */
   digests = 0;
-  /** The answers of the members of `tally` in this round, in their order, and who has given one (mask). */
+  /** This round's answers, in the order of `tally.members`, and a mask of the members that have answered. */
   readonly seen: (Held<V> | undefined)[] = [undefined, undefined, undefined];
   seenMask = 0;
   /** Members that could not answer (mask). */
@@ -115,14 +115,14 @@ export class ReadWork<V> {
 export class ReadCore<V> {
   private readonly deps: ReadDeps;
   private readonly maxReads: number;
-  /** Every read under way, by the number of its present round. */
+  /** All reads in progress, by the id of their current round. */
   private readonly attempts = new InFlight<number, ReadWork<V>>();
   private readonly tickMs: number;
-  /** Infinity when nothing is under way. */
+  /** Infinity while no read is in progress. */
   private nextTickMs = Number.POSITIVE_INFINITY;
   private lastId = 0;
   private effects: ReadEffect<V>[] = [];
-  /** By order of owners, as `rank` returned it; an order is kept for a while. */
+  /** Caches the first round for each array that `rank` returned; `rank` reuses an array for a while. */
   private readonly firstRounds = new WeakMap<readonly MemberId[], FirstRound>();
 
   constructor(options: { deps: ReadDeps; maxReads?: number; tickMs?: number }) {
@@ -131,12 +131,12 @@ export class ReadCore<V> {
     this.tickMs = options.tickMs ?? READ_TICK_MS;
   }
 
-  /** Reads not answered yet. */
+  /** The number of unanswered reads. */
   get pending(): number {
     return this.attempts.size;
   }
 
-  /** When `step({ kind: 'wake' })` is wanted next; Infinity when nothing is under way. */
+  /** When the shell must next send `wake`; Infinity while no read is in progress. */
   get wakeAtMs(): number {
     return this.nextTickMs;
   }
@@ -161,15 +161,15 @@ export class ReadCore<V> {
     return effects;
   }
 
-  /** A new array with one effect takes less room than a push to an empty one; most steps have no other effect. */
+  /** Most steps have one effect, and an array literal allocates less than a push to an empty array. */
   private emit(effect: ReadEffect<V>): void {
     if (this.effects.length === 0) this.effects = [effect];
     else this.effects.push(effect);
   }
 
-  // --- what the mutants of test/sim/cluster/mutants.ts break -------------------------------------------------------
+  // --- decisions that the mutants of test/sim/cluster/mutants.ts override --------------------------------------------
 
-  /** The version that the answers so far prove chosen: the highest one, if a quorum holds it. */
+  /** Returns the highest reported version if a quorum has reported it, which proves that it is chosen. */
   protected chosen(work: ReadWork<V>): Version | undefined {
     let highest = ZERO_VERSION;
     let mask = 0;
@@ -226,7 +226,7 @@ export class ReadCore<V> {
 
   // --- decisions ---------------------------------------------------------------------------------------------------
 
-  /** A new round: asks as many owners as a quorum needs. */
+  /** Starts a round by asking just enough replicas for a quorum. */
   private begin(work: ReadWork<V>, nowMs: number): void {
     this.attempts.delete(work.attempt);
     if (work.deadlineMs <= nowMs) {
@@ -268,13 +268,13 @@ export class ReadCore<V> {
     else if (work.phase === 'all' && work.tally.isQuorum(work.seenMask)) this.awaitOthers(work, nowMs);
   }
 
-  /** A quorum has answered but disagrees: the others may decide it, if they are quick. */
+  /** A quorum has answered but disagrees. Waits briefly, since the remaining replicas may still produce a majority. */
   private awaitOthers(work: ReadWork<V>, nowMs: number): void {
     work.phase = 'others';
     work.dueMs = Math.min(work.deadlineMs, nowMs + this.deps.hedgeAfterMs(work.ranked));
   }
 
-  /** Answers with the state of a chosen version, and repairs owners that have an older one. */
+  /** Completes the read with the state of a chosen version, and repairs replicas that have an older one. */
   private deliver(work: ReadWork<V>, version: Version): void {
     const value = this.stateOf(work, version);
     const { seen } = work;
@@ -288,7 +288,7 @@ export class ReadCore<V> {
     this.finish(work, { kind: 'done', id: work.id, row: work.row, version, value });
   }
 
-  /** The members asked for a digest are no quorum, so a quorum that holds `version` has one that sent its state. */
+  /** The replicas asked for a digest do not form a quorum, so some member of any quorum has sent the state. */
   private stateOf(work: ReadWork<V>, version: Version): V | undefined {
     const { seen } = work;
     for (let place = 0; place < seen.length; place++) {
@@ -300,7 +300,7 @@ export class ReadCore<V> {
     throw new AssertionError('a quorum holds the version, yet nobody sent its state');
   }
 
-  /** Asks the remaining owners for the whole row. */
+  /** Asks the remaining replicas for the complete row. */
   private askAll(work: ReadWork<V>, nowMs: number): void {
     work.phase = 'all';
     while (work.asked < work.ranked.length) this.askNext(work);
@@ -308,7 +308,7 @@ export class ReadCore<V> {
     this.judge(work, nowMs);
   }
 
-  /** No agreement: if enough have answered, a change decides; else the read tries again later. */
+  /** Ends a round without agreement: with a no-op write if a quorum has answered, otherwise with a retry. */
   private conclude(work: ReadWork<V>, nowMs: number): void {
     if (work.deadlineMs > nowMs && work.tally.isQuorum(work.seenMask)) {
       this.finish(work, { kind: 'settle', id: work.id, row: work.row, deadlineMs: work.deadlineMs });
@@ -318,7 +318,7 @@ export class ReadCore<V> {
     work.dueMs = Math.min(work.deadlineMs, nowMs + READ_RETRY_MS);
   }
 
-  // --- parts -------------------------------------------------------------------------------------------------------
+  // --- helpers -------------------------------------------------------------------------------------------------------
 
   private askNext(work: ReadWork<V>): void {
     const to = work.ranked[work.asked++] as MemberId;
@@ -337,15 +337,15 @@ export class ReadCore<V> {
   }
 }
 
-/** The owners asked first, and which of them may send digests (mask). */
+/** The replicas that are asked first, and a mask of those that are asked for a digest only. */
 interface FirstRound {
   readonly members: readonly MemberId[];
   readonly digests: number;
 }
 
 /**
- * The shortest prefix of `ranked` that is a quorum, and which of it may send digests: all but the first and the last.
- * Without its last member it is no quorum, so neither are those with digests.
+ * Picks the shortest prefix of `ranked` that is a quorum. All its members except the first and the last send digests.
+ * The prefix is not a quorum without its last member, so those that send digests are not a quorum either.
  */
 function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
   let mask = 0;
@@ -353,7 +353,7 @@ function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
   while (!tally.isQuorum(mask)) mask |= tally.bitOf(must(ranked[first++], 'all owners are ranked'));
   const firstBit = tally.bitOf(ranked[0] as MemberId);
   const lastBit = tally.bitOf(ranked[first - 1] as MemberId);
-  // If the quorum needs the first one anyway, the last one may send a digest too.
+  // If the quorum depends on the first member anyway, the last one may send a digest too.
   const digests = tally.isQuorum(mask & ~firstBit) ? mask & ~firstBit & ~lastBit : mask & ~firstBit;
   return { members: ranked.slice(0, first), digests };
 }

@@ -1,4 +1,4 @@
-/** What a coordinator of changes keeps for one row: the changes that wait, and the attempt under way. */
+/** The proposer's state for one row (register-core.ts): the queued writes and the attempt in progress. */
 
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -8,46 +8,46 @@ import { tallyOf, type Tally } from './quorum.ts';
 import type { Held, Result } from './register-deps.ts';
 import { equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
-/** A change and the time after which nobody waits for it. */
+/** A write and its deadline. */
 export interface Waiting<C> {
   readonly change: C;
   readonly deadlineMs: number;
 }
 
-/** Changes that were proposed with an unknown outcome; the next PREPARE usually tells it. */
+/** Writes that were proposed with an unknown outcome. The next PREPARE usually reveals the outcome. */
 export interface Doubt<C, R> {
   readonly version: Version;
   readonly changes: readonly Waiting<C>[];
   /**
-   * The replies if the proposal is in the row's state; undefined: the changes have run again since, and nobody knows
-   * them.
+   * The replies to send if the proposal turns out to be part of the row's state. Undefined once the writes have run
+   * again, because the replies of the first run are then lost.
    */
   replies: readonly R[] | undefined;
-  /** The next version is built on a state without the proposal: they run again, before all others. */
+  /** Whether the next version builds on a state without the proposal. The writes then run again, before all others. */
   isOut: boolean;
 }
 
-/** One attempt: a ballot, a request sent to all owners, and their answers so far (masks of `tally`). */
+/** One Paxos phase: a ballot, a request sent to all replicas, and their answers so far as masks of `tally`. */
 export class Attempt<V, R> {
   readonly id: number;
   readonly ballot: Version;
   readonly owners: Owners;
   readonly tally: Tally;
-  /** PREPARE: this node's copy when the attempt began. ACCEPT: the version that is built on. */
+  /** For a PREPARE, this node's copy when the attempt began. For an ACCEPT, the state that the proposal builds on. */
   readonly held: Held<V> | undefined;
-  /** ACCEPT: what is being proposed; undefined: this is a PREPARE. */
+  /** The proposal of an ACCEPT; undefined for a PREPARE. */
   readonly result: Result<V, R> | undefined;
-  /** ACCEPT: the next ballot. */
+  /** For an ACCEPT, the next ballot, which the replicas promise when they accept. */
   readonly next: Version;
   yes = 0;
-  /** Refused for good. */
+  /** Replicas that have refused permanently. */
   refused = 0;
-  /** Refused for now: what becomes of the request is unknown. */
+  /** Replicas that have refused temporarily, and may still accept the request. */
   unable = 0;
-  /** Has been sent the whole proposal, because it asked for it. */
+  /** Replicas that could not apply a delta and were sent the complete state. */
   needed = 0;
   conflictSeen = false;
-  /** PREPARE: the highest version among the answers. */
+  /** For a PREPARE, the answer with the highest version. */
   best: Held<V> = NEVER_WRITTEN;
 
   constructor(
@@ -67,19 +67,19 @@ export class Attempt<V, R> {
     this.next = next;
   }
 
-  /** PREPARE: whether a majority has promised. */
+  /** For a PREPARE, whether a majority has promised. */
   get isPromised(): boolean {
     return this.tally.isQuorum(this.yes);
   }
 
-  /** What an owner that has promised holds: it sends no state if that is this node's. */
+  /** Returns the state that a promise refers to. The replica omits the state if this node has the same version. */
   stateIn(answer: Held<V>): Held<V> {
     const { held } = this;
     return held !== undefined && equalVersions(held.version, answer.version) ? held : answer;
   }
 }
 
-/** A change that was begun elsewhere with its ACCEPT. */
+/** A write whose ACCEPT was sent by the fast path, and that the core takes over. */
 export interface Begun<V, C, R> {
   readonly row: RowName;
   readonly waiting: Waiting<C>;
@@ -87,7 +87,7 @@ export interface Begun<V, C, R> {
   readonly next: Version;
   readonly owners: Owners;
   readonly result: Result<V, R>;
-  /** The answers so far, as in `Attempt`. */
+  /** The answers so far, as masks of the tally. */
   readonly yes: number;
   readonly refused: number;
   readonly unable: number;
@@ -96,18 +96,18 @@ export interface Begun<V, C, R> {
 
 const NEVER_WRITTEN = { version: ZERO_VERSION, value: undefined } as const;
 
-/** The work on one row. */
+/** The queue and the current attempt of one row. */
 export class RowWork<V, C, R> {
   readonly row: RowName;
   waiting: Waiting<C>[];
   batch: Waiting<C>[] = [];
   attempt: Attempt<V, R> | undefined = undefined;
   doubt: Doubt<C, R> | undefined = undefined;
-  /** When the attempt has failed, or the wait before the next one is over. */
+  /** When the attempt times out, or the backoff before the next attempt ends. */
   dueMs = 0;
-  /** Waits for data that its handlers want to read; nothing else is under way. */
+  /** Whether the row waits for data that its handlers need. No attempt is in progress meanwhile. */
   isLoading = false;
-  /** Refused attempts in a row. */
+  /** The number of consecutive refused attempts. */
   tries = 0;
 
   constructor(row: RowName, first: Waiting<C>) {
@@ -116,19 +116,19 @@ export class RowWork<V, C, R> {
   }
 }
 
-/** Above MAX_CHANGES, and so above the number of attempts under way. A power of two. */
+/** A power of two above MAX_CHANGES, and therefore above the number of attempts in progress. */
 const ATTEMPT_SLOTS = 2 ** 17;
 
-/** Attempt numbers repeat after this many: no answer is that late. */
+/** Attempt ids wrap around after this many attempts. No answer arrives that late. */
 const ATTEMPT_SEQUENCES = 2 ** 32;
 
-/** The work of the attempts under way, by their numbers. */
+/** Finds the row of an attempt in progress by the attempt's id. */
 export class AttemptTable<V, C, R> {
   private readonly works: (RowWork<V, C, R> | undefined)[] = [];
   private readonly freeSlots: number[] = [];
   private lastSequence = 0;
 
-  /** A new attempt's number: an increasing one × ATTEMPT_SLOTS + a slot that no other attempt under way has. */
+  /** Returns a new id: a sequence number × ATTEMPT_SLOTS + an index that no other attempt in progress uses. */
   newId(): number {
     const slot = this.freeSlots.pop() ?? this.works.push(undefined) - 1;
     assert(slot < ATTEMPT_SLOTS, 'a slot for each attempt');
@@ -141,7 +141,7 @@ export class AttemptTable<V, C, R> {
     this.works[attempt.id & (ATTEMPT_SLOTS - 1)] = work;
   }
 
-  /** The work on a row whose attempt was begun elsewhere. */
+  /** Creates the row's state for an attempt that the fast path began. */
   adopt(begun: Begun<V, C, R>): RowWork<V, C, R> {
     const { row, waiting, ballot, next, owners, result, dueMs } = begun;
     const work = new RowWork<V, C, R>(row, waiting);
@@ -156,13 +156,13 @@ export class AttemptTable<V, C, R> {
     return work;
   }
 
-  /** undefined: the attempt is over. */
+  /** Returns undefined if the attempt has ended. */
   workOf(attempt: number): RowWork<V, C, R> | undefined {
     const work = this.works[attempt & (ATTEMPT_SLOTS - 1)];
     return work?.attempt?.id === attempt ? work : undefined;
   }
 
-  /** Ends the attempt under way for the row, if there is one. */
+  /** Ends the row's current attempt, if there is one. */
   end(work: RowWork<V, C, R>): void {
     if (work.attempt === undefined) return;
     const slot = work.attempt.id & (ATTEMPT_SLOTS - 1);
@@ -173,8 +173,8 @@ export class AttemptTable<V, C, R> {
 }
 
 /**
- * Changes that only read and are in doubt run again, without harm. If a state with what they saw is found, it is not the
- * state of the version that is then chosen: that has other changes in it too.
+ * Moves no-op writes that are in doubt back to the queue. Running them again is harmless, and also necessary: they must
+ * return the state of the version that is finally chosen, which may include other writes.
  */
 export function lookAgain<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) => boolean): void {
   const { doubt } = work;
@@ -188,8 +188,9 @@ export function lookAgain<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) =>
 }
 
 /**
- * Whether a PREPARE should hear the other owners too. Changes that only read are how owners that differ are repaired, and a write below
- * quorum may be at one of them alone: built on a majority without it, the repair would overwrite what it is to spread.
+ * Whether a PREPARE should wait for the replicas beyond a majority. Repair works by no-op writes, and an eventual write
+ * may exist on one replica only. If the repair built on a majority without that replica, it would overwrite the very
+ * write that it should spread.
  */
 export function wantsAll<V, C, R>(
   { doubt, waiting }: RowWork<V, C, R>,
@@ -200,7 +201,7 @@ export function wantsAll<V, C, R>(
   return !tally.isAll(yes | refused | unable);
 }
 
-/** Whether there is no majority yet without this owner, which may still accept, and one with it. */
+/** Whether this replica can still accept, and its vote would complete a majority. */
 export function isDecisive<V, R>(attempt: Attempt<V, R>, owner: MemberId): boolean {
   if (owner === 0) return false;
   const { tally, yes, refused, unable, needed } = attempt;
@@ -208,7 +209,7 @@ export function isDecisive<V, R>(attempt: Attempt<V, R>, owner: MemberId): boole
   return bit !== 0 && ((refused | unable | needed) & bit) === 0 && tally.isQuorum(yes | bit);
 }
 
-/** The doubt about those changes of a proposal that are not answered; undefined: there are none. */
+/** Returns a `Doubt` for the writes of a proposal that are still unanswered, or undefined if there are none. */
 export function doubtOf<C, R>(
   batch: readonly Waiting<C>[],
   replies: readonly R[] | undefined,
@@ -220,7 +221,7 @@ export function doubtOf<C, R>(
   return { version, changes, replies: replies?.filter((_, i) => isOpen[i]), isOut: false };
 }
 
-/** A new array with one element takes less room than a push to an empty one; most have no other. */
+/** Concatenates both lists. Most batches have one write, and an array literal allocates less than a push. */
 export function changesOf<C>(again: readonly Waiting<C>[], batch: readonly Waiting<C>[]): C[] {
   const first = again[0] ?? batch[0];
   if (first === undefined) return [];

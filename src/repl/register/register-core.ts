@@ -1,34 +1,34 @@
 /**
- * The coordinator of changes: every row is a register on its owners (DESIGN.md, section 8; CASPaxos, Rystsov 2018).
+ * The Paxos proposer. Every row is a CASPaxos register (Rystsov 2018) on its replicas: see docs/design/register.md.
  *
  * ```
  * change(row, f)   PREPARE(B) at a majority → take the value with the highest version → run f
  *                  → ACCEPT(B, f(value), next ballot) at a majority → reply
  * ```
  *
- * If the row's next ballot is cached, and this node's copy is the version it was promised with, PREPARE is skipped.
- * Changes that arrive while one is under way wait, and all that wait go into one ACCEPT.
+ * PREPARE is skipped if the row's next ballot is cached and this node's copy still has the version with which it was
+ * promised. Writes that arrive during an attempt are queued, and all queued writes go into the next ACCEPT.
  *
- * A pure state machine: `step(event, nowMs)` returns effects; time, randomness, the clock and the local copies are
- * passed in. The shell carries out `ask` effects (also to this node) and returns the answers as events.
+ * The class is pure: `step(event, nowMs)` returns effects, and time, randomness, the clock and the local copies are
+ * passed in. The shell (coordinator/coordinator.ts) carries out `ask` effects, also those addressed to this node, and
+ * passes the answers back as events.
  *
  * Invariants:
- * - At most one attempt is under way for a row; an answer to any other attempt is ignored.
- * - A ballot is used for one ACCEPT at most. It is taken out of the cache before use, and put back only if nothing
- *   was sent with it because the handlers had to wait for data (`later`).
- * - A proposal may be a delta against the version that it is built on (row-delta.ts). An owner that holds another
- *   version answers `need` and is sent the whole proposal, once (effect `whole`). Until then, or if that is
- *   impossible, the outcome at that owner is unknown.
- * - f runs again only if what an earlier run proposed can never be chosen. In PREPARE nothing was proposed. After an
- *   ACCEPT(B) it cannot be if every owner refused it for good, or if a majority has promised a higher ballot and
- *   holds neither B nor a higher version. If the highest version it holds is B, the next version is built on B, and
- *   the change is done when that is chosen. If it is higher than B, nobody can tell what it was built on:
- *   `uncertain`, as is a change whose second proposal has an unknown outcome too.
- * - A change is answered once, at the latest one phase after its deadline.
+ * - A row has at most one attempt in progress. Answers to any other attempt are ignored.
+ * - A ballot is used for at most one ACCEPT. It is removed from the cache before use, and put back only if nothing was
+ *   sent because the handlers had to wait for data (`later`).
+ * - A proposal may be a delta against the version that it builds on (row-delta.ts). A replica with another version
+ *   answers `need` and is sent the complete state, once (effect `whole`). Until it answers again, or if the state
+ *   cannot be sent, the outcome at that replica is unknown.
+ * - f runs again only if its earlier proposal can never be chosen. That holds for an ACCEPT(B) if every replica refused
+ *   it permanently, or if a majority has promised a higher ballot and stores only versions below B. If that majority's
+ *   highest version is B, the next version builds on B, and the write succeeds when that version is chosen. If it is
+ *   above B, the proposer cannot know whether it includes the write, and the outcome is `uncertain`. The same goes for
+ *   a write whose second proposal also has an unknown outcome.
+ * - A write is answered once, at the latest one phase timeout after its deadline.
  *
- * Requires: a request is delivered at most once (the bus sends a frame on one connection only, and never again).
- * Otherwise an owner that took the first copy, and was overwritten since, could refuse the second one, and "all
- * refused" would be wrong.
+ * Requires: a request is delivered at most once (the bus never resends a frame). Otherwise a replica could accept the
+ * first copy, be overwritten, and refuse the second copy, and "every replica refused" would prove nothing.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -63,10 +63,10 @@ export class RegisterCore<V, C, R> {
   private readonly limits: RegisterLimits;
   private readonly rows = new InFlight<RowName, RowWork<V, C, R>>();
   private readonly attempts = new AttemptTable<V, C, R>();
-  /** Infinity when nothing is under way. */
+  /** Infinity while no write is in progress. */
   private nextTickMs = Number.POSITIVE_INFINITY;
   private changes = 0;
-  /** Rows whose work begins with the event `begin`; undefined: at once. */
+  /** Rows that wait for the event `begin`; undefined unless `hold` was called. */
   private held: RowWork<V, C, R>[] | undefined = undefined;
   private effects: RegisterEffect<V, C, R>[] = [];
 
@@ -76,27 +76,30 @@ export class RegisterCore<V, C, R> {
     this.ballots = options.ballots ?? new BallotCache();
   }
 
-  /** Changes not answered yet. */
+  /** The number of unanswered writes, including those on the fast path. */
   get pending(): number {
     return this.changes;
   }
 
-  /** When `step({ kind: 'wake' })` is wanted next; Infinity when nothing is under way. */
+  /** When the shell must next send `wake`; Infinity while no write is in progress. */
   get wakeAtMs(): number {
     return this.nextTickMs;
   }
 
-  /** Whether changes of the row are under way or wait. */
+  /** Whether the row has writes that are queued or in progress. */
   isAtWork(row: RowName): boolean {
     return this.rows.has(row);
   }
 
-  /** Whether nothing is under way for the row, and a change of it may begin at once. */
+  /** Whether a write of the row could start immediately. */
   isIdle(row: RowName): boolean {
     return this.held === undefined && !this.rows.has(row);
   }
 
-  /** Counts a change that begins elsewhere (coordinator/fast-path.ts) until `release` or `adopt`; false: there are too many. */
+  /**
+   * Counts a write of the fast path towards the limit, until `release` is called or the core has adopted and answered
+   * it. Returns false if the limit is reached.
+   */
   reserve(): boolean {
     if (this.changes >= this.limits.maxChanges) return false;
     this.changes++;
@@ -107,7 +110,7 @@ export class RegisterCore<V, C, R> {
     this.changes--;
   }
 
-  /** Takes over a change of an idle row whose ACCEPT others have sent, or will send. Returns the attempt's number. */
+  /** Takes over a write whose ACCEPT the fast path has sent or will send. Returns the attempt's id. */
   adopt(begun: Begun<V, C, R>, nowMs: number): number {
     const work = this.attempts.adopt(begun);
     this.rows.set(begun.row, work);
@@ -115,7 +118,7 @@ export class RegisterCore<V, C, R> {
     return (work.attempt as Attempt<V, R>).id;
   }
 
-  /** Whether changes of such a row are under way or wait. */
+  /** Whether any row that matches the predicate has writes that are queued or in progress. */
   hasWork(isSuch: (row: RowName) => boolean): boolean {
     for (const { row } of this.rows.values()) if (isSuch(row)) return true;
     return false;
@@ -127,15 +130,15 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Whether an owner may still be asked to accept this attempt's proposal. A request carries the epoch in force when
-   * it is sent; under a later one the owner might vote among other owners than those whose majority is counted.
+   * Whether the attempt's ACCEPT may still be sent to a replica. A request carries the epoch that is current when it is
+   * sent. Under a later epoch the replica might vote in a different replica set than the one that the attempt counts.
    */
   mayStillAsk(attempt: number): boolean {
     const work = this.attempts.workOf(attempt);
     return work?.attempt !== undefined && this.mayAccept(work, work.attempt);
   }
 
-  /** Whether an attempt may still get a majority, but not without this owner. */
+  /** Whether the attempt can still reach a majority, but only with this replica's vote. */
   isNeeded(attempt: number, owner: MemberId): boolean {
     const under = this.attempts.workOf(attempt)?.attempt;
     if (under === undefined) return false;
@@ -145,8 +148,8 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * An owner has refused a change of this row that the others have accepted, since it had promised `max` to somebody. It would
-   * refuse every change under a ballot from before that: so the next one asks for promises again.
+   * Handles a replica that refused a write which the others accepted, because it had promised `max` to another node. It
+   * would refuse the cached ballot too, so the row's next write starts with a PREPARE.
    */
   outpromised(row: RowName, max: Version): void {
     this.deps.clock.observe(max.stamp);
@@ -155,7 +158,9 @@ export class RegisterCore<V, C, R> {
     if (attempt !== undefined) attempt.conflictSeen = true;
   }
 
-  /** What is submitted before the event `begin`, in the same turn, begins then: all changes of a row in one ACCEPT. */
+  /**
+   * Delays new writes until the event `begin`, which must follow in the same tick. A row's writes then share an ACCEPT.
+   */
   hold(): void {
     this.held ??= [];
   }
@@ -191,49 +196,55 @@ export class RegisterCore<V, C, R> {
     return effects;
   }
 
-  /** A new array with one effect takes less room than a push to an empty one; most steps have no other effect. */
+  /** Most steps have one effect, and an array literal allocates less than a push to an empty array. */
   private emit(effect: RegisterEffect<V, C, R>): void {
     if (this.effects.length === 0) this.effects = [effect];
     else this.effects.push(effect);
   }
 
-  // --- what the mutants of test/sim/cluster/mutants.ts break -------------------------------------------------------
+  // --- decisions that the mutants of test/sim/cluster/mutants.ts override --------------------------------------------
 
-  /** A failed ACCEPT has left no trace, now or later: every owner has refused it for good. */
+  /** Whether a failed ACCEPT can never take effect, because every replica has refused it permanently. */
   protected leftNoTrace(attempt: Attempt<V, R>): boolean {
     return attempt.tally.isAll(attempt.refused);
   }
 
-  /** Whether the next ballot may be cached: a refusal means that another coordinator is at work, and a direct change has none. */
+  /**
+   * Whether the next ballot may be cached. A conflict means that another node is writing the row, and a DIRECT request
+   * has no next ballot.
+   */
   protected mayCache(attempt: Attempt<V, R>): boolean {
     return !attempt.conflictSeen && !equalVersions(attempt.next, attempt.ballot);
   }
 
   /**
-   * Whether those who promised may be asked to accept. If they are former owners their majority is no longer a
-   * quorum, and those that still are owners would take a request that carries the new epoch.
+   * Whether the replicas that promised may be asked to accept. If the replica set has changed, their majority is no
+   * longer a quorum, yet those that remain replicas would accept a request that carries the new epoch.
    */
   protected mayAccept(work: RowWork<V, C, R>, attempt: Attempt<V, R>): boolean {
     return this.deps.mayAccept(slotOfRow(work.row), attempt.owners);
   }
 
-  /** The state to build on: that of the higher version. */
+  /** Returns the state to build on, which is the one with the higher version. */
   protected choose(best: Held<V>, answered: Held<V>): Held<V> {
     return compareVersions(answered.version, best.version) > 0 ? answered : best;
   }
 
-  /** What became of a proposal in doubt, by the highest version that a majority holds after promising to take nothing lower. */
+  /**
+   * Determines whether the row includes a proposal in doubt. `found` is the highest version of a majority that has
+   * promised a later ballot.
+   */
   protected fateOf({ version }: Doubt<C, R>, found: Version): 'in' | 'out' | 'unknown' {
     const order = compareVersions(found, version);
     return order === 0 ? 'in' : order < 0 ? 'out' : 'unknown';
   }
 
-  /** Whether there is time to find out what became of a change. */
+  /** Whether the write's deadline leaves time to find out its outcome. */
   protected mayAskAgain({ deadlineMs }: Waiting<C>, nowMs: number): boolean {
     return deadlineMs > nowMs;
   }
 
-  /** An ACCEPT has failed with an unknown outcome. Its ballot must not be used again. */
+  /** Called when an ACCEPT has failed with an unknown outcome. A mutant overrides it to reuse the ballot. */
   protected abandon(_work: RowWork<V, C, R>, _attempt: Attempt<V, R>): void {}
 
   // --- events ------------------------------------------------------------------------------------------------------
@@ -293,7 +304,7 @@ export class RegisterCore<V, C, R> {
       case 'need':
         if (attempt.result === undefined) return;
         if ((attempt.needed & bit) === 0) {
-          // The owner took nothing, and is not asked again.
+          // The replica accepted nothing and will not be asked again, so this counts as a permanent refusal.
           if (!this.mayAccept(work, attempt)) {
             attempt.refused |= bit;
             break;
@@ -334,7 +345,7 @@ export class RegisterCore<V, C, R> {
 
   // --- phases ------------------------------------------------------------------------------------------------------
 
-  /** Starts the next attempt for a row, or ends its work if nobody waits. */
+  /** Starts the row's next attempt, or forgets the row if it has no more writes. */
   private begin(work: RowWork<V, C, R>, nowMs: number): void {
     this.attempts.end(work);
     work.isLoading = false;
@@ -394,13 +405,16 @@ export class RegisterCore<V, C, R> {
   private judgeDoubt(work: RowWork<V, C, R>, doubt: Doubt<C, R>, found: Version): void {
     const fate = this.fateOf(doubt, found);
     doubt.isOut = fate === 'out';
-    // Nothing is decided before the next version is chosen: a minority may have the proposal.
+    // The write is not answered until the next version is chosen, because a minority may still store the proposal.
     if (doubt.isOut || (fate === 'in' && doubt.replies !== undefined)) return;
     work.doubt = undefined;
     for (const waiting of doubt.changes) this.reply(waiting, UNCERTAIN);
   }
 
-  /** Runs the waiting changes and proposes the result. Requires: a majority has promised `ballot` and holds `held`. */
+  /**
+   * Runs the queued writes and proposes the result. Requires: a majority has promised `ballot`, and `held` is its
+   * highest version.
+   */
   private startAccept(
     work: RowWork<V, C, R>,
     owners: Owners,
@@ -409,7 +423,7 @@ export class RegisterCore<V, C, R> {
     nowMs: number,
   ): void {
     const isOutdated = this.deps.needsNewStamp?.(work.row, ballot, held.value) === true || isOld({ sinceMs }, nowMs);
-    // Not that of the next ballot, under which the next change may be made.
+    // The fresh stamp must differ from the next ballot, which the following write may use as its modification stamp.
     const modified = isOutdated ? this.newBallot() : ballot;
     const next = this.newBallot();
     if (next === undefined || modified === undefined) {
@@ -453,7 +467,7 @@ export class RegisterCore<V, C, R> {
     this.begin(work, nowMs);
   }
 
-  /** Waits for `loaded`; the promised ballot stays usable. */
+  /** Waits for the event `loaded`. Nothing was sent under the promised ballot, so it goes back into the cache. */
   private load(work: RowWork<V, C, R>, promised: CachedBallot, nowMs: number): void {
     this.ballots.put(work.row, promised);
     work.isLoading = true;
@@ -467,7 +481,7 @@ export class RegisterCore<V, C, R> {
     else if (this.deps.learnersOf !== undefined) this.tellLearners(work, attempt);
   }
 
-  /** Tells the learners without which there is no majority yet, and with which there is one. */
+  /** Sends an early reply to each learner whose own vote would complete the majority (coordinator/learner-reply.ts). */
   private tellLearners({ batch }: RowWork<V, C, R>, attempt: Attempt<V, R>): void {
     for (let i = 0; i < batch.length; i++) {
       const { change } = batch[i] as Waiting<C>;
@@ -495,7 +509,7 @@ export class RegisterCore<V, C, R> {
     this.begin(work, nowMs);
   }
 
-  /** `first`: index in `replies` of the first change's reply. */
+  /** `first` is the index in `replies` of the first write's reply. */
   private replyDone(changes: readonly Waiting<C>[], replies: readonly R[], first: number, version: Version): void {
     for (let i = 0; i < changes.length; i++) {
       this.reply(changes[i] as Waiting<C>, { kind: 'done', reply: replies[first + i] as R, version });
@@ -515,15 +529,15 @@ export class RegisterCore<V, C, R> {
     for (const waiting of doubt?.changes ?? []) this.reply(waiting, UNCERTAIN);
     const replies = (attempt.result as Result<V, R>).replies.slice(doubt?.isOut === true ? doubt.changes.length : 0);
     work.doubt = undefined;
-    // The version of a flush mark is its ballot, so a mark found later does not cover what was written since; and if
-    // one owner has it, rows may be gone already, so it must not be set again.
+    // A flush in doubt is always uncertain. A flush marker's version is its ballot, so a marker that is found later
+    // does not cover rows written since. Nor may the flush be retried: a replica that has it may have removed rows.
     if (isMarkRow(work.row)) for (const waiting of batch) this.reply(waiting, UNCERTAIN);
     else work.doubt = this.doubtOf(batch, replies, attempt.ballot, nowMs);
     if (this.deps.looks !== undefined) lookAgain(work, this.deps.looks);
     this.begin(work, nowMs);
   }
 
-  /** The changes whose outcome the next PREPARE may tell in time; the others are answered `uncertain`. */
+  /** Keeps in doubt the writes that have time for another PREPARE, and answers the others with `uncertain`. */
   private doubtOf(
     batch: readonly Waiting<C>[],
     replies: readonly R[] | undefined,
@@ -535,15 +549,15 @@ export class RegisterCore<V, C, R> {
     return doubtOf(batch, replies, version, mayAsk);
   }
 
-  /** Waits before the next attempt, longer each time and at random, so that one coordinator gets through. */
+  /** Backs off exponentially and with jitter, so that one of several competing proposers succeeds. */
   private rest(work: RowWork<V, C, R>, nowMs: number): void {
     this.attempts.end(work);
     work.dueMs = nowMs + backoffMs(work.tries++, this.deps.random());
   }
 
-  // --- parts -------------------------------------------------------------------------------------------------------
+  // --- helpers -------------------------------------------------------------------------------------------------------
 
-  /** undefined: there are no stamps left, since the disk does not take the clock's next ceiling. */
+  /** Returns undefined if the clock has run out of stamps because it cannot persist a higher ceiling. */
   newBallot(): Version | undefined {
     try {
       return { stamp: this.deps.clock.next(), actor: this.deps.actor };
@@ -554,8 +568,8 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * The ballot of a flush mark must be above all promises made to the slot's rows meanwhile, by clocks that may be
-   * ahead of this one: after each refusal this node's ballots go further ahead.
+   * Advances the clock further after each refusal. The ballot of a slot-wide register must exceed every promise in the
+   * slot, and other nodes, whose clocks may be ahead, keep raising those.
    */
   private goAhead(tries: number): void {
     const from = this.newBallot();

@@ -1,4 +1,4 @@
-/** The events that the coordinator of changes (register-core.ts) takes, its effects, and what it needs to know. */
+/** The events, effects and dependencies of the proposer (register-core.ts). */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
@@ -6,50 +6,49 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, OwnerAnswer, OwnerRequest } from './owner-message.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** A row as this node holds it. */
+/** A row's version and state at one replica. */
 export interface Held<V> {
   readonly version: Version;
   readonly value: V | undefined;
 }
 
-/** What the core needs to know of its node. All are plain look-ups. */
+/** What the proposer needs from its node. None of these calls waits. */
 export interface RegisterDeps<V, C, R> {
-  /** This node's number in every ballot. */
+  /** Identifies this node in its ballots. */
   readonly actor: number;
   readonly clock: {
     /**
-     * A stamp above all given and observed before. Throws an `EngineError` `refused` if there is none at the moment;
-     * changes then wait.
+     * Returns a stamp above all that were issued or observed. Throws an `EngineError` `refused` if the clock cannot
+     * issue one at the moment; writes then wait.
      */
     next(): number;
-    /** See `BallotClock`. */
+    /** Records another node's stamp. Returns false if it is too far ahead of the wall clock. */
     observe(stamp: number): boolean;
   };
   /** Uniform in [0, 1). */
   random(): number;
   owners(slot: number): Owners;
   /**
-   * Whether a majority of these owners, which have promised, may be asked to accept: they are still the slot's
-   * owners, or the epoch of the request says who was meant.
+   * Whether these replicas, a majority of which has promised, may be asked to accept. That is so if they are still the
+   * slot's replicas, or if the request's epoch identifies them.
    */
   mayAccept(slot: number, owners: Owners): boolean;
-  /** This node's own copy, when it is an owner and the row is in memory. */
+  /** Returns this node's copy, if it is a replica and the row is in memory. */
   held(row: RowName): Held<V> | undefined;
-  /** The nodes that may be told the outcome of a change as learners (learner-reply.ts). */
+  /** Returns the nodes that may get an early reply to the write as Paxos learners (coordinator/learner-reply.ts). */
   learnersOf?(change: C): readonly MemberId[];
-  /**
-   * Whether a change only reads, and wants the state of the outcome's version (`RowTask.looks`); default: none does.
-   */
+  /** Whether this is a no-op write, which only returns the state of the chosen version. By default no write is. */
   looks?(change: C): boolean;
-  /** Whether a change of this state needs a newer modification version than its ballot, however young that is. */
+  /** Whether a write to this state needs a modification stamp newer than its ballot, even if the ballot is recent. */
   needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
-  /** How much longer than others a phase may take that sends this state to owners; not at all where this is left out. */
+  /** Returns the extra time that a phase is allowed for sending this state to the replicas. The default is 0. */
   transferMs?(value: V | undefined): number;
   /**
-   * Runs the handlers of these changes one after another on `value`, which has the version `built`. `modified`: the
-   * version of the change itself, which is the ballot unless that was promised long ago. `later`: data must be loaded first, and the event `loaded` follows; nothing has happened.
-   * `moved`: `value` is a delta against a version that this node no longer holds. `elsewhere`: this node does not have
-   * the row's elements yet, and another owner can run all these changes.
+   * Runs the handlers of these writes in order on `value`, which has the version `built`. `modified` is the writes'
+   * modification version: the ballot, or a fresh stamp if the ballot is old. Instead of a result it may return:
+   * - `later`: nothing ran because data must be loaded first; the event `loaded` follows.
+   * - `moved`: `value` is a delta against a version that this node no longer stores.
+   * - `elsewhere`: this node lacks the row's elements, and another replica can run all these writes.
    */
   run(
     row: RowName,
@@ -62,17 +61,17 @@ export interface RegisterDeps<V, C, R> {
 
 export interface Result<V, R> {
   readonly value: V | undefined;
-  /** One for each change. */
+  /** One reply for each write. */
   readonly replies: readonly R[];
 }
 
 export type ChangeOutcome<R> =
   | { readonly kind: 'done'; readonly reply: R; readonly version: Version }
-  /** No quorum before the deadline; nothing happened. */
+  /** No quorum answered before the deadline. The write had no effect. */
   | { readonly kind: 'no-quorum' }
-  /** It may have happened or may yet happen; it is never sent again. */
+  /** The write may have taken effect, or may still do so. It is never sent again. */
   | { readonly kind: 'uncertain' }
-  /** Too many changes are waiting here; nothing happened. */
+  /** This coordinator has too many pending writes. The write had no effect. */
   | { readonly kind: 'overloaded' };
 
 export type RegisterEvent<V, C> =
@@ -85,13 +84,13 @@ export type RegisterEvent<V, C> =
     }
   /** The data that the row's handlers wanted to read is in memory. */
   | { readonly kind: 'loaded'; readonly row: RowName }
-  /** Ends `hold`. */
+  /** Starts the writes that were submitted since `hold`. */
   | { readonly kind: 'begin' }
-  /** `wakeAtMs` has come. */
+  /** The time `wakeAtMs` has been reached. */
   | { readonly kind: 'wake' };
 
 export type RegisterEffect<V, C, R> =
-  /** As `ask`, with the whole value; if that is no longer known, the answer is `unable`. */
+  /** The shell resends the ACCEPT with the complete state instead of a delta, or reports a refusal if it cannot. */
   | { readonly kind: 'whole'; readonly attempt: number; readonly to: MemberId; readonly request: AcceptRequest<V> }
   | {
       readonly kind: 'ask';
@@ -100,9 +99,9 @@ export type RegisterEffect<V, C, R> =
       readonly request: OwnerRequest<V>;
     }
   | { readonly kind: 'reply'; readonly change: C; readonly outcome: ChangeOutcome<R> }
-  /** Let another owner run the change: nothing has happened. */
+  /** The write had no effect, and the shell should let another replica run it. */
   | { readonly kind: 'pass-on'; readonly change: C }
-  /** The change will be done, with this version, once the node that asked for it has accepted that version. */
+  /** The write is chosen under this version as soon as the learner, which forwarded it, has accepted that version. */
   | { readonly kind: 'tell-learner'; readonly change: C; readonly version: Version; readonly learner: MemberId }
   /** `from` knows a newer topology. */
   | { readonly kind: 'learn'; readonly from: MemberId; readonly epoch: number };

@@ -1,64 +1,67 @@
 /**
- * Numeric records for rows: what an owner or a coordinator remembers of hundreds of thousands of them. A record is
- * found by a 53-bit hash of the row's name; the name itself is not kept. A map of names costs four or five cache
- * misses for each look-up, and objects that are replaced with every change live just long enough to be moved by the
- * garbage collector, twice. Together that was a third of the cost of a change.
+ * A hash table of numeric records, in which a replica or a coordinator keeps state for hundreds of thousands of rows. A
+ * record is found by a 53-bit hash of the row's name, its fingerprint; the name itself is not stored. A `Map` keyed by
+ * name would cost four or five cache misses per lookup, and objects that are replaced on every write would live just
+ * long enough for the garbage collector to copy them twice.
  *
- * Two rows may have the same hash (one chance in 2^53 for each pair), and then share a record. Each user of these
- * records must say why that is harmless.
+ * Two rows may have the same fingerprint (with a probability of 2^-53 per pair), and then share a record. Each user of
+ * this table must document why that is harmless.
  *
- * Invariants: a row keeps its record until it is evicted; records begin at 0, width, 2 × width, …, and no new one is
- * added while an old one is free. At the limit the oldest is evicted, but records in use (`use`) get a second chance.
+ * Invariants: a row keeps its record until it is evicted. Records are stored without gaps at 0, width, 2 × width, and
+ * so on. A full table evicts the oldest record, but one marked by `use` gets a second chance (the clock algorithm).
  */
 
 import { assert } from '../../util/assert.ts';
 import type { Random } from '../../env/env.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 
-/** Records that a new table has room for. */
+/** The initial capacity of a table, in records. */
 export const FIRST_RECORDS = 1_024;
 
-/** Offset of the first field: before it are the row's hash and slot. */
+/** Offset of the first user field. The row's fingerprint and slot come before it. */
 export const FIRST_FIELD = 2;
 
 const SLOT_FIELD = 1;
 
-/** Added to the slot of a record that is in use. */
+/** A flag that is added to the slot field of a recently used record. */
 const USED = 0x1_0000;
 
-/** Records in use that are skipped at most to find one to evict: some 20 µs. */
+/** One eviction skips at most this many recently used records, which takes about 20 µs. */
 const MAX_PASSED = 4_096;
 
-/** Fewer look-ups are not worth announcing (`expect`). */
+/** Prefetching (`expect`) does not pay for fewer lookups than this. */
 export const EXPECTED_MIN = 4;
 
-/** Rows worth announcing at a time: the memory of more would have left the nearest cache before it is used. */
+/** The best number of rows to prefetch at once. With more, the memory would leave the L1 cache before it is used. */
 export const EXPECTED_ROWS = 32;
 
-/** Rows announced at a time; more are looked up as if they had not been. */
+/** The capacity of the prefetch queue. Further rows are not prefetched. */
 const MAX_EXPECTED = 512;
 
-/** Bits of an entry of the index that say which record it is. The others are those of its hash, so that few wrong ones are fetched. */
+/**
+ * The bits of an index entry that hold the record's number. The other bits come from the hash, so that a lookup rarely
+ * fetches a wrong record.
+ */
 const PLACE_MASK = 0x1f_ffff;
 
-/** The name that was hashed last: look-ups of one row come together, and in several tables. */
+/** The name that was hashed last. One row is usually looked up several times in succession, in several tables. */
 let lastName: RowName = '';
-/** Its print: 32 bits, and 21 more. (As one number it would be allocated anew for each name: it is no small integer.) */
+/** The fingerprint of `lastName`, as 32 + 21 bits. V8 would allocate a single 53-bit number on the heap each time. */
 const last = new Int32Array(2);
 
-/** Secret parameters of the hash, so that clients cannot choose names that collide: two first values, two odd factors. */
+/** The hash's secret parameters, which keep clients from choosing colliding names: two seeds and two odd factors. */
 const secret = Int32Array.of(0x9e3779b9, 0x85ebca6b, 0x27d4eb2d, 0x165667b1);
 
-/** Draws the secret parameters. Requires: no records yet. Simulations do without, since they must be reproducible. */
+/** Randomizes the hash parameters. Simulations skip this to stay reproducible. Requires: no records exist yet. */
 export function keepPrintsSecret(random: Random): void {
   const drawn = new DataView(random.bytes(16).slice().buffer);
   for (let i = 0; i < secret.length; i++) secret[i] = drawn.getInt32(4 * i) | Number(i >= 2);
 }
 
-/** Names are hashed two bytes a step; this stands for the second of a last step that has one. */
+/** Names are hashed two bytes at a time. This value replaces the missing last byte of a name of odd length. */
 const ODD = 0x1_0000;
 
-/** Sets `last` for the name. */
+/** Stores the name's fingerprint in `last`. */
 function hash(name: RowName): void {
   let a = secret[0] as number;
   let b = secret[1] as number;
@@ -72,7 +75,7 @@ function hash(name: RowName): void {
   finish(a, b);
 }
 
-/** The same for the name in bytes[start, end). */
+/** Stores the fingerprint of the name bytes[start, end) in `last`. */
 function hashBytes(bytes: Uint8Array, start: number, end: number): void {
   let a = secret[0] as number;
   let b = secret[1] as number;
@@ -96,7 +99,7 @@ function mixB(b: number, code: number): number {
 function finish(afterA: number, afterB: number): void {
   let a = afterA;
   let b = afterB;
-  // The final mix of murmur3: every bit depends on all others.
+  // This is the finalizer of MurmurHash3, which makes every bit depend on all others.
   a = Math.imul(a ^ (a >>> 16), 0x85ebca6b);
   a = Math.imul(a ^ (a >>> 13), 0xc2b2ae35);
   b = Math.imul(b ^ (b >>> 15), 0x2c1b3c6d);
@@ -109,7 +112,7 @@ function lastHash(): number {
   return last[0] as number;
 }
 
-/** 32 bits that no client can foresee; at no cost for the row that was looked up last. */
+/** Returns a 32-bit hash that clients cannot predict. It costs nothing for the row that was looked up last. */
 export function hashOfRow(row: RowName): number {
   if (row !== lastName) hash(row);
   return lastHash();
@@ -123,7 +126,7 @@ function placeOf(entry: number): number {
   return (entry & PLACE_MASK) - 1;
 }
 
-/** Whether an entry of the index may be that of a name with this hash. */
+/** Whether an index entry can belong to a name with this hash. */
 function mayBe(entry: number, hashed: number): boolean {
   return ((entry ^ hashed) & ~PLACE_MASK) === 0;
 }
@@ -131,23 +134,23 @@ function mayBe(entry: number, hashed: number): boolean {
 export class RowRecords {
   /** All records. The array is replaced when it grows. */
   numbers: Float64Array;
-  /** Slot of the row whose record the last `add` has reused; -1: none. Its fields are as they were. */
+  /** The slot of the row that the last `add` evicted, or -1. The reused record still has that row's fields. */
   evictedSlot = -1;
   private readonly width: number;
   private readonly limit: number;
-  /** Open addressing by the hash: number of a record plus 1, see PLACE_MASK; 0: free. At least twice as many entries as records. */
+  /** An open-addressing index, at most half full. An entry holds a record's number plus 1 (see PLACE_MASK), or 0. */
   private index = new Int32Array(2 * FIRST_RECORDS);
   private count = 0;
-  /** At the limit: the next record to consider for eviction. */
+  /** The next record to consider for eviction once the table is full. */
   private oldest = 0;
   private readonly expected = new Int32Array(MAX_EXPECTED);
   private expectedCount = 0;
-  /** A result of the touches, so that the compiler cannot remove them. */
+  /** Receives the sum of the prefetched values, so that the compiler cannot optimize the reads away. */
   seen = 0;
   private lastFound: RowName = '';
   private lastAt = -1;
 
-  /** `fields`: numbers in a record, not counting hash and slot. */
+  /** `fields` is the number of user fields in a record. */
   constructor(options: { limit: number; fields: number }) {
     assert(options.limit < PLACE_MASK, 'the index has room for the number of each record');
     this.limit = options.limit;
@@ -159,7 +162,7 @@ export class RowRecords {
     return this.count;
   }
 
-  /** Where the row's record begins; -1: it has none. */
+  /** Returns the offset of the row's record, or -1 if it has none. */
   find(row: RowName): number {
     if (row === this.lastFound) return this.lastAt;
     if (row !== lastName) hash(row);
@@ -169,25 +172,25 @@ export class RowRecords {
     return at;
   }
 
-  /** As `find`, for the row whose name is bytes[start, end). */
+  /** Returns the offset of the record of the row whose name is bytes[start, end), or -1. */
   findBytes(bytes: Uint8Array, start: number, end: number): number {
     hashBytes(bytes, start, end);
     return this.findHashed();
   }
 
-  /** Announces a look-up of the row whose name is bytes[start, end): see `touchExpected`. */
+  /** Queues the row whose name is bytes[start, end) for prefetching by `touchExpected`. */
   expect(bytes: Uint8Array, start: number, end: number): void {
     if (this.expectedCount === MAX_EXPECTED) return;
     hashBytes(bytes, start, end);
     this.expected[this.expectedCount++] = lastHash();
   }
 
-  /** Touches the memory of all announced look-ups in parallel, where each look-up would wait for memory by itself. */
+  /** Prefetches the records of all queued rows, so that their cache misses overlap. */
   touchExpected(): void {
     const { expected, expectedCount, index, numbers, width } = this;
     const mask = index.length - 1;
     let sum = 0;
-    // First without a branch, as in `Memtable.touch`.
+    // The first pass has no branches, so that the processor can issue all its loads at once.
     for (let i = 0; i < expectedCount; i++) sum += index[(expected[i] as number) & mask] as number;
     for (let i = 0; i < expectedCount; i++) {
       const wanted = expected[i] as number;
@@ -216,8 +219,8 @@ export class RowRecords {
   }
 
   /**
-   * Adds a record for a row that has none. Its fields are zero, or, if it reuses an evicted one (see `evictedSlot`),
-   * as they were, for the caller to overwrite.
+   * Adds a record for a row that has none. Its fields are zero, unless it reuses an evicted record (see `evictedSlot`);
+   * the caller must then overwrite them.
    */
   add(row: RowName): number {
     let place = this.count;
@@ -240,14 +243,14 @@ export class RowRecords {
     return at;
   }
 
-  /** Marks the row's record as in use: it is skipped once when it would be evicted. */
+  /** Marks the record as recently used, so that eviction skips it once. */
   use(at: number): void {
     const { numbers } = this;
     const slot = numbers[at + SLOT_FIELD] as number;
     if (slot < USED) numbers[at + SLOT_FIELD] = slot + USED;
   }
 
-  /** The record to evict, by second chance: the oldest one that was not used since it was last considered. */
+  /** Picks the record to evict: the oldest one that has not been used since it was last considered. */
   private nextToGo(): number {
     const { numbers, width, limit } = this;
     for (let passed = 0; ; passed++) {
@@ -278,7 +281,7 @@ export class RowRecords {
     index[i] = (at & ~PLACE_MASK) | (place + 1);
   }
 
-  /** Makes room for one more record than are filled. */
+  /** Grows the records and the index, if necessary, after `count` was incremented. */
   private grow(): void {
     const { width, count } = this;
     if (count * width > this.numbers.length) {
@@ -291,7 +294,7 @@ export class RowRecords {
     for (let place = 0; place < count - 1; place++) this.enter(place, this.hashOf(place));
   }
 
-  /** Removes the record from the index, and moves up displaced entries behind it. */
+  /** Removes the record from the index, and closes the gap in its probe sequence. */
   private remove(place: number): void {
     const { index } = this;
     const mask = index.length - 1;

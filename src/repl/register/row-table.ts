@@ -1,17 +1,19 @@
 /**
- * What is under way, by its row. A `Map` would hash each name again, and replace its memory whenever it has filled with deleted
- * entries: a twentieth of the cost of a change. Here the entries are their own links, and the hash is that of row-records.ts.
+ * An intrusive hash table of the writes in progress, keyed by row. A `Map` would hash each name again, and reallocate
+ * whenever it has filled with deleted entries. This table reuses the hash of row-records.ts and allocates nothing.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { hashOfRow } from './row-records.ts';
 
-/** A power of two. With the most changes that a coordinator takes, a chain has some twenty. */
+/**
+ * The number of buckets, a power of two. At the coordinator's limit of pending writes a bucket has about 25 entries.
+ */
 const CHAINS = 4_096;
 
 export interface Chained<T> {
   readonly row: RowName;
-  /** Both belong to the table. */
+  /** The entry's bucket and its successor in that bucket. Only the table may change these two fields. */
   chain: number;
   behind: T | undefined;
 }
@@ -26,7 +28,7 @@ export class RowTable<T extends Chained<T>> {
     return entry;
   }
 
-  /** Requires: its row has no entry. */
+  /** Requires: the table has no entry for the same row. */
   insert(entry: T): void {
     const chain = (entry.chain = chainOf(entry.row));
     entry.behind = this.first[chain];
@@ -34,7 +36,7 @@ export class RowTable<T extends Chained<T>> {
     this.size++;
   }
 
-  /** Does nothing if it is not in the table. */
+  /** Does nothing if the entry is not in the table. */
   delete(entry: T): void {
     let before: T | undefined;
     let each = this.first[entry.chain];
@@ -45,7 +47,7 @@ export class RowTable<T extends Chained<T>> {
     this.size--;
   }
 
-  /** A copy, in no order. */
+  /** Returns a copy of all entries, in no particular order. */
   values(): T[] {
     const all: T[] = [];
     for (let chain = 0; all.length < this.size; chain++) {

@@ -1,9 +1,12 @@
-/** The new states of several rows, and their encoding: `u32 rows, each: u32 length, name | u8 has a state | u32 length, state`. */
+/**
+ * The new states of several rows. They are encoded as `u32 rows`, followed for each row by `u32 length, name | u8 has a
+ * state | u32 length, state`.
+ */
 
 import { type ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 
-/** The states that a transaction writes; `undefined`: never written. */
+/** The states that a transaction writes. The state `undefined` is that of a row that was never written. */
 export type Writes = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 export function readName(reader: ByteReader): RowName {

@@ -1,6 +1,6 @@
 /**
- * Requests at this node that wait for a transaction's lock on a row, in order of arrival: a lock is usually removed
- * here, where the row is coordinated. Waits are bounded, since a lock may also end elsewhere.
+ * Queues the requests at this node that wait for a transaction's lock on a row. The row's coordinator usually removes
+ * the lock, so it can wake them. Each wait has a timeout, because another node may remove the lock instead.
  */
 
 import type { Timer, Timers } from '../../env/env.ts';
@@ -19,7 +19,7 @@ export class LockWaiters {
     this.timers = timers;
   }
 
-  /** True: a lock on the row is gone; false: the time is over. */
+  /** Resolves to true when a lock on the row is released, or to false after `maxMs`. */
   wait(row: RowName, mostMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const waiter: Waiter = { ended: resolve, timer: undefined };
@@ -33,12 +33,12 @@ export class LockWaiters {
     });
   }
 
-  /** Whether anybody waits for the row. */
+  /** Whether any request is waiting for the row. */
   has(row: RowName): boolean {
     return this.rows.has(row);
   }
 
-  /** A lock on the row is gone: all may try, in order. */
+  /** Wakes all requests that wait for the row, in order of arrival. */
   wake(row: RowName): void {
     const waiters = this.rows.get(row);
     if (waiters === undefined) return;

@@ -1,21 +1,22 @@
 /**
- * Where transactions of several nodes on the same rows run. If each ran at its client's node, they would meet one another's
- * locks again and again, and mostly wait. So a node that has met another's lock on a row remembers which of the two has
- * the lower number; there the next transactions on the row are sent, gather (transaction-batcher.ts) and run together.
+ * Steers transactions on contended rows to one node. If each ran on its client's node, they would mostly wait for one
+ * another's locks. So when a node finds a row locked by another node, it records whichever of the two has the lower
+ * member id, and sends its next transactions on that row there. That node runs them in batches
+ * (transaction-batcher.ts).
  *
- * Transactions that share rows only by way of others come together too: each goes to the lowest place of its rows, and
- * whoever finds a row busy from there learns of it. After a while a place is forgotten, since the rows may be shared no more.
+ * A transaction goes to the lowest member id recorded for any of its rows, so transactions that overlap only indirectly
+ * converge too. Entries expire, because the contention may have ended.
  *
- * A place is only a hint: any node may run any transaction.
+ * The affinity only affects speed: any node may run any transaction.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 
-/** How long a row's place is remembered, in ms: finding it again costs a few transactions that wait for locks. */
+/** How long a row's affinity lasts. Rediscovering it costs a few transactions a wait for a lock. */
 const REMEMBERED_MS = 10_000;
 
-/** Rows remembered; beyond that all are forgotten. */
+/** The table is cleared when it reaches this many rows. */
 const MAX_ROWS = 10_000;
 
 interface Place {
@@ -26,7 +27,7 @@ interface Place {
 export class RowAffinity {
   private readonly rows = new Map<RowName, Place>();
 
-  /** A transaction of `self` has found the row locked by one of `holder`'s. */
+  /** Records that a transaction of `self` found the row locked by a transaction of `holder`. */
   met(row: RowName, self: MemberId, holder: MemberId, nowMs: number): void {
     if (holder === self) return;
     if (this.rows.size >= MAX_ROWS) this.rows.clear();
@@ -34,7 +35,7 @@ export class RowAffinity {
     this.rows.set(row, { member: Math.min(known, holder, self), sinceMs: nowMs });
   }
 
-  /** Where a transaction on these rows should run; undefined: wherever it is. */
+  /** Returns the node that should run a transaction on these rows, or undefined if any node will do. */
   of(rows: Iterable<RowName>, nowMs: number): MemberId | undefined {
     if (this.rows.size === 0) return undefined;
     let lowest: MemberId | undefined;

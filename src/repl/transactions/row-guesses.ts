@@ -1,15 +1,15 @@
 /**
- * What a transaction assumes of rows that it has not locked, so that a script which computes the names of its keys runs to
- * its end and names them all at once:
+ * Speculative reads of rows that a transaction has not locked. They let a script that computes its key names run to the
+ * end, so that all its rows can then be locked in one round.
  *
  * ```
- * a row that this node owns    what this node's copy shows, without a lock
- * any other row                that it is absent; a limited number of them, since a script that looks for a row which is
- *                              there would never end
+ * a row with a local copy   the state of that copy, ignoring any lock
+ * any other row             absent; the number of such guesses is limited, because a script that searches for an
+ *                           existing row would never end
  * ```
  *
- * Invariant: what was computed on guesses counts only if every row, when all are locked, is what was guessed. So it does
- * not matter how old a copy is, or whether the owners will agree on it.
+ * Invariant: a speculative result is used only if every row, once all are locked, equals its guess. So it does not
+ * matter how stale the local copy is, or whether its version is ever chosen.
  */
 
 import { equalBytes } from '../../util/bytes.ts';
@@ -19,10 +19,13 @@ import { isLockedState, unlockedState } from '../../keyspace/state/row-state.ts'
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { LockingDeps, States } from './row-locking.ts';
 
-/** Returns what is assumed of a row; undefined: nothing is, and the run must end there. */
+/** Returns the guessed state of a row. Returns undefined if no guess is allowed; the run must then stop. */
 export type Guess = (row: RowName) => { readonly value: Uint8Array | undefined } | undefined;
 
-/** Rows without a copy here that a first run may take for absent; four times as many in each further one. */
+/**
+ * The first run may assume that this many rows without a local copy are absent. Each further run may assume four times
+ * as many.
+ */
 const BLIND_GUESSES = 64;
 const MORE_BLIND = 4;
 
@@ -34,7 +37,7 @@ export class RowGuesses {
   private readonly madeAtMs: number;
   private blindLeft: number;
 
-  /** `round`: the number of runs before this one. */
+  /** `round` is the number of earlier runs. */
   constructor(deps: RowGuesses['deps'], round: number) {
     this.deps = deps;
     this.madeAtMs = deps.wallMs();
@@ -67,22 +70,22 @@ export class RowGuesses {
     return this.guessed.size;
   }
 
-  /** Whether all rows that were guessed are so. Requires: `found` has them, as they were told when they were locked. */
+  /** Whether all guesses were right. Requires: `found` has the state that each guessed row had when it was locked. */
   hold(found: States): boolean {
     const nowMs = this.deps.wallMs();
     try {
       for (const [row, state] of this.guessed) if (!this.isSame(state, found.get(row), nowMs)) return false;
       return true;
     } catch (thrown) {
-      // The next run will meet it, and say so.
+      // The next run will read the corrupt row too, and report the error.
       if (thrown instanceof DamagedError) return false;
       throw thrown;
     }
   }
 
   /**
-   * Not all changes show in the modification version: those of a stream's consumer groups do not. So bytes are compared; those
-   * of a large collection name the version of the copy that has its elements.
+   * Compares the bytes, because some changes, such as those to a stream's consumer groups, keep the modification
+   * version. The bytes of a large collection include the version of the copy that holds its elements.
    */
   private isSame(guessed: Uint8Array | undefined, found: Uint8Array | undefined, nowMs: number): boolean {
     const wasLive = markOfState(guessed, this.madeAtMs).live;

@@ -1,5 +1,5 @@
 /**
- * How a transaction locks its rows (transaction.ts): many at once, and yet in order.
+ * The locking phase of a transaction (transaction.ts). It requests locks in parallel, but waits for them in row order.
  *
  * ```
  * ask for all locks at once, in order, up to the first row that was busy a moment ago
@@ -8,9 +8,9 @@
  * ```
  *
  * Invariants:
- * - A transaction that waits for a lock holds only locks on rows before it in order, so there is no deadlock.
- * - A lock that was given up is asked for again only when it has certainly gone: a release still under way might
- *   remove the second lock, and somebody else could change the row before the transaction commits.
+ * - A transaction that waits for a row holds locks only on rows that sort before it, so there is no deadlock.
+ * - A transaction requests a lock again only after its release has certainly completed. A release that is still in
+ *   flight could remove the second lock, and another write could then change the row before the commit.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -22,23 +22,23 @@ import { isDelta, isLockedState, lockOfState, unlockedState } from '../../keyspa
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 
-/** Random wait for another transaction's lock, in ms: at least, and at most. */
+/** The bounds of the random backoff before a locked row is tried again. */
 const LEAST_WAIT_MS = 1;
 const MAX_WAIT_MS = 8;
 
-/** How long, in ms, a row that was found busy is assumed to be; and how many such rows are remembered. */
+/** How long a row that was found locked counts as contended, and how many such rows are remembered. */
 const CONTENDED_MS = 500;
 const MAX_CONTENDED = 10_000;
 
-/** How often a transaction asks for a row again before it does without this node's copy. */
+/** How often a transaction rechecks whether its lock has reached the local copy before it fetches the row instead. */
 const MAX_WAITED = 3;
 
 const NO_MARKS: readonly RowMark[] = [];
 
-/** Rows for which work begins in one turn: a node that is busy for longer than others wait is taken for dead. */
+/** Work starts on at most this many rows per tick, because peers suspect a node that blocks its event loop. */
 const ROWS_PER_TICK = 128;
 
-/** Begins work on all rows, in order and over several turns if they are many, and waits for it. */
+/** Starts `work` on every row in order, over several ticks if there are many, and waits for all results. */
 export async function onAll<T>(
   deps: Pick<LockingDeps, 'sleep'>,
   rows: readonly RowName[],
@@ -53,13 +53,15 @@ export async function onAll<T>(
 }
 
 export interface LockingDeps {
-  /** As in `TransactionDeps`. */
+  /** Sends the operation to the row's coordinator, at most once. */
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>>;
-  /** Whether this node should have a copy of the row: then a large collection is asked for without its elements. */
+  /** Whether this node is a replica of the row. If so, it locks a large collection without fetching the elements. */
   hasCopy(row: RowName): boolean;
-  /** This node's present copy, a large collection as an empty delta (row-delta.ts); undefined: it cannot be told. */
+  /**
+   * Returns the local copy, with a large collection as a reference (row-delta.ts), or undefined if it is unavailable.
+   */
   copyOf(row: RowName): Held<Uint8Array> | undefined;
-  /** A row was found locked by another transaction. */
+  /** Called when a row is found locked by another transaction. */
   met?(row: RowName, lock: RowLock): void;
   nowMs(): number;
   wallMs(): number;
@@ -67,26 +69,27 @@ export interface LockingDeps {
   sleep(ms: number): Promise<void>;
 }
 
-/** The locks that a transaction wants. */
+/** A transaction's request for locks. */
 export interface Wanted {
   readonly lock: RowLock;
-  /** The marks of WATCH, by row. */
+  /** The versions that WATCH recorded, by row. */
   readonly marks: ReadonlyMap<RowName, readonly RowMark[]>;
   readonly deadlineMs: number;
-  /** The row was locked under this version. */
+  /** Called with the version under which each row was locked. */
   locked(row: RowName, version: Version): void;
-  /** As in `TransactionRun`. */
+  /** If set, this is called instead of fetching a large collection that this node lacks. */
   readonly lacked?: ((row: RowName) => void) | undefined;
 }
 
 /**
- * `stale`: a mark does not hold. `too-large`: a collection is too large to be sent here. Some locks may still stand;
- * nothing was committed.
+ * `stale`: a watched row has changed. `too-large`: a collection is too large to be sent to this node. After any failure
+ * nothing is committed, but some locks may remain.
  */
 export type LockFailure = 'stale' | 'aborted' | 'no-quorum' | 'overloaded' | 'too-large';
 
 /**
- * What became of another transaction's lock: it is gone; it still stands and others must wait; it cannot be told now.
+ * The result of resolving another transaction's lock. `gone`: it was removed. `standing`: its transaction is undecided,
+ * so the caller must wait. `failed`: no quorum answered.
  */
 export type Resolution = 'gone' | 'standing' | 'failed';
 
@@ -94,10 +97,10 @@ export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 /** Locked rows with their states. */
 class LockedRows {
-  /** As they were told with the locks. */
+  /** The states that the lock operations returned. */
   readonly states = new Map<RowName, Uint8Array | undefined>();
   private readonly versions = new Map<RowName, Version>();
-  /** How often this node's copy could not stand in, by row. */
+  /** Counts, by row, how often the local copy did not have the lock yet. */
   private readonly waited = new Map<RowName, number>();
   private readonly wanted: Pick<Wanted, 'locked'>;
 
@@ -111,7 +114,9 @@ class LockedRows {
     this.wanted.locked(row, version);
   }
 
-  /** Whether this node's copy of the row may still get the lock: it usually does so a moment after the majority. */
+  /**
+   * Whether to keep waiting for the lock to reach the local copy. It usually arrives just after the majority's votes.
+   */
   mayComeYet(row: RowName): boolean {
     const times = (this.waited.get(row) ?? 0) + 1;
     this.waited.set(row, times);
@@ -119,9 +124,10 @@ class LockedRows {
   }
 
   /**
-   * The states for handlers to run on in this turn: for large collections that came without their elements, this
-   * node's copies; or the first such row whose copy cannot stand in. A copy can if it has the lock and is at least as
-   * new: a lock that was given up earlier may have stood on another state.
+   * Returns the states for the handlers to run on in this tick. Large collections that were locked by reference are
+   * replaced by their local copies. If a local copy is unusable, returns that row's name instead. A copy is usable if
+   * it has the lock and is at least as new as the locked version; an older copy may carry an earlier, released lock of
+   * the same transaction.
    */
   given(deps: LockingDeps, lock: RowLock): States | RowName {
     const { states, versions } = this;
@@ -141,16 +147,16 @@ class LockedRows {
 export class RowLocking {
   private readonly deps: LockingDeps;
   private readonly resolveLock: (row: RowName, lock: RowLock, deadlineMs: number) => Promise<Resolution>;
-  /** When a row was last found busy. */
+  /** When each row was last found locked. */
   private readonly contended = new Map<RowName, number>();
 
-  /** `resolveLock`: ends another transaction's lock on a row, if allowed. */
+  /** `resolveLock` removes another transaction's lock from a row, if that is allowed. */
   constructor(deps: LockingDeps, resolveLock: RowLocking['resolveLock']) {
     this.deps = deps;
     this.resolveLock = resolveLock;
   }
 
-  /** Locks these rows, which are in order. */
+  /** Requires: `names` is sorted in lock order. */
   async lockAll(names: readonly RowName[], wanted: Wanted): Promise<LockedRows | LockFailure> {
     const locked = new LockedRows(wanted);
     let done = 0;
@@ -165,7 +171,9 @@ export class RowLocking {
     return locked;
   }
 
-  /** Locks more rows without waiting; false: one is busy, or it is unknown whether it is locked. */
+  /**
+   * Locks further rows without waiting. Returns false if one is locked already or the outcome of a request is unknown.
+   */
   async lockMore(rows: readonly RowName[], wanted: Wanted, locked: LockedRows): Promise<boolean> {
     const outcomes = await onAll(this.deps, rows, (row) =>
       this.deps.change(row, this.lockOp(row, wanted.lock, NO_MARKS, false), wanted.deadlineMs),
@@ -177,7 +185,7 @@ export class RowLocking {
     return true;
   }
 
-  /** Fetches the state of a collection that is locked already, and that this node's copy does not show. */
+  /** Requests the state of an already locked collection again, because the local copy is unusable. */
   async tellWhole(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
     const { lock, deadlineMs, lacked } = wanted;
     const mayComeYet = this.deps.hasCopy(row) && locked.mayComeYet(row);
@@ -189,20 +197,20 @@ export class RowLocking {
     const outcome = await this.deps.change(row, op, deadlineMs);
     if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
     if (outcome.reply.kind !== 'locked') return 'aborted';
-    // This node's copy may be complete soon (row-copies.ts).
+    // A replica retries, since it may soon have finished copying the collection (owner/row-copies.ts).
     if (isDelta(outcome.reply.state) && !mayComeYet) return this.deps.hasCopy(row) ? 'aborted' : 'too-large';
     locked.set(row, outcome.reply.state, outcome.version);
     return undefined;
   }
 
-  /** A random wait for another transaction's lock. */
+  /** Returns a random backoff before a locked row is tried again. */
   waitMs(): number {
     return LEAST_WAIT_MS + this.deps.random() * (MAX_WAIT_MS - LEAST_WAIT_MS);
   }
 
   /**
-   * Locks a batch of rows; returns how many are locked now, from the first on: at least one. `waits`: for the last
-   * one, if it is busy.
+   * Locks a batch of rows, and returns the length of the prefix that is now locked, which is at least 1. `waits` lets
+   * the coordinator of the last row wait briefly if that row is locked.
    */
   private async lockBatch(
     batch: readonly RowName[],
@@ -242,7 +250,7 @@ export class RowLocking {
     return failure ?? busyAt + 1;
   }
 
-  /** Releases locks; true: they have certainly gone. */
+  /** Releases locks. Returns true if they are certainly gone. */
   private async release(rows: readonly RowName[], { lock, deadlineMs }: Wanted): Promise<boolean> {
     const op = { kind: 'apply', lock, write: undefined } as const;
     const outcomes = await onAll(this.deps, rows, (row) => this.deps.change(row, op, deadlineMs));
@@ -253,7 +261,10 @@ export class RowLocking {
     return outcomes.every((outcome) => outcome.kind === 'done');
   }
 
-  /** Locks a row that was busy. `waited`: this lock may have been put on it meanwhile. */
+  /**
+   * Locks a row that another transaction held. `waited` is that transaction's lock, if this one has already waited for
+   * it.
+   */
   private async lockBusy(
     row: RowName,
     waited: RowLock | undefined,
@@ -268,7 +279,7 @@ export class RowLocking {
         const resolution = await this.resolveLock(row, holder, deadlineMs);
         if (deps.nowMs() >= deadlineMs) return 'no-quorum';
         if (resolution !== 'gone') await deps.sleep(this.waitMs());
-        // By now others may have aborted this transaction.
+        // Past the lock's deadline, other nodes may have aborted this transaction.
         if (deps.wallMs() >= lock.deadlineMs) return 'aborted';
       }
       const outcome = await deps.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), deadlineMs);
@@ -293,7 +304,7 @@ export class RowLocking {
     return kind === 'overloaded' ? kind : 'no-quorum';
   }
 
-  /** Index of the first row from `from` on that was busy recently, else of the last row. */
+  /** Returns the index of the first contended row at or after `from`, or the last index if there is none. */
   private firstContended(names: readonly RowName[], from: number): number {
     if (this.contended.size > 0)
       for (let i = from; i < names.length; i++) if (this.isContended(names[i] as RowName)) return i;

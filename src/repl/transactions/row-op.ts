@@ -1,16 +1,16 @@
 /**
- * What a transaction does to one row; each operation is a change of the row's register (DESIGN.md, section 8):
+ * The steps of two-phase commit on a single row. Each is one write to the row's register (docs/design/transactions.md).
  *
  * ```
- * lock     a row     free, or locked by the same transaction: put the lock, return the state
- *                    locked by another one: busy                     a mark of WATCH does not hold: stale
- * apply    a row     while it has the transaction's lock: write the new state, if any, and remove the lock;
- *                    the new state may be a delta against a copy with that lock (row-rebase.ts)
- * decide   a lane    unused since earlier transactions: write the decision        else: return what is there
- * look     a row     change nothing: for a read that has met a change half way
+ * lock     a row      unlocked, or locked by the same transaction: set the lock and return the state
+ *                     locked by another transaction: busy          changed since WATCH: stale
+ * apply    a row      if it has the transaction's lock: write the new state, if any, and remove the lock;
+ *                     the new state may be a delta against a copy with that lock (row-rebase.ts)
+ * decide   a record   if only earlier transactions have used it: store the decision; otherwise return its content
+ * look     a row      a no-op write, for a read whose replicas disagree
  * ```
  *
- * Each may be repeated without harm. Pure: a state in, a state out. Encoding when forwarded, big-endian:
+ * Every operation is idempotent, and a pure function of the row's state. Forwarded operations are encoded big-endian:
  *
  * ```
  * request   u8 format (2) | u32 ms left | u32 the asker, as in FORWARD | u32 length, row
@@ -26,7 +26,8 @@
  *           u32 writes, each: u32 length, row | u8 has a state | u32 length, state
  * ```
  *
- * A decision is also the value of its lane's register, as a string. Anything else is a `DamagedError`.
+ * A transaction record stores its decision in the same encoding, as a string value. Decoding anything else throws a
+ * `DamagedError`.
  */
 
 import { assert, unreachable } from '../../util/assert.ts';
@@ -55,19 +56,19 @@ import { isRowChanged, type RowMark } from '../../keyspace/rows/row.ts';
 
 export type { Writes } from '../register/row-writes.ts';
 
-/** First byte of a forwarded operation: forwarded commands begin with another one. */
+/** The first byte of a forwarded operation. It distinguishes the operation from a forwarded command. */
 export const ROW_OP_FORMAT = 2;
 
-/** What became of a transaction. */
+/** The outcome of a transaction, as stored in its transaction record. */
 export type Decision = { readonly kind: 'committed'; readonly writes: Writes } | { readonly kind: 'aborted' };
 
 export const ABORTED: Decision = { kind: 'aborted' };
 
 export type RowOp =
   /**
-   * `waits`: if the row is busy, its coordinator may wait a moment. `byReference`: a collection in cells is returned as an
-   * empty delta against the coordinator's copy, without its elements. `whole`: also a collection that is too large to be
-   * sent without need (`cluster-copy-threshold`).
+   * `waits`: the row's coordinator may wait briefly if the row is locked. `byReference`: a large collection is returned
+   * as a reference to the coordinator's copy, without its elements. `whole`: the elements are returned even if they
+   * exceed `cluster-copy-threshold`.
    */
   | {
       readonly kind: 'lock';
@@ -81,7 +82,7 @@ export type RowOp =
   | { readonly kind: 'decide'; readonly lock: RowLock; readonly decision: Decision }
   | { readonly kind: 'look'; readonly lock: RowLock; readonly byReference?: boolean };
 
-/** What a row becomes. */
+/** The new state of a row. */
 export interface RowWrite {
   readonly state: Uint8Array | undefined;
 }
@@ -92,10 +93,10 @@ export type RowOpResult =
   | { readonly kind: 'stale' }
   | { readonly kind: 'applied' }
   | { readonly kind: 'decided'; readonly decision: Decision }
-  /** The lane is used by a later transaction: this one was ended before. */
+  /** A later transaction has reused the record, so this one has already ended. */
   | { readonly kind: 'over' };
 
-/** The lock of an operation outside of any transaction. */
+/** A placeholder for operations that belong to no transaction. */
 const NO_LOCK: RowLock = { id: { stamp: 0, actor: 0 }, slot: 0, lane: 0, deadlineMs: 0 };
 
 export const LOOK: RowOp = { kind: 'look', lock: NO_LOCK };
@@ -106,8 +107,8 @@ const APPLIED: RowOpResult = { kind: 'applied' };
 const OVER: RowOpResult = { kind: 'over' };
 
 /**
- * The row after the operation, and the answer. The same state: nothing changes. Throws `DamagedError`, and `Miss` as
- * `whole`.
+ * Returns the row's state after the operation, which is the same array if nothing changes, and the result. Throws
+ * `DamagedError`, and `Miss` if `whole` needs the disk.
  */
 export function applyRowOp(
   op: RowOp,
@@ -141,7 +142,7 @@ export function applyRowOp(
   }
 }
 
-/** The default `whole`: for states that are never deltas. */
+/** The default for `whole`, suitable for states that are never deltas. */
 function told(state: Uint8Array): Uint8Array {
   return state;
 }
@@ -165,7 +166,7 @@ function lock(
   return { state: isLocked ? state : lockedState(state, wanted), result: { kind: 'locked', state: free } };
 }
 
-/** What a lane in this state says of the lock's transaction. Throws `DamagedError`. */
+/** Reads the status of the lock's transaction from the state of its transaction record. Throws `DamagedError`. */
 export function decisionAt(state: Uint8Array | undefined, { id }: RowLock): Decision | 'undecided' | 'over' {
   if (state === undefined) return 'undecided';
   const { type, value } = decodeRowState(state);
@@ -206,7 +207,7 @@ function decodeDecision(bytes: Uint8Array): { readonly id: Version; readonly dec
   throw new DamagedError('a decision of no known kind');
 }
 
-/** Length of an encoded operation's fields before the row's name, and after it up to its own fields. */
+/** The lengths of the common fields before and after the row's name. */
 const BEFORE_NAME = 13;
 const BEHIND_NAME = 1 + LOCK_BYTES;
 const MARK_BYTES = 1 + VERSION_BYTES;
@@ -242,7 +243,7 @@ export function encodeRowOp(row: RowName, op: RowOp, leftMs: number, asker: Memb
   return bytes;
 }
 
-/** The results are views of `bytes`. Throws `DamagedError`. */
+/** The result contains views into `bytes`. Throws `DamagedError`. */
 export function decodeRowOp(bytes: Uint8Array): {
   readonly row: RowName;
   readonly op: RowOp;
@@ -305,7 +306,7 @@ export function encodeRowOpResult(result: RowOpResult, id: Version): Uint8Array 
   return bytes;
 }
 
-/** The results are views of `bytes`. Throws `DamagedError`. */
+/** The result contains views into `bytes`. Throws `DamagedError`. */
 export function decodeRowOpResult(bytes: Uint8Array): RowOpResult {
   const reader = new ByteReader(bytes);
   const tag = reader.u8();

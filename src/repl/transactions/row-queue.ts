@@ -1,34 +1,34 @@
 /**
- * Lets the transactions of this node at their rows one after another, in the order in which they came. That spares
- * them each other's locks; locks of other nodes are met at the rows themselves.
+ * Queues this node's transactions by row, first come first served, so that they do not run into one another's locks.
+ * Locks of other nodes' transactions are discovered at the rows themselves.
  *
- * Those that wait may gather: who comes when the last in the queue of its rows still waits takes the same place, and they
- * run together (transaction-batch.ts).
+ * A transaction that arrives while the last entry in the queue of its rows is still waiting may join that entry. All
+ * transactions of an entry run as one batch (transaction-batch.ts).
  *
- * Invariant: a place waits only for places that were opened before it, so no two wait for each other. For rows that a
- * transaction learns of later it does not wait.
+ * Invariant: an entry waits only for entries that were opened before it, so there is no deadlock. A transaction does
+ * not queue for rows that it discovers later.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 
-/** Transactions that may gather in one place, and rows that they may name: more would run for too long at once. */
+/** The maximum number of transactions, and of rows, in one entry. A larger batch would run for too long. */
 const MAX_GATHERED = 128;
 const MAX_GATHERED_ROWS = 2048;
 
-/** A transaction's turn at its rows. */
+/** A transaction's right to work on its rows. */
 export interface Ticket {
-  /** Lets the next ones at the rows. */
+  /** Lets the next transactions work on the rows. */
   leave(): void;
-  /** Others that come now wait for these rows too, unless somebody is at them already. */
+  /** Extends the ticket to further rows, except those that other transactions are using or waiting for. */
   add(names: Iterable<RowName>): void;
 }
 
 class Place<T> implements Ticket {
   readonly number: number;
   readonly rows: RowName[] = [];
-  /** Places that must be left first. */
+  /** The entries that must finish first. */
   readonly before = new Set<Place<T>>();
-  /** Those that have gathered here; undefined: nobody may join. */
+  /** The transactions that share this entry; undefined if no others may join. */
   gathered: T[] | undefined = undefined;
   readonly left: Promise<void>;
   private readonly last: Map<RowName, Place<T>>;
@@ -47,7 +47,7 @@ class Place<T> implements Ticket {
     return gathered !== undefined && gathered.length < MAX_GATHERED && this.rows.length + rows <= MAX_GATHERED_ROWS;
   }
 
-  /** Requires: nobody waits at these rows who came later. */
+  /** Requires: no later entry is queued for these rows. */
   queueFor(names: Iterable<RowName>): void {
     for (const row of names) {
       const earlier = this.last.get(row);
@@ -67,7 +67,9 @@ class Place<T> implements Ticket {
     this.end();
   }
 
-  /** Waits for all before it, also for those that come to be there meanwhile; returns who has gathered. */
+  /**
+   * Waits for all earlier entries, including those added during the wait. Returns the transactions that have joined.
+   */
   async reach(): Promise<readonly T[]> {
     for (const earlier of this.before) await earlier.left;
     this.before.clear();
@@ -78,30 +80,30 @@ class Place<T> implements Ticket {
 }
 
 export class RowQueue<T> {
-  /** By row, the last place in its queue. */
+  /** The last entry in each row's queue. */
   private readonly last = new Map<RowName, Place<T>>();
   private opened = 0;
 
-  /** Whether nobody is at these rows. */
+  /** Whether no transaction is using or waiting for any of these rows. */
   isFree(names: Iterable<RowName>): boolean {
     for (const row of names) if (this.last.has(row)) return false;
     return true;
   }
 
-  /** Waits until everybody before it has left; undefined: `tooLate` settled first. */
+  /** Waits until all earlier transactions have left the rows. Returns undefined if `tooLate` resolves first. */
   async enter(names: Iterable<RowName>, tooLate: () => Promise<void>): Promise<Ticket | undefined> {
     const place = this.open(names);
     if (place.before.size === 0) return place;
     const reached = place.reach();
     if (await Promise.race([reached.then(() => true), tooLate().then(() => false)])) return place;
-    // Those behind it still wait for those before it.
+    // The entry stays queued, because later entries must still wait for the earlier ones.
     void reached.then(() => place.leave());
     return undefined;
   }
 
   /**
-   * Joins those that wait for any of these rows, if it may. Else it opens a place, which is returned once: the caller has to
-   * wait for its turn, and to run all who have gathered by then.
+   * Joins the newest entry that waits for any of these rows, if possible, and returns undefined. Otherwise opens a new
+   * entry and returns it. The caller must then await `reach` and run all transactions that have joined.
    */
   gather(names: readonly RowName[], one: T): (Ticket & { reach(): Promise<readonly T[]> }) | undefined {
     let newest: Place<T> | undefined;

@@ -1,8 +1,7 @@
 /**
- * What a transaction has written to a large collection, as a change of the row that it has locked. The write is a
- * delta against the copy of the node that ran the transaction (row-delta.ts). While the lock stands, the row is what
- * it was when it was locked, whatever version settling, repair and moves have given it since; so a delta against one
- * copy with the lock applies to every copy with it.
+ * Applies a transaction's write to a large collection that it has locked. The write is a delta against the copy on the
+ * node that ran the transaction (row-delta.ts). A locked row's content does not change, even if no-op writes, repair or
+ * moves give it new versions. So a delta against one locked copy applies to every copy with that lock.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -22,12 +21,12 @@ import { equalVersions, type Version } from '../../keyspace/versions/version.ts'
 import { Row } from '../../keyspace/rows/row.ts';
 
 /**
- * `current` after `write`, with the modification version `ballot`, unless the write has kept the old one, and without
- * the lock. Requires: `current` has the lock of the transaction that wrote. `whole`: as in row-tasks.ts. Throws `Miss`.
+ * Returns `current` with `write` applied and the lock removed. The modification version becomes `ballot`, unless the
+ * write kept the old one. `whole` expands a delta and may throw `Miss`. Requires: the writer holds the row's lock.
  */
 export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Version, whole: Whole): Uint8Array {
   const before = modifiedOfState(current);
-  // What a transaction changes has no version yet, as a row that was never written.
+  // A state that the transaction modified has no modification version yet, just like a row that was never written.
   const isKept = before.stamp !== 0 && equalVersions(before, modifiedOfState(write));
   const modified = isKept ? before : ballot;
   if (!isDelta(write)) return modifiedState(write, modified);
@@ -39,7 +38,7 @@ export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Ver
   const front = readCollectionHead(now.value);
   assert(now.type === written.type, 'a locked row stays of its type');
   assert(front.count === countBefore(written.value, count, end), 'a locked row keeps its elements');
-  // An earlier change in the same ACCEPT has already made a delta of it.
+  // An earlier write in the same ACCEPT has already turned the state into a non-empty delta.
   if (isDelta(current) && front.end < now.value.length) return writtenState(whole(current), write, ballot, whole);
   if (now.cells !== undefined) {
     const size = now.cells.size + cells.size - cells.sizeBefore;

@@ -1,20 +1,19 @@
 /**
- * Transactions that have gathered at the same rows (row-queue.ts) run as one: all their rows are locked once, their bodies
- * run one after another in memory, each over what those before it have written, and one decision has all writes. To other
- * nodes it is one transaction.
+ * Group commit for transactions that queued for the same rows (row-queue.ts). The batch locks all their rows once, runs
+ * their bodies in order in memory, each seeing the writes of the earlier ones, and commits all writes in one
+ * transaction record. To other nodes the batch is a single transaction.
  *
  * ```
- * a mark of WATCH no longer holds where      nothing of it is written; it is stale if the batch is committed
- *   it stands in the batch
- * a body throws, or lacks rows or data       nothing of it is written; it runs by itself afterwards
- * the batch has taken too long or is large   those that are left gather for the next one
- * not committed                              nothing happened; see `fateOf`
+ * a member's watched row has changed      it writes nothing, and its outcome is `stale` if the batch commits
+ * a body throws, or lacks rows or data    it writes nothing, and runs alone afterwards
+ * the batch is too slow or too large      the remaining members queue for the next batch
+ * the batch does not commit               see `outcomeOf`
  * ```
  *
  * Invariants:
- * - Nobody is answered before the decision is chosen.
- * - A transaction is committed with its batch only if the batch's last run has called its body, over the state that the
- *   transactions before it leave.
+ * - No member is answered before the batch's decision is chosen.
+ * - A member commits with the batch only if the batch's last run called its body, on the state left by the earlier
+ *   members.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -29,18 +28,18 @@ import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
-/** Time, in ms, in which bodies begin in one turn of the event loop: other clients wait meanwhile. */
+/** A batch starts no further body after this long, because it blocks the event loop. */
 const MAX_MS = 10;
 
-/** Bytes of all writes, unless one transaction alone has more: every owner of the decision's row gets them. */
+/** The size limit of a batch's writes, which all go into the transaction record. A single transaction may exceed it. */
 const MAX_BYTES = 1 << 20;
 
 const NO_MARKS: readonly RowMark[] = [];
 
-/** `next`: nothing happened, and it may run in another batch. `alone`: as that, but it must run by itself. */
+/** Two results mean that the member had no effect: after `next` it may join another batch, after `alone` it may not. */
 export type Fate = TransactionOutcome | 'next' | 'alone';
 
-/** What the last run of the bodies came to for one: what it writes, or why it takes no part. */
+/** A member's result in the last run of the batch: its writes, or the reason why it is left out. */
 type Part = Writes | 'stale' | 'next' | 'alone';
 
 export class TransactionBatch {
@@ -50,7 +49,7 @@ export class TransactionBatch {
   private parts: Part[] = [];
   private readonly versions = new Map<RowName, Version>();
 
-  /** Whose deadline is next runs first, so nobody is left over again and again. */
+  /** Members run in order of deadline, so that none is postponed again and again. */
   constructor(members: readonly TransactionRun[], deps: TransactionBatch['deps']) {
     this.members = members.toSorted((a, b) => a.deadlineMs - b.deadlineMs);
     this.deps = deps;
@@ -60,10 +59,10 @@ export class TransactionBatch {
       rows,
       deadlineMs: (this.members[0] as TransactionRun).deadlineMs,
       body: (states, guess) => this.runAll(states, guess),
-      // Marks are compared with locked rows only: a guess does not tell one deletion from another.
+      // Watched versions must be compared with locked rows, because a guess cannot distinguish two deletions.
       scouts: members.some((member) => member.scouts === true) && !members.some(hasMarks),
       locked: (row, version) => this.versions.set(row, version),
-      // Each of them can ask for it by itself.
+      // The batch does not fetch a large collection; its members run alone and handle that themselves.
       lacked: members.some((member) => member.lacked !== undefined) ? () => undefined : undefined,
       mayCommit: members.some(({ mayCommit }) => mayCommit !== undefined)
         ? (lock) => this.mayAllCommit(lock)
@@ -91,7 +90,7 @@ export class TransactionBatch {
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
       if (written.has(row)) return { value: written.get(row) };
-      // In a journal, a watched row may be locked by another transaction. A body that overwrote it would remove that lock.
+      // Under a lease, a watched row may be locked by another transaction. Overwriting it would remove that lock.
       return states.has(row) && !isLockedState(states.get(row)) ? { value: states.get(row) } : guess(row);
     };
     const untilMs = deps.nowMs() + MAX_MS;
@@ -111,14 +110,14 @@ export class TransactionBatch {
     return written;
   }
 
-  /** Requires: all rows with marks are locked, and in `states`. */
+  /** Whether the member's watched rows are unchanged. Requires: they are all locked, and in `states`. */
   private areMarksHeld({ rows }: TransactionRun, states: States, written: Writes): boolean {
     const nowMs = this.deps.wallMs();
     for (const [row, marks] of rows) {
       if (marks.length === 0) continue;
       assert(states.has(row), 'a row with marks is locked');
       const state = written.has(row) ? written.get(row) : states.get(row);
-      // What was changed in this batch has no version yet.
+      // An earlier member has modified the row, which therefore has no modification version yet.
       if (written.has(row) && equalVersions(modifiedOf(state), ZERO_VERSION)) return false;
       const now = markOfState(state, nowMs);
       if (marks.some((then) => isRowChanged(then, now))) return false;
@@ -130,12 +129,12 @@ export class TransactionBatch {
     return this.parts[this.members.indexOf(member)] ?? 'next';
   }
 
-  /** Whether the member takes part in what the last run has written. */
+  /** Whether the member's writes are included in the last run of the batch. */
   isMade(member: TransactionRun): boolean {
     return typeof this.partFor(member) !== 'string';
   }
 
-  /** What becomes of a member, now that the batch has ended so. */
+  /** Derives a member's outcome from the outcome of the batch. */
   fateOf(member: TransactionRun, outcome: TransactionOutcome): Fate {
     const part = this.partFor(member);
     const hasRun = typeof part !== 'string';
@@ -145,12 +144,12 @@ export class TransactionBatch {
         this.tellVersions(member, part);
         return outcome;
       case 'uncertain':
-        // What has written nothing may run again: it will wait for the rows.
+        // A member that was left out can safely run again. It will wait for the batch's locks.
         return hasRun ? outcome : 'alone';
       case 'overloaded':
         return outcome;
       case 'no-quorum':
-        // Perhaps there was only no time left for the first of them.
+        // The batch has the earliest deadline of its members, so the others may still have time.
         return this.deps.nowMs() < this.run.deadlineMs ? outcome : 'next';
       default:
         return 'alone';
@@ -163,12 +162,12 @@ export function hasMarks({ rows }: TransactionRun): boolean {
   return false;
 }
 
-/** Runs a member on the rows that it names; it gets others as guesses, as it would by itself. */
+/** Runs a member's body. It is given only the rows that it declared, and guesses the others, as it would alone. */
 function partOf(member: TransactionRun, states: States, now: Guess): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
   for (const row of member.rows.keys()) {
     if (!states.has(row)) continue;
-    // Another transaction has locked the row. That happens only in a journal (lease/leaseholder.ts).
+    // Another transaction has locked the row. That happens only under a lease (lease/leaseholder.ts).
     if (isLockedState(states.get(row))) return 'alone';
     own.set(row, now(row)?.value);
   }
@@ -176,7 +175,7 @@ function partOf(member: TransactionRun, states: States, now: Guess): Part {
     const ran = member.body(own, now);
     return 'missed' in ran || 'load' in ran ? 'alone' : ran;
   } catch {
-    // By itself it will throw again, and then it is told.
+    // The member will throw again when it runs alone, and its client then gets the error.
     return 'alone';
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Decides which transactions of a node run together. One whose rows are free runs at once and by itself. Others gather
- * while they wait for their rows (row-queue.ts), and run as one when these are free (transaction-batch.ts).
+ * Decides which of this node's transactions run together. A transaction whose rows are free runs immediately and alone.
+ * The others queue for their rows (row-queue.ts), and run as a batch once these are free (transaction-batch.ts).
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -19,24 +19,24 @@ interface Waiting {
   readonly end: (fate: Fate | Promise<Fate>) => void;
 }
 
-/** How often, in ms, deadlines are looked at while transactions wait: a timer for each would outlive it by far. */
+/** How often the deadlines of waiting transactions are checked. One timer each would far outlive the transaction. */
 const OVERDUE_MS = 50;
 
 export class TransactionBatcher {
   private readonly deps: BatcherDeps;
   private readonly runOne: (transaction: TransactionRun, ticket?: Ticket) => Promise<TransactionOutcome>;
   private readonly queue = new RowQueue<Waiting>();
-  /** Those that have neither begun nor given up. */
+  /** The transactions that have neither started nor timed out. */
   private readonly waiting = new Set<Waiting>();
   private isWatching = false;
 
-  /** `runOne`: runs one transaction, which has its turn at its rows or has to `enter`. */
+  /** `runOne` runs one transaction. If it is given no ticket, it must get one from `enter`. */
   constructor(deps: BatcherDeps, runOne: TransactionBatcher['runOne']) {
     this.deps = deps;
     this.runOne = runOne;
   }
 
-  /** Waits for rows by itself; undefined: until it was too late. */
+  /** Queues for the rows without joining a batch. Resolves to undefined at the deadline. */
   enter(rows: readonly RowName[], deadlineMs: number): Promise<Ticket | undefined> {
     return this.queue.enter(rows, () => this.deps.sleep(deadlineMs - this.deps.nowMs()));
   }
@@ -51,7 +51,7 @@ export class TransactionBatcher {
     return this.runOne(transaction);
   }
 
-  /** Waits for its rows, and runs with all others that have come meanwhile. */
+  /** Waits for the transaction's rows, then runs it together with all others that have joined meanwhile. */
   private gather(run: TransactionRun): Promise<Fate> {
     return new Promise((resolve) => {
       const one: Waiting = { run, end: resolve };
@@ -62,7 +62,7 @@ export class TransactionBatcher {
     });
   }
 
-  /** Runs as long as any transaction waits. */
+  /** Fails waiting transactions at their deadlines. The loop runs as long as any transaction waits. */
   private async endOverdue(): Promise<void> {
     this.isWatching = true;
     while (this.waiting.size > 0) {

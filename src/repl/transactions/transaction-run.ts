@@ -1,4 +1,4 @@
-/** One transaction as its client asks for it, and how it may end. */
+/** The description of a transaction that callers pass in, and its possible outcomes. */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { RunReceipt } from '../lineage/link-recorder.ts';
@@ -11,48 +11,52 @@ import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 
 export interface TransactionRun {
-  /** The rows, with their marks of WATCH. */
+  /** The declared rows, each with the versions that WATCH recorded for it. */
   readonly rows: ReadonlyMap<RowName, readonly RowMark[]>;
-  /** On the monotonic clock. */
+  /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
   /**
-   * Runs on the states of the rows, and if it needs others on what `guess` says of them: returns the new states, or what
-   * it lacks. May be called several times; the reply is that of the last run. Rows without a write stay as they are. Large
-   * collections may be deltas against this node's copy.
+   * Runs the commands on `states`, and on `guess` for any other row. Returns the new states of the rows that it wrote,
+   * or what it is missing. It may be called several times, and the client gets the reply of the last call. A large
+   * collection may be given as a delta against this node's copy.
    */
   body(states: States, guess: Guess): Writes | Lacking;
-  /** The body probably needs more rows than these: it is run on guesses first, to learn of them. */
+  /** Whether the body probably needs undeclared rows. It then runs speculatively first, to discover them. */
   readonly scouts?: boolean;
-  /** The row was locked under this version: later writes to it get a higher one. */
+  /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;
   /**
-   * If given, a large collection that this node lacks is not fetched: this is called, and the outcome is `too-large`.
+   * If set, a large collection that this node lacks is not fetched. This is called instead, and the outcome is
+   * `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
-  /** The client's node, if it may be told the outcome as a learner (coordinator/learner-reply.ts). */
+  /** The client's node, if it may get an early reply as a Paxos learner (coordinator/learner-reply.ts). */
   readonly learner?: MemberId | undefined;
   /**
-   * If the learner accepts this version of the journal in the slot `home`, the outcome is `committed` with what the last run of
-   * the body has done, and `written` is the version of the rows. May be called again.
+   * Requests an early reply. Once the learner accepts `version` of the journal in the anchor slot `home`, the last run
+   * of the body is committed and its rows have the version `written`. This may be called more than once.
    */
   tellLearner?(version: Version, home: number, written: Version): void;
   /**
-   * The last run of the body is proposed in the journal of the slot `home`, where its rows get the version `written`. Returns
-   * its receipt if it was forwarded (lineage/link.ts).
+   * Called when the last run of the body is proposed in the journal of the anchor slot `home`, where its rows get the
+   * version `written`. Returns the transaction's receipt if it was forwarded (lineage/link.ts).
    */
   proposedIn?(home: number, written: Version): RunReceipt | undefined;
-  /** From now on it runs with locks, not in a journal. */
+  /** Called when the transaction will use two-phase commit rather than a lease. */
   takesLocks?(): void;
-  /** Is asked before the last run of the body is committed under this lock. If it says no, the body runs again. */
+  /**
+   * Called before the last run of the body is committed under this lock. If it resolves to false, the body runs again.
+   */
   readonly mayCommit?: ((lock: RowLock) => Promise<boolean>) | undefined;
 }
 
-/** What a body lacks: rows, or data on disk of this node's copies; `load` never rejects. */
+/** What a body is missing: further rows, or local data that is still on disk. `load` never rejects. */
 export type Lacking = { readonly missed: ReadonlySet<RowName> } | { readonly load: () => Promise<void> };
 
 /**
- * `stale`: a mark of WATCH no longer holds. `rows`: the body kept asking for more. `too-many`: more than MAX_ROWS.
- * `too-large`: of a collection, for this node. Unless it is `committed` or `uncertain`, nothing happened.
+ * `stale`: a watched row has changed. `rows`: the body kept asking for more rows. `too-many`: it needs more than
+ * MAX_ROWS. `too-large`: a collection is too large to be sent to this node. Unless the outcome is `committed` or
+ * `uncertain`, the transaction had no effect.
  */
 export type TransactionOutcome =
   | 'committed'
@@ -64,8 +68,8 @@ export type TransactionOutcome =
   | 'too-many'
   | 'too-large';
 
-/** What runs transactions without locks, under a lease (lease/leases.ts). */
+/** Runs transactions under a lease, without locks (lease/leases.ts). */
 export interface LeasedTransactions {
-  /** Runs a transaction in the journal of its slots; undefined: they have none here. `elsewhere`: it cannot run there. */
+  /** Returns undefined if this node has no lease on the slots. `elsewhere` means that it cannot run under the lease. */
   run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
 }

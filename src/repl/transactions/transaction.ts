@@ -1,41 +1,39 @@
 /**
- * Transactions over several rows (DESIGN.md, section 8).
+ * Two-phase commit over registers, in the style of Percolator (Peng and Dabek 2010): see docs/design/transactions.md.
  *
  * ```
- * SCOUT    a script that computes its keys    on guesses (row-guesses.ts), to learn which rows to lock
- * LOCK     the rows (row-locking.ts)          a mark of WATCH does not hold: nothing happens
- * RUN      the handlers on the locked rows    not if they have run on guesses which are now seen to be right
- *                                             they need more rows: go on with guesses, lock all these rows, check the guesses
- *                                             a large collection: on this node's copy, while that has the lock
- * DECIDE   write COMMITTED and the new states into the transaction's lane: the only commit point
- *                                             a large collection: a delta against the copy that was used (row-rebase.ts)
- * REPLY
- * APPLY    each row gets its new state while it is locked; any node may do it, since the decision has the states
+ * SCOUT    run a script that computes its keys speculatively (row-guesses.ts), to learn which rows to lock
+ * LOCK     lock the rows (row-locking.ts); stop if a watched row has changed
+ * RUN      run the handlers on the locked states, unless the speculative run proves valid;
+ *          if they need more rows, continue on guesses, then lock those rows and check the guesses
+ * DECIDE   write COMMITTED and the new states to the transaction record: this is the commit point
+ * APPLY    write each row's new state and remove its lock; any node can do this from the record
+ * REPLY    after APPLY, or after a short wait if a row is unreachable
  * ```
  *
- * Whoever meets a lock reads its lane (row-lock.ts). Committed: it applies the writes. Aborted, or the lane is used
- * by a later transaction: it removes the lock. Undecided: it waits, and after the lock's deadline, or once the
- * transaction's node is out of reach, writes ABORTED if there is still no decision. So a node that dies holds its rows for
- * half a second at most. Clocks and health decide when to give up, never what happens.
+ * A node that finds a row locked reads the transaction record that the lock names (keyspace/state/row-lock.ts). If the
+ * transaction committed, the node applies its write. If it aborted, or a later transaction has reused the record, the
+ * node removes the lock. If it is undecided, the node waits until the lock expires or the transaction's node is
+ * unreachable, and then proposes ABORTED. Clocks and failure detection only decide when to give up; the record alone
+ * decides the outcome.
  *
- * A decision is not deleted but overwritten by the lane's next one, so it leaves no tombstone. A
- * lane is free only when its transaction is over (row-lock.ts).
+ * A node reuses its transaction records, so that they leave no tombstones. It reuses a record only after the previous
+ * transaction has ended.
  *
- * So the number of rounds does not depend on the number of rows: two if the names of keys depend on rows that have copies
- * here, else as many as such names depend on one another.
+ * The number of locking rounds does not depend on the number of rows. It is at most two if key names depend only on
+ * rows that have a local copy. Otherwise it grows with the length of the chain of names that depend on one another.
  *
  * Invariants:
- * - What is decided was computed on states that all rows had while all were locked. Rows that were only found absent are
- *   locked too: one that appeared before the decision would have been overlooked, though its writer already had its reply.
- * - COMMITTED is proposed once for a transaction, when all its rows are locked. (A read-only one is decided too: only
- *   that proves that all were locked at one moment.) If its outcome is uncertain, the lane is read. If that takes too
- *   long the client is told so, and the lane stays taken until its content is known.
- * - Transactions of one node on the same rows run one after another (`row-queue.ts`). The locks of one follow the writes of
- *   the last to the rows' coordinators, so they hardly ever meet. Those that have to wait run together, as one
- *   (transaction-batch.ts); those of several nodes come to one of them (row-affinity.ts).
- * - While a row is locked, its state stays as it was when it was locked; its version may change (settling, moves).
- * - A reader shows the old value under a lock only if lock and version still stood after the lane did not say
- *   COMMITTED.
+ * - The committed writes were computed from states that all rows had while all were locked. Absent rows are locked too,
+ *   or the transaction could miss a row that was created, and acknowledged, before its commit.
+ * - COMMITTED is proposed once per transaction, when all its rows are locked. A read-only transaction commits too,
+ *   since only that proves that it held all locks at the same time. If the proposal's outcome is uncertain, the node
+ *   reads the record. If that takes too long, the client gets UNCERTAIN and the record stays in use until it is read.
+ * - A node's transactions on the same rows run one after another (row-queue.ts), or as a batch (transaction-batch.ts).
+ *   One transaction's lock requests follow the previous one's writes to the coordinators, so they rarely conflict.
+ * - A locked row keeps its content, although no-op writes and slot moves may change its version.
+ * - A read returns the value under a lock only if the record did not say COMMITTED, and the row still had the same lock
+ *   and version afterwards.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -53,66 +51,65 @@ import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
-/** How long others leave an undecided lock alone, in ms; doubled with each attempt of a transaction. */
+/** How long other nodes wait before they abort an undecided transaction. It doubles with each retry. */
 export const LOCK_MS = 500;
 
-/** The longest such time: a node may die after many attempts. */
+/** The upper bound of that time, which limits how long the locks of a dead node can block others. */
 const MAX_LOCK_MS = 32 * LOCK_MS;
 
-/** Transactions of this node that may be under way; more wait for a lane. */
+/** The number of transaction records of this node. Further transactions wait for a free one. */
 const MAX_LANES = 1024;
 
-/** Wait before something that must become known is tried again, in ms: doubled up to the longest. */
+/** The backoff between retries of a step that must eventually succeed. It doubles up to the maximum. */
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
 
-/** Time limit of one change of a row in the background, in ms. */
+/** The timeout of one background write. */
 const BACKGROUND_MS = 2_000;
 
 /**
- * How long a client, and the next transaction on the rows, waits for the writes to be applied, in ms: unreachable
- * rows must not hold them up.
+ * How long the client's reply, and the next transaction on the rows, wait for the apply phase. Unreachable rows must
+ * not block them.
  */
 const WRITTEN_PATIENCE_MS = 100;
 
 /**
- * Rounds in which a body may ask for more rows, any number in each. It takes more than two only if names of keys depend on
- * rows that this node has no copy of.
+ * The maximum number of rounds in which a body may ask for further rows. More than two are needed only if key names
+ * depend on rows without a local copy.
  */
 const MAX_ROUNDS = 256;
 
-/** Rows of one transaction: more would block the event loop and the bus for too long. */
+/** The maximum number of rows in a transaction. More would block the event loop and the bus for too long. */
 export const MAX_ROWS = 100_000;
 
 const NO_MARKS: readonly RowMark[] = [];
 const NO_STATES: States = new Map();
 
-/** For callers that do not wait for locks. */
 const NOBODY = (): void => undefined;
 
 /**
- * What the protocol needs of its node. `change` goes to the row's coordinator, and sends `op` at most once: see
- * `uncertain`.
+ * What two-phase commit needs from its node. `change` sends an operation to the row's coordinator at most once, so its
+ * outcome may be `uncertain`.
  */
 export interface TransactionDeps extends LockingDeps {
-  /** Resolves when all changes asked for until now have been sent to the rows' owners; may be left out if they are at once. */
+  /** Resolves when all earlier operations have been sent to the replicas. It may be omitted if that is immediate. */
   sent?(): Promise<void>;
-  /** Runs it in the journal of its slot (journal/); undefined: it has none. `elsewhere`: nothing happened. */
+  /** Runs the transaction under a lease. Returns undefined if there is none, and `elsewhere` if it did not run. */
   inJournal?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** A quorum read. */
   read(row: RowName, deadlineMs: number): Promise<ReadOutcome>;
-  /** Whether the node that runs the lock's transaction is out of reach, or has been: nobody waits for its decision. */
+  /** Whether the transaction's node is or has been unreachable. The transaction may then be aborted without waiting. */
   isGone?(lock: RowLock): boolean;
-  /** A version above all that this node has given. Throws an `EngineError` `refused` if there is none. */
+  /** Returns a version above all that this node has issued. Throws an `EngineError` `refused` if the clock cannot. */
   newId(): Version;
-  /** A slot that this node coordinates, if there is one: its lanes are put there. */
+  /** Picks a slot for a transaction record, preferably one that this node coordinates. */
   homeSlot(): number;
 }
 
 interface Lane {
   readonly number: number;
   slot: number;
-  /** It has no decision from before this node's start. */
+  /** Whether the record is known to hold no decision from before this node's start. */
   isClear: boolean;
 }
 
@@ -122,7 +119,7 @@ interface KnownRows extends TransactionRun {
   readonly ticket: Ticket;
 }
 
-/** What a run of the body came to, and the rows that it needs besides the locked ones. */
+/** The result of one run of the body, and the rows that it needs besides the locked ones. */
 interface Ran {
   readonly result: Writes | Lacking;
   readonly guesses: RowGuesses;
@@ -145,7 +142,7 @@ export class Transactions {
   private lanes = 0;
   private waiting: (() => void)[] = [];
   private isClosed = false;
-  /** For INFO, since the start. */
+  /** Counters for INFO. */
   readonly counts = { transactions: 0, transactionsAborted: 0, locksMet: 0, locksEnded: 0 };
 
   constructor(deps: TransactionDeps) {
@@ -154,7 +151,7 @@ export class Transactions {
     this.locking = new RowLocking(deps, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
   }
 
-  /** Number of lanes in use. */
+  /** The number of transaction records in use. */
   get pending(): number {
     return this.lanes - this.free.length;
   }
@@ -163,7 +160,7 @@ export class Transactions {
     this.isClosed = true;
   }
 
-  /** Runs a transaction. Settles once, at the latest a few seconds after the deadline. */
+  /** Runs a transaction. Resolves at the latest a few seconds after its deadline. */
   async run(transaction: TransactionRun): Promise<TransactionOutcome> {
     this.counts.transactions++;
     const journaled = this.deps.inJournal?.(transaction);
@@ -173,7 +170,7 @@ export class Transactions {
     return await this.batcher.run(transaction);
   }
 
-  /** `entered`: its turn at its rows, if it has waited for that. */
+  /** `entered` is the transaction's ticket for its rows, if it has already queued for them. */
   private async runOne(transaction: TransactionRun, entered?: Ticket): Promise<TransactionOutcome> {
     const { deps } = this;
     const rows = new Map(transaction.rows);
@@ -205,13 +202,13 @@ export class Transactions {
   }
 
   /**
-   * Runs the body on guesses alone, to learn which rows it needs: they can then be locked all at once, and in order, and
-   * others that were named need no lock. undefined: nothing came of it.
+   * Runs the body speculatively to discover its rows. They can then be locked in one round, and declared rows that it
+   * does not use need no lock. Returns undefined if the run gave no usable result.
    */
   private async scout(known: KnownRows): Promise<Ran | undefined> {
     const { rows, ticket } = known;
     for (const row of rows.keys()) if (!this.deps.hasCopy(row)) return undefined;
-    // This node's copies have the writes of the last transaction on the rows once these have been sent.
+    // The local copies include the previous transaction's writes once those have been sent.
     await this.deps.sent?.();
     try {
       const ran = this.runOn(NO_STATES, known, 0);
@@ -226,7 +223,7 @@ export class Transactions {
     }
   }
 
-  /** Runs the body on locked rows, and on guesses at all others. `round`: the number of runs before. */
+  /** Runs the body on the locked rows, and on guesses for all others. `round` is the number of earlier runs. */
   private runOn(states: States, { body }: Pick<KnownRows, 'body'>, round: number): Ran {
     const guesses = new RowGuesses(this.deps, round);
     const result = body(states, guesses.at);
@@ -236,8 +233,8 @@ export class Transactions {
   }
 
   /**
-   * `scouted`: what the body did on guesses. The turn at the rows ends here, when they are free for this node's next
-   * transaction, unless there will be another attempt.
+   * Makes one attempt to lock, run and commit. `scouted` is the result of the speculative run, if there was one.
+   * Releases the ticket once the rows are free for this node's next transaction, unless another attempt will follow.
    */
   private async attempt(
     known: KnownRows,
@@ -292,7 +289,7 @@ export class Transactions {
         if (failure !== undefined) return giveUp(failure);
         continue;
       }
-      // A run on guesses counts if every row, now that it is locked, is what was guessed.
+      // A speculative run is valid if every row, now that it is locked, equals its guess.
       if (ran?.guesses.hold(held.states) !== true) {
         try {
           ran = this.runOn(given, known, rounds);
@@ -317,7 +314,7 @@ export class Transactions {
       if (!isWhole) ran = undefined;
       if (++rounds > MAX_ROUNDS) return giveUp('rows');
       if (rows.size + missed.length > MAX_ROWS) return giveUp('too-many');
-      // The rows are locked too if nobody holds them; otherwise everything starts over with them.
+      // Locks the further rows without waiting. If one is busy, the transaction starts over with all its rows.
       for (const row of missed) locked.push(row);
       if (!(await this.locking.lockMore(missed, wanted, held))) return again({ missed: new Set(missed) });
       for (const row of missed) rows.set(row, NO_MARKS);
@@ -325,7 +322,7 @@ export class Transactions {
     }
   }
 
-  /** undefined: there is none, since the disk takes nothing. */
+  /** Returns undefined if the clock has run out of stamps because it cannot persist a higher ceiling. */
   private newId(): Version | undefined {
     try {
       return this.deps.newId();
@@ -350,9 +347,9 @@ export class Transactions {
       const result = outcome.reply;
       if (result.kind === 'decided' && result.decision.kind === 'committed') {
         const written = this.finish(names, lock, lane, result.decision);
-        // The locks of the next transaction follow the writes to the rows' coordinators, and may go into the same ACCEPT.
+        // The next transaction's lock requests follow these writes to the coordinators, and may share their ACCEPT.
         leave();
-        // It is committed; but reads at level `one` do not look behind locks.
+        // The transaction is committed, but the reply waits for the writes because level `one` does not resolve locks.
         await this.awhile(written);
         return 'committed';
       }
@@ -368,7 +365,7 @@ export class Transactions {
     return 'uncertain';
   }
 
-  /** What the lane says, after aborting the transaction if it is undecided; `uncertain` if that is not known by the deadline. */
+  /** Aborts the transaction if it is undecided, and returns its record. Returns `uncertain` at the deadline. */
   async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
@@ -379,7 +376,7 @@ export class Transactions {
     return { kind: 'uncertain' };
   }
 
-  /** Finds out the uncertain decision of a transaction from its lane, and ends the transaction accordingly. */
+  /** Retries until the outcome of an uncertain commit is known from the record, then applies or unlocks the rows. */
   private async learn(names: readonly RowName[], lock: RowLock, lane: Lane): Promise<void> {
     for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, MAX_RETRY_MS)) {
       const decision = await this.endIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
@@ -391,15 +388,15 @@ export class Transactions {
     }
   }
 
-  /** Writes the decision to every row; the lane is free when all of them have it. */
+  /** Applies the decision to every row, and frees the record once all of them have it. */
   private async finish(names: readonly RowName[], lock: RowLock, lane: Lane, decision: Decision): Promise<void> {
     await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
     if (!this.isClosed) this.giveLane(lane);
   }
 
   /**
-   * Removes the locks of a transaction that certainly did not commit. The lane may be reused at once: a lock that
-   * still stands, or arrives late, is void once a later transaction uses the lane.
+   * Removes the locks of a transaction that certainly did not commit. The record may be reused immediately, because a
+   * lock that remains or arrives late is void once a later transaction has used the record.
    */
   private async unlock(names: readonly RowName[], lock: RowLock, lane: Lane): Promise<void> {
     const deadlineMs = this.deps.nowMs() + BACKGROUND_MS;
@@ -423,9 +420,11 @@ export class Transactions {
     return outcome.kind === 'done';
   }
 
-  // --- for those who meet a lock -----------------------------------------------------------------------------------
+  // --- lock resolution -----------------------------------------------------------------------------------------------
 
-  /** Ends another transaction's lock on a row, if allowed. */
+  /**
+   * Removes another transaction's lock from a row, and applies its write if it committed. May abort that transaction.
+   */
   async resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     const { deps, counts } = this;
     counts.locksMet++;
@@ -440,8 +439,8 @@ export class Transactions {
   }
 
   /**
-   * What a reader sees of a row that was locked when it was read: the state without the lock. `failed`: it cannot be
-   * told. `read`: a quorum read of the row.
+   * Completes a quorum read that found a lock, without waiting for the transaction. Returns the row's committed state
+   * without the lock. `read` must make another quorum read of the row.
    */
   async readLocked(
     row: RowName,
@@ -471,8 +470,8 @@ export class Transactions {
   }
 
   /**
-   * The decision in the lane; undefined: it could not be read. If a later transaction uses the lane, the lock is
-   * void.
+   * Reads the transaction record; returns undefined if that fails. A record that a later transaction has reused counts
+   * as aborted, since the lock is void.
    */
   private async decisionOf(lock: RowLock, deadlineMs: number): Promise<Decision | 'undecided' | undefined> {
     const outcome = await this.deps.read(decisionRow(lock), deadlineMs);
@@ -481,7 +480,7 @@ export class Transactions {
     return standing === 'over' ? ABORTED : standing;
   }
 
-  /** As `decisionOf`, but aborts an undecided transaction. */
+  /** Aborts the transaction if it is undecided, and returns its decision. Returns undefined if the write fails. */
   private async endIfUndecided(lock: RowLock, deadlineMs: number): Promise<Decision | undefined> {
     const outcome = await this.deps.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
     if (outcome.kind !== 'done') return undefined;
@@ -489,12 +488,12 @@ export class Transactions {
     return result.kind === 'decided' ? result.decision : ABORTED;
   }
 
-  /** A random wait for another transaction's lock. */
+  /** Returns a random backoff before a locked row is tried again. */
   waitMs(): number {
     return this.locking.waitMs();
   }
 
-  // --- lanes -------------------------------------------------------------------------------------------------------
+  // --- transaction records -------------------------------------------------------------------------------------------
 
   private async takeLane(deadlineMs: number): Promise<Lane | undefined> {
     for (;;) {
@@ -510,8 +509,8 @@ export class Transactions {
   }
 
   /**
-   * Before a lane is used for the first time: a transaction from before this node's start may have its decision there, and
-   * rows that still need it. The lane then gets another slot. False: it cannot be told.
+   * Checks a record before its first use. It may hold a decision from before this node's start that some rows still
+   * need; the record then moves to another slot. Returns false if it could not be read in time.
    */
   private async clear(lane: Lane, id: Version, deadlineMs: number): Promise<boolean> {
     while (!lane.isClear) {
@@ -529,14 +528,14 @@ export class Transactions {
     this.waiting.shift()?.();
   }
 
-  /** Goes on after the reply. `leave` is called when the work is done, or has taken so long that others should try. */
+  /** Lets `work` continue after the reply. Calls `leave` when it finishes, or when others have waited long enough. */
   private inBackground(work: Promise<void>, leave: () => void): void {
     void this.awhile(work).then(leave);
   }
 
   /**
-   * Waits for the work, but not for long: it goes on. Failures of the disk or the bus are outcomes; anything else is
-   * a bug.
+   * Waits for `work`, but at most APPLY_WAIT_MS; the work continues afterwards. Disk and network failures are ordinary
+   * outcomes, so a rejection is a bug and is rethrown.
    */
   private async awhile(work: Promise<void>): Promise<void> {
     work.catch((error: unknown) => {
