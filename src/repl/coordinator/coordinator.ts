@@ -1,17 +1,15 @@
 /**
- * The coordinator of rows: the shell of `register-core` (changes) and `read-core` (quorum reads) over the bus and this
- * node's own owner.
+ * A node's entry point for Paxos writes and quorum reads. It is the I/O shell that connects the pure proposer
+ * (register/register-core.ts) to the bus and to the local replica.
  *
  * ```
- * changeDirectly ─▶ turns, as do short changes whose ballot is promised
- * change, submit ─▶ register-core ─ ask ─▶ owner-asks: this node's owner, or the bus ─▶ answer ─▶ the core
- * read ─▶ groups ─▶ read-core ───── ask ─▶ "                                          settle ─▶ submit
+ * ```
  * ```
  *
  * Invariants:
- * - After a restart nothing is coordinated until the clock is close to the wall clock (`isReady`): others would
- *   refuse the ballots. Requests that come earlier wait, up to their deadlines.
- * - One timer runs at a time, while anything is under way; changes and reads under way are bounded by the cores.
+ * - After a restart, the node proposes nothing until its hybrid logical clock is close to the wall clock (`isReady`),
+ *   because other nodes would refuse its ballots. Earlier requests wait, up to their deadlines.
+ * - A single timer serves all timeouts. The cores limit the number of writes and reads in progress.
  */
 
 import { priority, type Priority } from '../../cluster/frame.ts';
@@ -52,23 +50,22 @@ export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-
 const READY_POLL_MS = 10;
 
 /**
- * The process checks the clock this often, and takes itself for stalled after a gap this long: about when others turn
- * to the next owner (the bus calls a silent peer unhealthy after 400 ms).
+ * The process checks the clock every PULSE_MS, and considers itself stalled after a gap of STALL_MS. At about that
+ * point other nodes switch to the next replica, since the bus marks a peer unhealthy after 400 ms of silence.
  */
 const PULSE_MS = 50;
 const STALL_MS = 250;
 
 /**
- * After other nodes have coordinated this node's rows, its changes begin this much later than they arrive, so that
- * those under way are done by then. Two coordinators of one row take the ballot from each other, and changes become
- * uncertain.
+ * When this node takes its rows back from other coordinators, it delays its writes by this long so that theirs can
+ * finish. Two coordinators of one row would outbid each other and make writes uncertain.
  */
 const TAKE_OVER_MS = 100;
 
-/** Pause before a change is passed on: the other owners may lack rows of the slot too, and send it back. */
+/** The delay before a write is passed to another replica, which may lack rows too and send it straight back. */
 const PASS_ON_MS = 10;
 
-/** A request that waits for the clock. */
+/** A request that waits until this node may propose. */
 interface Early {
   readonly deadlineMs: number;
   start(): void;
@@ -82,30 +79,29 @@ export class Coordinator {
   private readonly owner: CoordinatorOwner;
   readonly copies: CoordinatorOptions['copies'];
   private readonly hlc: Hlc;
-  /** Of this node, in all its ballots. */
+  /** Identifies this node in its ballots. */
   readonly actor: number;
-  /** The newest stamp that an earlier process of this node may have given. */
+  /** The newest stamp that an earlier process of this node may have issued. */
   readonly earlierStamp: number;
-  /** Versions that learners were told of, and that were not chosen. */
+  /** The versions that were announced to learners but not chosen. */
   readonly notChosen: NotChosen;
   private readonly ballots: RowBallots;
   private readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
-  /** Changes of idle rows, which begin and end in groups. */
   private readonly fastPath: FastPath;
   private readonly runner: ChangeRunner;
   private readonly reads: RowReads;
-  /** Whether another owner would coordinate the slot's rows while this node lacks elements of one. */
+  /** Whether another replica could coordinate the slot while this node lacks the elements of one of its rows. */
   hasStandIn: (slot: number) => boolean = () => false;
-  /** Set by the node. */
+  /** Set when the node is wired up. */
   leases: RowLeases | undefined = undefined;
   /** Called whenever a write may have ended. The lease sets it while it waits for `isAtWork` to become false. */
   onChangeEnded: (() => void) | undefined = undefined;
-  /** Ends a transaction's lock on a row, if the transaction is over or its node has gone. Set by who runs transactions. */
+  /** Resolves a transaction's lock on a row in the background. Set by run/cluster/cluster-transactions.ts. */
   endLock: ((row: RowName, lock: RowLock) => void) | undefined = undefined;
   private readonly missed: MissedWrites;
   private early: Early[] = [];
   private readyBefore = false;
-  /** Before that no change begins. */
+  /** No write starts before this time. */
   private beginsAtMs = 0;
   private hasBegun = false;
   private readonly catchUp: RowCatchUp;
@@ -114,11 +110,11 @@ export class Coordinator {
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
   private isClosed = false;
-  /** Numbers for INFO of what owners lack, and of how it is brought to them; set by the node. */
+  /** Supplies the repair metrics for INFO. Set when the node is wired up. */
   repairMetrics: (() => Readonly<Record<string, number>>) | undefined = undefined;
-  /** Wraps changes of rows that somebody wants to hear of: `RowInterest.watched`. */
+  /** Wraps a write so that clients blocked on its row are notified (feeds/row-interest.ts). */
   watched: ((row: RowName, task: RowTask) => RowTask) | undefined = undefined;
-  /** Counted for INFO, since the start. */
+  /** Counters for INFO. */
   readonly counts = {
     changes: 0,
     directChanges: 0,
@@ -175,7 +171,7 @@ export class Coordinator {
         clock: hlc,
         random: () => env.random.next(),
         owners: (slot) => view.owners(slot),
-        // A request carries the epoch in force when it is sent.
+        // A request carries the epoch that is current when it is sent, so the replica set must not have changed.
         mayAccept: (slot, owners) => view.owners(slot) === owners,
         held: (row) => owner.held(row),
         learnersOf,
@@ -233,70 +229,73 @@ export class Coordinator {
         if (isDelta(request.value)) this.missed.repair(to, request);
         else this.deliver(to, request, priority.REPAIR, ignored);
       },
-      // Changes of a row may wait for this very read (row-catch-up.ts).
+      // This bypasses `submit`, because the row's writes may be waiting for this very read (row-catch-up.ts).
       change: (row, task, deadlineMs) => this.coordinate(row, task, deadlineMs),
       waits: () => this.wakeInTime(),
     });
   }
 
-  /** The node's monotonic clock in ms: all deadlines here are measured by it. */
+  /** Returns the node's monotonic time, to which all deadlines here refer. */
   nowMs(): number {
     return monotonicMs(this.env.clock);
   }
 
-  /** Changes and reads that are not answered yet. */
+  /** The number of unanswered writes and reads. */
   get pending(): number {
     return (
       this.register.pending + this.reads.pending + this.missed.pending + this.early.length + (this.leases?.pending ?? 0)
     );
   }
 
-  /** A version above all that this node has given. Throws an `EngineError` `refused` when the clock has none left. */
+  /** Returns a version above all that this node has issued. Throws an `EngineError` `refused` if the clock cannot. */
   newVersion(): Version {
     return { stamp: this.hlc.next(), actor: this.actor };
   }
 
-  /** As `CoordinatorOwner.held`. */
+  /** Returns the local copy of the row, if this node is a replica and the row is in memory. */
   held(row: RowName): Held<Uint8Array> | undefined {
     return this.owner.held(row);
   }
 
-  /** Whether a state is that of a collection so large that owners copy it in parts (row-copies.ts). */
+  /** Whether the state is a collection so large that replicas copy it in parts (owner/row-copies.ts). */
   isCopied(state: Uint8Array | undefined): boolean {
     return this.copies?.isCopied(state) === true;
   }
 
-  /** Owners in the order in which to ask them. */
+  /** Returns the replicas in the order in which a read should ask them. */
   rank(members: readonly MemberId[]): readonly MemberId[] {
     return this.reads.ranking.rank(members);
   }
 
-  /** How long these owners may take before others are asked too. */
+  /** Returns how long a read waits for these replicas before it asks others too. */
   hedgeAfterMs(members: readonly MemberId[]): number {
     return this.reads.ranking.hedgeAfterMs(members);
   }
 
-  /** Whether this node should coordinate changes of the slot's rows. */
+  /** Whether this node is fit to coordinate writes to the slot. */
   mayCoordinate(slot: number): boolean {
     return this.isReady && this.copies?.isBehind(slot) !== true;
   }
 
-  /** Whether other nodes would accept its ballots: see `Hlc.aheadMs`. Once true it stays so. */
+  /** Whether this node's clock is close enough to the wall clock for others to accept its ballots. It stays true. */
   get isReady(): boolean {
     if (!this.readyBefore) {
       this.readyBefore = this.hlc.aheadMs < MAX_AHEAD_MS / 2;
-      // Who is told so turns to another owner.
+      // While this node is not ready, peers use the next replica, whose writes must finish first.
       if (!this.readyBefore) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
     }
     return this.readyBefore;
   }
 
-  /** Runs `change` on the row, whoever owns it. `done` is called once, at the latest one phase after the deadline. */
+  /**
+   * Proposes `change` from this node, which need not be a replica of the row. Calls `done` once, at the latest one
+   * phase timeout after the deadline.
+   */
   change<R>(row: RowName, change: RowChange<R>, deadlineMs: number, done: (outcome: ChangeOutcome<R>) => void): void {
     this.submit(row, new ChangeOf(change, done, 'whole'), deadlineMs);
   }
 
-  /** As `change`, for changes that leave the elements alone: a large collection may be given as a delta (row-delta.ts). */
+  /** Proposes a write that does not touch the elements, so `change` may get a large collection as a reference. */
   changeHead<R>(
     row: RowName,
     change: RowChange<R>,
@@ -306,15 +305,16 @@ export class Coordinator {
     this.submit(row, new ChangeOf(change, done, 'none'), deadlineMs);
   }
 
-  /** As `change`, without closures. */
+  /** Proposes a write from this node. `change` and `changeHead` are convenience wrappers around this. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.catchUp.isBusy && this.catchUp.holdsBack(row, task, () => this.submit(row, task, deadlineMs))) return;
     this.coordinate(row, task, deadlineMs);
   }
 
   /**
-   * Makes the change at this node, whichever coordinates the row; false: it is for that one, and nothing has happened. Two clients
-   * that happen to meet at a row take turns, once: by way of the coordinator the second change would cost as much as ten.
+   * Proposes a direct write on the fast path, even if another node coordinates the row. Returns false, with no effect,
+   * if the write must go to the coordinator. If this node already has a direct write of the row in progress, one more
+   * may wait for it, which is much cheaper than forwarding.
    */
   changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
     if (this.isClosed || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
@@ -334,30 +334,30 @@ export class Coordinator {
     });
   }
 
-  /** Changes that `submitAll` submits begin together: those of one row in one ACCEPT. */
+  /** Starts all writes that `submitAll` submits together, so that those of one row share an ACCEPT. */
   together(submitAll: () => void): void {
     this.register.hold();
     submitAll();
     this.carryOut(this.register.step({ kind: 'begin' }, this.nowMs()));
   }
 
-  /** Whether changes of rows in these slots are under way here; those of the system's rows do not count. */
+  /** Whether this node has writes in progress in any of these slots, not counting system rows. */
   isAtWork(has: (slot: number) => boolean): boolean {
     const isSuch = (row: RowName): boolean => has(slotOfRow(row)) && !isSystemRow(row);
     return this.fastPath.hasWork(isSuch) || this.register.hasWork(isSuch);
   }
 
-  /** At least the stamp of every version that this node has given or seen. */
+  /** An upper bound of all stamps that this node has issued or observed. */
   get newestStamp(): number {
     return this.hlc.newest;
   }
 
-  /** As `Hlc.observe`. */
+  /** Advances the clock past another node's stamp. Returns false if that is too far ahead of the wall clock. */
   observe(stamp: number): boolean {
     return this.hlc.observe(stamp);
   }
 
-  /** Announces a change of the row whose name is bytes[start, end); see owner/rows-ahead.ts. */
+  /** Queues a prefetch for a write of the row whose name is bytes[start, end); see owner/rows-ahead.ts. */
   expect(bytes: Uint8Array, start: number, end: number): void {
     this.ballots.expect(bytes, start, end);
     this.owner.ahead.expect(bytes, end - start, start);
@@ -391,30 +391,34 @@ export class Coordinator {
   }
 
   /**
-   * Has the owners agree on the row again, by whoever coordinates it: one of them has refused what it lacks, or never got
-   * it. `done` is called once, whatever became of it.
+   * Repairs a row by a no-op write at its coordinator, after a replica has missed or refused a version. Calls `done`
+   * once, whatever the outcome.
    */
   bringTogether(row: RowName, done: () => void = ignored): void {
     this.reads.settle(row, { elements: 'none', done }, this.nowMs() + PHASE_TIMEOUT_MS);
   }
 
-  /** Reads the row's register at a quorum, with its lock if it has one. Commands read by row-reader.ts. See `RowReads.start`. */
+  /**
+   * Reads the row at a quorum without resolving a lock on it; commands use reads/row-reader.ts, which does. Returns
+   * false, with no effect, if `task` wants to join a series and cannot.
+   */
   read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     return this.reads.start(row, elements, deadlineMs, done, task);
   }
 
-  /** Set by the layer that can forward. */
+  /** Set by run/cluster/, which can forward requests. */
   set lookElsewhere(look: LookElsewhere) {
     this.reads.lookElsewhere = look;
   }
 
   /**
-   * Others may have coordinated this node's rows in the meantime: kept ballots would be refused, and changes under
-   * them would be uncertain. To be called when a peer is healthy again; a stall of this process is noticed here.
+   * Drops all cached ballots, because other nodes may have coordinated this node's rows in the meantime. Writes under
+   * those ballots could be refused by some replicas and become uncertain. Called when a peer becomes healthy again, and
+   * after this process has stalled.
    */
   forgetBallots(): void {
     this.ballots.clear();
-    // A node that has just started takes its rows over from those that it meets.
+    // A node that has just started takes its rows back from the peers that it connects to.
     if (!this.hasBegun) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
   }
 
@@ -428,7 +432,7 @@ export class Coordinator {
     this.lastPulseMs = nowMs;
   }
 
-  /** Ends the timers. What is under way is never answered. */
+  /** Stops the timers. Requests in progress are never answered. */
   close(): void {
     this.isClosed = true;
     this.runner.close();
@@ -478,13 +482,13 @@ export class Coordinator {
     else if (outcome.kind === 'overloaded') this.counts.overloaded++;
   }
 
-  // --- asking ------------------------------------------------------------------------------------------------------
+  // --- requests and answers ------------------------------------------------------------------------------------------
 
   private askForChange(asked: AskedChange, owners: readonly MemberId[]): void {
     const { row } = asked.request;
     const isJournal = isJournalRow(row);
     for (const to of owners) {
-      // To a node of an earlier release the journal of a slot would be a row like any other.
+      // A node of an earlier release would mistake a journal for an ordinary row.
       const isForeign = isJournal && this.leases?.knows(to) !== true;
       if (isForeign || this.asks.isLeftOut(to, row)) this.answeredChange(to, asked, UNSENT);
       else this.asks.askForChange(to, asked);
@@ -494,10 +498,10 @@ export class Coordinator {
   private answeredChange(to: MemberId, { attempt, request }: AskedChange, answer: OwnerAnswer<Uint8Array>): void {
     const { kind } = answer;
     const isOver = !this.register.isUnderWay(attempt);
-    // Usually the last owner to accept, after the majority.
+    // This is usually the last replica's vote, which arrives after the majority.
     if (kind === 'accepted' && isOver) return;
     const nowMs = this.nowMs();
-    // An owner that has promised a higher ballot, to a coordinator that may never use it, lacks this version too.
+    // A replica that refuses because of a higher promise lacks this version too, and that ballot may never be used.
     const lacks = kind === 'conflict' && request.kind === 'accept' && compareVersions(answer.held, request.ballot) < 0;
     if (request.kind === 'accept' && (lacks || kind === 'unsent' || kind === 'unable' || kind === 'need')) {
       if (isOver) this.missed.late(to, request.row);
@@ -514,7 +518,7 @@ export class Coordinator {
     this.carryOut(this.register.step({ kind: 'answer', attempt, from, answer }, nowMs));
   }
 
-  /** Delivers a hint, after clients' work; the hint of a large collection is only its name (row-catch-up.ts). */
+  /** Delivers a hint at low priority. The hint for a large collection is only a reference (row-catch-up.ts). */
   deliverHint(
     to: MemberId,
     request: AcceptRequest<Uint8Array>,
@@ -526,8 +530,8 @@ export class Coordinator {
   }
 
   /**
-   * Sends one request to one owner, which may be this node; `answered` is called at most once, perhaps at once. For
-   * states sent outside of changes: hints, repair, levels below quorum.
+   * Sends a request outside of any Paxos attempt, for hints, repair and levels other than `quorum`. The replica may be
+   * this node. Calls `answered` at most once, possibly synchronously.
    */
   deliver(
     to: MemberId,
@@ -564,7 +568,9 @@ export class Coordinator {
     this.wakeInTime();
   };
 
-  /** Calls `start` once `isReady`, or `overdue` at the deadline, or at once if too many wait. */
+  /**
+   * Calls `start` once this node may propose. Calls `overdue` instead at the deadline, or if too many requests wait.
+   */
   whenReady(deadlineMs: number, start: () => void, overdue: () => void): void {
     if (this.isClosed) return;
     if (this.early.length >= MAX_CHANGES) {

@@ -1,28 +1,32 @@
 /**
- * Short changes of idle rows, which need one round of messages. Those of one turn of the event loop are sent as a group
- * (proposal-batch.ts); each row stays a register of its own, with its ballot, its owners and its majority.
+ * The fast path: small writes of idle rows, which take one round trip. The writes of one tick are sent as a batch
+ * (proposal-batch.ts), but each row remains a register with its own ballot, replicas and majority.
  *
  * ```
- * direct    at any owner: promise a new ballot ─ run on the own copy ─ DIRECT ─ one takes it ─ so does this node ─▶ done
- *                                                                          └─ all refuse ─▶ nothing happened: to the coordinator
- * promised  at the coordinator, under the ballot it keeps: run ─ this node takes it ─ ACCEPT ─ a majority ─▶ done
- * either    its outcome is unknown, or the coordinator gets another change of the row ─▶ register-core takes the row over
+ * direct   at any replica: promise a new ballot ─ run on the local copy ─ DIRECT ─ one accepts ─ accept here ─▶ done
+ *                                                                                └ all refuse ─▶ to the coordinator
+ * cached   at the coordinator, under a cached ballot: run ─ accept here ─ ACCEPT ─ a majority accepts ─▶ done
+ * either   outcome unknown, or the coordinator gets another write of the row ─▶ register-core takes over
  * ```
  *
- * A direct change needs a slot where this node and any other owner are a majority, as with three (register/acceptor.ts says why it is safe).
- * It is not made of a row that is *reserved*: one for which the owners have promised its coordinator a ballot. A row becomes so when
- * changes collide, and stays so until its coordinator makes a direct change of it.
+ * A direct write needs a slot where this node and any other replica are a majority, as with three replicas
+ * (register/acceptor.ts explains why that is safe). It is not possible on a *reserved* row, one for which the replicas
+ * have promised a ballot to its coordinator. A row becomes reserved when writes collide, and stays so until its
+ * coordinator makes a direct write to it.
  *
- * Direct changes that a client has pipelined form a *series* if they are neighbours in the messages to the same owners. They take
- * effect in their order, at the moment when the first other owner accepts them:
- * 1. An owner accepts a change of a series only if it has just accepted the one before it.
- * 2. Until a change has ended, this node hides its row (owner/hidden-rows.ts). So a reader that has seen a later change cannot find a
- *    majority that shows the row as it was before.
- * 3. The core never runs such a change again (`RunOnce`). The connection begins it anew, in order (run/cluster/pipeline-order.ts).
+ * Pipelined direct writes of one client form a *series* if they are adjacent in the messages to the same replicas. Each
+ * takes effect when the first other replica accepts it, and three rules keep them in order:
+ * 1. A replica accepts a write of a series only if it has just accepted the previous one.
+ * 2. This node hides a write's row from readers until the write has ended (owner/hidden-rows.ts). So a reader that has
+ *    seen a later write cannot find a majority with the old value of an earlier one.
+ * 3. The core never runs such a write again (`RunOnce`). The connection restarts it, in order
+ *    (run/cluster/pipeline-order.ts).
  *
  * Invariants:
- * - A row is under way here or in the core, never in both.
- * - This node takes its direct change only after another owner has: alone it is no majority that could have promised.
+ * - A row has a write in progress here or in the core, never in both.
+ * - This node accepts its own direct write only after another replica has, because its promise alone is no majority.
+ * - A direct write is sent only once. So a replica that has refused it can get it later only if it was chosen.
+ * - A ballot is removed from the cache before use, and the next one is cached only after a majority has accepted.
  * - Nobody sends a direct change twice; so an owner that has answered anything but "accepted" never has it, unless it was chosen.
  * - A ballot is taken out of the cache before use, and the next one is put there only once a majority has accepted.
  */
@@ -64,21 +68,21 @@ export interface FastPathOptions {
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   readonly missed: Pick<MissedWrites, 'refused'>;
   readonly links: CoordinatorOptions['links'];
-  /** Nobody knows what the target has of a row of this slot. */
+  /** Schedules anti-entropy repair of the slot, because it is unknown whether the target has a write. */
   readonly giveUp: (target: MemberId, slot: number) => void;
-  /** For INFO. */
+  /** Counters for INFO. */
   readonly counts: { collisions: number };
   takesDirect(member: MemberId): boolean;
   takesSeries(member: MemberId): boolean;
-  /** As `OwnerAsks.answerOf`. */
+  /** Converts the outcome of a bus request into the replica's answer. */
   answerOf(from: MemberId, outcome: BusOutcome): Answer;
-  /** Asks the owners of a change that is in the core. */
+  /** Sends the request of a write that the core has taken over. */
   ask(asked: AskedChange, to: readonly MemberId[]): void;
-  /** An owner's answer about a change that is not under way here. */
+  /** Passes on a replica's answer about a write that has left the fast path. */
   readonly answered: AnsweredChange;
-  /** As `answered`, for the core alone: what the owner lacks has been seen to. */
+  /** Passes an answer to the core only. Unlike `answered`, this creates no hint. */
   tellCore(attempt: number, from: MemberId, answer: Answer): void;
-  /** Makes whole states of the row's deltas. */
+  /** Returns a function that expands the row's deltas into complete states. */
   wholeOf(row: RowName): Whole;
   /** Reports that a write has ended on the fast path. */
   onChangeEnded(): void;
@@ -89,9 +93,9 @@ export class FastPath implements BatchListener {
   private readonly options: FastPathOptions;
   private readonly underWay = new RowTable<Proposal>();
   private batch: ProposalBatch | undefined = undefined;
-  /** Of the turn that is open. */
+  /** The buffer into which the open batch encodes its requests. */
   private readonly bytes = new Uint8Array(BATCH_BYTES);
-  /** When `wake` is wanted next; Infinity: nothing is under way. */
+  /** When `wake` must next be called; Infinity while no write is in progress. */
   wakeAtMs = Number.POSITIVE_INFINITY;
 
   constructor(options: FastPathOptions) {
@@ -106,9 +110,12 @@ export class FastPath implements BatchListener {
     return this.underWay.values().some(({ row }) => isSuch(row));
   }
 
-  // --- beginning ---------------------------------------------------------------------------------------------------
+  // --- proposing -----------------------------------------------------------------------------------------------------
 
-  /** Begins a direct change; false: it is none, and nothing has happened. `change`: the task, or what wraps it. */
+  /**
+   * Starts a direct write. Returns false, with no effect, if the write does not qualify. `change` is the task itself or
+   * its wrapper.
+   */
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, owner } = this.options;
     if (task.follows !== undefined && this.batch?.last?.direct !== task.follows) return false;
@@ -117,7 +124,8 @@ export class FastPath implements BatchListener {
     const before = task.follows === undefined ? undefined : this.endOfSeries(task.follows, route);
     if (before === undefined && task.follows !== undefined) return false;
     const ballot = register.newBallot();
-    // An owner that forwards a change could not make it itself: unless that is because of a reservation, the row needs one.
+    // A learner is a replica, so it could not make the write directly. The write then goes direct only to end a
+    // reservation; otherwise the row is contended and needs one.
     const isReserved = learnersOf(task).length > 0;
     const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
@@ -134,7 +142,7 @@ export class FastPath implements BatchListener {
     return true;
   }
 
-  /** The direct change of this task, if a change on this route can follow it in a series. */
+  /** Returns the task's proposal, if a write on this route can follow it in a series. */
   private endOfSeries(task: object, route: BatchRoute): Proposal | undefined {
     const { last } = route.batch;
     if (last?.direct !== task || last.attempt !== NO_ATTEMPT || !route.isSameAs(last.route)) return undefined;
@@ -153,8 +161,8 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Calls `next` once the direct change of the row that is under way has ended, or is left to the core. False: there is none, or
-   * another one waits for it already, and the row is busy enough for its coordinator.
+   * Calls `next` once the row's current direct write has ended or moved to the core. Returns false if there is no such
+   * write, or if another one is already waiting; a row that busy belongs at its coordinator.
    */
   whenRowIsFree(row: RowName, next: () => void): boolean {
     const proposal = this.underWay.get(row);
@@ -166,7 +174,6 @@ export class FastPath implements BatchListener {
   private isDirect({ tally, bundles }: BatchRoute): boolean {
     const own = tally.bitOf(this.options.view.self);
     const isEnough = ({ owner }: BatchBundle): boolean => tally.isQuorum(own | tally.bitOf(owner));
-    // Each of them that is not known yet is asked.
     return (
       own !== 0 &&
       bundles.every(isEnough) &&
@@ -175,8 +182,8 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Begins the change if its ballot is promised. False: it is for the core, which has all earlier changes of the row
-   * by now.
+   * Starts a write under the row's cached ballot. Returns false if the core must make the write; any earlier write of
+   * the row has then been handed over to the core.
    */
   propose(row: RowName, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, ballots, owner } = this.options;
@@ -187,7 +194,7 @@ export class FastPath implements BatchListener {
     const held = owner.held(row);
     if (held === undefined || !equalVersions(held.version, cached.version)) return false;
     const { ballot } = cached;
-    // As in the core.
+    // The core applies the same rule in `startAccept`.
     const isOutdated = this.options.links?.needsNewStamp(row, ballot, held.value) === true || isOld(cached, nowMs);
     const modified = isOutdated ? register.newBallot() : ballot;
     const next = isDelta(held.value) ? undefined : register.newBallot();
@@ -216,7 +223,7 @@ export class FastPath implements BatchListener {
     this.options.links?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
   }
 
-  /** Whether this node's own owner takes the change at once; it says so when `group` is durable. */
+  /** Whether the local replica accepts the proposal immediately. Its vote counts once `group` is durable. */
   private takeHere(proposal: Proposal, group: DurableGroup): boolean {
     const { owner } = this.options;
     const { bytes, epoch } = proposal.route.batch;
@@ -224,7 +231,7 @@ export class FastPath implements BatchListener {
     return owner.answerNow(proposal, epoch, group)?.kind === 'accepted';
   }
 
-  /** The bus has the group's bundles already (`newRoute`), and sends them when the turn ends. */
+  /** The bus already has the batch's bundles (see `newRoute`), and sends them at the end of the tick. */
   private addToBatch(proposal: Proposal): void {
     const { batch } = proposal.route;
     batch.enlist(proposal);
@@ -232,7 +239,7 @@ export class FastPath implements BatchListener {
     this.underWay.insert(proposal);
   }
 
-  /** The way to the row's owners in the group that is open; undefined: the change is none for a group. */
+  /** Returns the open batch's route to the row's replicas, or undefined if the write cannot go into a batch. */
   private routeFor(row: RowName, deadlineMs: number, nowMs: number): BatchRoute | undefined {
     const { view, register } = this.options;
     if (deadlineMs <= nowMs || isInSystem(row) || !register.isIdle(row)) return undefined;
@@ -258,7 +265,7 @@ export class FastPath implements BatchListener {
         bundle = new BatchBundle(this, batch, member);
         if (!bus.sendTogether(view.nameOf(member), bundle)) return undefined;
         batch.bundles.push(bundle);
-        // From now on it is certain to be sealed.
+        // The bus will seal the batch, now that it has one of its bundles.
         this.batch = batch;
       }
       bundles.push(bundle);
@@ -311,7 +318,7 @@ export class FastPath implements BatchListener {
     if (taken.length > 0) this.voteWhenDurable(taken, group);
   }
 
-  /** Fetches the memory of the rows that this node is about to take, in parallel. */
+  /** Prefetches the memory of the rows that the local replica is about to accept. */
   private expect(changes: readonly Proposal[], from: number): void {
     const { ahead } = this.options.owner;
     for (let i = from; i < Math.min(from + EXPECTED_ROWS, changes.length); i++) {
@@ -321,7 +328,7 @@ export class FastPath implements BatchListener {
     ahead.touchExpected();
   }
 
-  /** Another owner has taken a direct change, which is a proposal like any other now. True: this node has taken it too. */
+  /** Another replica has accepted a direct write, so the local one may too. Returns true if it did so immediately. */
   private acceptAfterPeer(proposal: Proposal, group: DurableGroup): boolean {
     proposal.builtOn = undefined;
     const isTaken = this.takeHere(proposal, group);
@@ -334,7 +341,7 @@ export class FastPath implements BatchListener {
     return isTaken;
   }
 
-  /** This node's owner cannot take it at once. It is asked under the epoch in which the owners were counted. */
+  /** Asks the local replica asynchronously, under the epoch whose replicas the proposal counts. */
   private askHere(proposal: Proposal): void {
     const { owner, view } = this.options;
     this.leave(proposal, this.options.nowMs());
@@ -349,7 +356,7 @@ export class FastPath implements BatchListener {
     this.options.missed.refused({ target, row, ballot, sinceMs: this.options.nowMs() });
   }
 
-  /** An owner has not accepted a direct change. `answer` undefined: it may have all the same. */
+  /** Handles a replica's failure to accept a direct write. If `answer` is undefined, it may have accepted after all. */
   private notTaken(proposal: Proposal, from: MemberId, answer: Answer | undefined): void {
     const { register, view } = this.options;
     const { tally } = proposal.route;
@@ -363,7 +370,7 @@ export class FastPath implements BatchListener {
     if (isOpen && tally.isAll(proposal.refused | proposal.unable | tally.bitOf(view.self))) this.withdraw(proposal);
   }
 
-  /** No other owner is known to have taken a direct change, and so this node does not. */
+  /** Ends a direct write that no other replica is known to have accepted. The local replica never accepts it. */
   private withdraw(proposal: Proposal): void {
     const { owner, view, giveUp, counts } = this.options;
     const { tally } = proposal.route;
@@ -411,7 +418,7 @@ export class FastPath implements BatchListener {
     this.showRow(proposal);
   }
 
-  /** As the core does: the node that asked for the change may be the one that is missing from a majority. */
+  /** Sends an early reply to each learner whose own vote would complete the majority (learner-reply.ts). */
   private tellLearners({ change, route: { tally }, yes, refused, ballot }: Proposal): void {
     for (const learner of learnersOf(change)) {
       const bit = tally.bitOf(learner) & ~refused;
@@ -419,9 +426,9 @@ export class FastPath implements BatchListener {
     }
   }
 
-  // --- what the core takes over ------------------------------------------------------------------------------------
+  // --- handover to the core ------------------------------------------------------------------------------------------
 
-  /** Leaves the row to the core; false: it is not under way here. */
+  /** Hands the row's write over to the core. Returns false if the row has no write in progress here. */
   handOver(row: RowName, nowMs: number): boolean {
     const proposal = this.underWay.get(row);
     if (proposal === undefined) return false;
@@ -435,11 +442,11 @@ export class FastPath implements BatchListener {
     if (proposal.isInSeries)
       proposal.change = new RunOnce(proposal.change, proposal.direct as DirectTask, () => this.showRow(proposal));
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
-    // Whoever wants the row in the core is not done with it yet.
+    // The follower starts later, because the caller may still be about to submit its own write to the core.
     if (proposal.follower !== undefined) this.options.timers.atTurnEnd(proposal.follower);
   }
 
-  /** Leaves what is overdue to the core. */
+  /** Hands overdue writes over to the core. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     this.wakeAtMs = Number.POSITIVE_INFINITY;

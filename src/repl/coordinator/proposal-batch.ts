@@ -1,4 +1,4 @@
-/** The changes that one turn of the event loop has begun (fast-path.ts), and their ACCEPTs: written once, for all owners. */
+/** The fast-path proposals of one tick (fast-path.ts). Their ACCEPTs are encoded once, for all replicas. */
 
 import { EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
@@ -21,15 +21,15 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { AskedChange } from './owner-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
 
-/** Longest ACCEPT in a group, which is closed before it could outgrow its memory. */
+/** The longest ACCEPT in a batch. A batch counts as full when one more of this size would not fit. */
 const MAX_REQUEST_BYTES = 2_048;
 
-/** Of a change that the core has not taken over; no attempt has this number. */
+/** The attempt id of a proposal that the core has not taken over. No real attempt has it. */
 export const NO_ATTEMPT = 0;
 
 const RESULT_REPLIES = [undefined] as const;
 
-/** A change under way, and the ACCEPT that its owners are asked for. */
+/** A write in progress. The object is also the ACCEPT request that is sent to the replicas. */
 export class Proposal
   implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined>, Chained<Proposal>
 {
@@ -41,24 +41,24 @@ export class Proposal
   readonly route: BatchRoute;
   value: Uint8Array | undefined = undefined;
   next: Version;
-  /** Set if it is direct. */
+  /** The task of a direct write; undefined for a write under a cached ballot. */
   direct: DirectTask | undefined = undefined;
-  /** Set while it is direct, and no owner has taken it. */
+  /** The version that a direct write builds on. It is cleared when another replica has accepted the write. */
   builtOn: Version | undefined = undefined;
-  /** Whether it is one of several changes in a series; its row is hidden unless it is the last. */
+  /** Whether the write belongs to a series. Its row is hidden from readers unless it is the last one. */
   isInSeries = false;
   hidden: HiddenRow | undefined = undefined;
-  /** Where its request is among the turn's bytes. */
+  /** The position of the encoded request in the batch's bytes. */
   start = 0;
   end = 0;
-  /** Masks of the route's tally, as in `Attempt`; refusals only of a direct one. */
+  /** The answers so far, as masks of the route's tally. Refusals are recorded for direct writes only. */
   yes = 0;
   refused = 0;
   unable = 0;
   isChosen = false;
-  /** Set once the core has taken it over. */
+  /** Set when the core takes the write over. */
   attempt = NO_ATTEMPT;
-  /** Begins the next change of its row. */
+  /** Starts the row's next write, which is waiting for this one. */
   follower: (() => void) | undefined = undefined;
   chain = 0;
   behind: Proposal | undefined = undefined;
@@ -72,7 +72,7 @@ export class Proposal
     this.route = route;
   }
 
-  /** Whether it is for a group: short, and no delta, whose whole an owner may ask for. */
+  /** Whether the proposal fits into a batch. A delta never does, since a replica may ask for the complete state. */
   get isShort(): boolean {
     return !isDelta(this.value) && acceptLength(this.row, this.value) <= MAX_REQUEST_BYTES - REQUEST_HEADER;
   }
@@ -98,16 +98,16 @@ export class Proposal
   }
 }
 
-/** How a turn reaches the owners of some slots, all of which are healthy. */
+/** The bundles through which a batch reaches one replica set, all of whose members are healthy. */
 export class BatchRoute {
   readonly batch: ProposalBatch;
   readonly owners: Owners;
   readonly tally: Tally;
-  /** To the other owners. */
+  /** One bundle for each remote replica. */
   readonly bundles: readonly BatchBundle[];
-  /** Whether all of them take direct changes, and each is a majority with this node; undefined: nobody has asked yet. */
+  /** Whether every remote replica supports direct writes and forms a majority with this node. Computed on first use. */
   isDirect: boolean | undefined = undefined;
-  /** Whether all of them keep the order of a series; undefined: nobody has asked yet. */
+  /** Whether every remote replica supports series. Computed on first use. */
   takesSeries: boolean | undefined = undefined;
 
   constructor(batch: ProposalBatch, owners: Owners, bundles: readonly BatchBundle[]) {
@@ -117,7 +117,7 @@ export class BatchRoute {
     this.bundles = bundles;
   }
 
-  /** Whether both reach the same other owners in the same turn. */
+  /** Whether both routes use the same bundles, and so reach the same remote replicas in the same batch. */
   isSameAs({ bundles }: BatchRoute): boolean {
     if (bundles.length !== this.bundles.length) return false;
     for (let i = 0; i < bundles.length; i++) if (!this.bundles.includes(bundles[i] as BatchBundle)) return false;
@@ -125,28 +125,27 @@ export class BatchRoute {
   }
 }
 
-/** What a turn has begun. */
 export class ProposalBatch implements DurableGroup {
   readonly epoch: number;
   readonly dueMs: number;
-  /** The requests as a batch has them: u32 length | ACCEPT. Borrowed until `close`. */
+  /** The requests in the bus's batch format: u32 length | ACCEPT. The buffer is borrowed until `close` copies it. */
   bytes: Uint8Array;
   private end = 0;
   private count = 0;
-  /** The change that was enlisted last. */
+  /** The proposal that was enlisted last. */
   last: Proposal | undefined = undefined;
-  /** Those that this node's own owner has taken before the others were asked. */
+  /** The proposals that the local replica accepted before they were sent to the others. */
   readonly taken: Proposal[] = [];
-  /** One for each other owner. */
+  /** One bundle for each remote replica. */
   readonly bundles: BatchBundle[] = [];
-  /** undefined: these owners are not reached. */
+  /** The route for each replica set; undefined if this batch cannot reach it. */
   readonly routes = new Map<Owners, BatchRoute | undefined>();
   isOpen = true;
   isSealed = false;
-  /** What must be durable before this node's own owner may say that it has accepted. */
+  /** The log sequence number that must be durable before the local replica's votes count. */
   sequence = 0;
 
-  /** `bytes`: room for a batch. */
+  /** `bytes` must have room for a full batch. */
   constructor(epoch: number, dueMs: number, bytes: Uint8Array) {
     this.epoch = epoch;
     this.dueMs = dueMs;
@@ -157,13 +156,13 @@ export class ProposalBatch implements DurableGroup {
     return this.end + MAX_REQUEST_BYTES > BATCH_BYTES || this.count >= BATCH_PARTS;
   }
 
-  /** Writes its request behind the others; without `enlist` the next one takes its place. Requires: it is short. */
+  /** Encodes the request after the others. Unless it is enlisted, the next one overwrites it. Requires: `isShort`. */
   writeRequest(proposal: Proposal): void {
     proposal.start = this.end + REQUEST_HEADER;
     proposal.end = writeAccept(this.bytes, proposal.start, proposal);
   }
 
-  /** The other owners are to be asked for what was written last. */
+  /** Adds the request that was encoded last to the bundles of its route. */
   enlist(proposal: Proposal): void {
     const { bundles } = proposal.route;
     writeU32(this.bytes, this.end, proposal.end - proposal.start);
@@ -173,7 +172,7 @@ export class ProposalBatch implements DurableGroup {
     this.last = proposal;
   }
 
-  /** Nothing is added any more. */
+  /** Ends the batch and releases the borrowed buffer. */
   close(): void {
     if (this.isOpen) this.bytes = this.end === 0 ? EMPTY : pooledCopy(this.bytes, 0, this.end);
     this.isOpen = false;
@@ -181,18 +180,18 @@ export class ProposalBatch implements DurableGroup {
   }
 }
 
-/** Who hears what becomes of a turn's bundles. */
+/** Receives the events of a batch's bundles. */
 export interface BatchListener {
-  /** The requests of the turn are about to leave. */
+  /** Called just before the batch's requests are sent. */
   sealed(batch: ProposalBatch): void;
   answered(changes: readonly Proposal[], from: MemberId, outcome: BusOutcome): void;
 }
 
-/** The changes of a turn that one other owner is asked for. */
+/** The proposals of a batch that go to one remote replica. */
 export class BatchBundle extends Bundle {
   readonly owner: MemberId;
   private readonly proposals: Proposal[] = [];
-  /** Ranges of the turn's bytes: start, end, start, end, … */
+  /** Ranges of the batch's bytes: start, end, start, end, … */
   private readonly ranges: number[] = [];
   length = 0;
   private readonly listener: BatchListener;
@@ -214,7 +213,7 @@ export class BatchBundle extends Bundle {
     return this.batch.bytes.subarray(start, end);
   }
 
-  /** Adds the request in bytes[start, end) of the turn. */
+  /** Adds the request in bytes[start, end) of the batch. */
   include(proposal: Proposal, start: number, end: number): void {
     const { ranges } = this;
     const last = ranges.length - 1;
