@@ -3,7 +3,10 @@
  * (register/register-core.ts) to the bus and to the local replica.
  *
  * ```
- * ```
+ * changeDirectly ─▶ fast-path ─────▶ the bus, then the local replica
+ * change, submit ─▶ fast-path, if the write is small and its ballot is cached
+ *                └▶ register-core ─▶ owner-asks ─▶ the local replica and the bus
+ * read ─▶ row-reads ─▶ read-groups, or read-core ─▶ a no-op write if the replicas disagree
  * ```
  *
  * Invariants:
@@ -12,6 +15,7 @@
  * - A single timer serves all timeouts. The cores limit the number of writes and reads in progress.
  */
 
+import { assert } from '../../util/assert.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
@@ -382,8 +386,12 @@ export class Coordinator {
     this.hasBegun = true;
     this.counts.changes++;
     const change = this.watched?.(row, task) ?? task;
-    if (this.fastPath.propose(row, change, deadlineMs, nowMs)) this.wakeInTime();
-    else this.carryOut(this.register.step({ kind: 'submit', row, change, deadlineMs }, nowMs));
+    if (this.fastPath.propose(row, change, deadlineMs, nowMs)) {
+      this.wakeInTime();
+      return;
+    }
+    assert(!this.fastPath.isAtWork(row), 'the fast path must hand a row over before the core writes it');
+    this.carryOut(this.register.step({ kind: 'submit', row, change, deadlineMs }, nowMs));
   }
 
   private mayBegin(nowMs: number): boolean {
@@ -485,6 +493,7 @@ export class Coordinator {
   // --- requests and answers ------------------------------------------------------------------------------------------
 
   private askForChange(asked: AskedChange, owners: readonly MemberId[]): void {
+    assert(this.readyBefore, 'a node must not propose before its clock is ready');
     const { row } = asked.request;
     const isJournal = isJournalRow(row);
     for (const to of owners) {

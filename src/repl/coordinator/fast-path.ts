@@ -31,6 +31,7 @@
  * - A ballot is taken out of the cache before use, and the next one is put there only once a majority has accepted.
  */
 
+import { assert } from '../../util/assert.ts';
 import { BATCH_BYTES } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -47,7 +48,7 @@ import type { OwnerAnswer } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
-import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { CoordinatorBus, CoordinatorOptions, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
@@ -91,7 +92,7 @@ export interface FastPathOptions {
 
 export class FastPath implements BatchListener {
   private readonly options: FastPathOptions;
-  private readonly underWay = new RowTable<Proposal>();
+  private readonly inProgress = new RowTable<Proposal>();
   private batch: ProposalBatch | undefined = undefined;
   /** The buffer into which the open batch encodes its requests. */
   private readonly bytes = new Uint8Array(BATCH_BYTES);
@@ -103,11 +104,11 @@ export class FastPath implements BatchListener {
   }
 
   isAtWork(row: RowName): boolean {
-    return this.underWay.get(row) !== undefined;
+    return this.inProgress.get(row) !== undefined;
   }
 
   hasWork(isSuch: (row: RowName) => boolean): boolean {
-    return this.underWay.values().some(({ row }) => isSuch(row));
+    return this.inProgress.values().some(({ row }) => isSuch(row));
   }
 
   // --- proposing -----------------------------------------------------------------------------------------------------
@@ -165,7 +166,7 @@ export class FastPath implements BatchListener {
    * write, or if another one is already waiting; a row that busy belongs at its coordinator.
    */
   whenRowIsFree(row: RowName, next: () => void): boolean {
-    const proposal = this.underWay.get(row);
+    const proposal = this.inProgress.get(row);
     if (proposal?.direct === undefined || proposal.follower !== undefined) return false;
     proposal.follower = next;
     return true;
@@ -209,7 +210,7 @@ export class FastPath implements BatchListener {
     const { batch, tally } = route;
     const { isShort } = proposal;
     if (isShort) batch.writeRequest(proposal);
-    if (isShort && this.takeHere(proposal, batch)) {
+    if (isShort && this.acceptLocally(proposal, batch)) {
       batch.taken.push(proposal);
       this.addToBatch(proposal);
     } else {
@@ -224,8 +225,9 @@ export class FastPath implements BatchListener {
   }
 
   /** Whether the local replica accepts the proposal immediately. Its vote counts once `group` is durable. */
-  private takeHere(proposal: Proposal, group: DurableGroup): boolean {
+  private acceptLocally(proposal: Proposal, group: DurableGroup): boolean {
     const { owner } = this.options;
+    assert(proposal.builtOn === undefined, 'another replica must accept a direct write before the local one does');
     const { bytes, epoch } = proposal.route.batch;
     if (owner.answerPlain(bytes, proposal.start, proposal.end, epoch, group) === ACCEPTED_BYTES) return true;
     return owner.answerNow(proposal, epoch, group)?.kind === 'accepted';
@@ -234,9 +236,10 @@ export class FastPath implements BatchListener {
   /** The bus already has the batch's bundles (see `newRoute`), and sends them at the end of the tick. */
   private addToBatch(proposal: Proposal): void {
     const { batch } = proposal.route;
+    assert(!this.options.register.isAtWork(proposal.row), 'a row must not be on the fast path and in the core at once');
     batch.enlist(proposal);
     if (batch.dueMs < this.wakeAtMs) this.wakeAtMs = batch.dueMs;
-    this.underWay.insert(proposal);
+    this.inProgress.insert(proposal);
   }
 
   /** Returns the open batch's route to the row's replicas, or undefined if the write cannot go into a batch. */
@@ -298,9 +301,10 @@ export class FastPath implements BatchListener {
       return;
     }
     for (const proposal of changes) {
-      if (proposal.direct !== undefined) this.notTaken(proposal, from, outcome.kind === 'unknown' ? undefined : answer);
+      if (proposal.direct !== undefined)
+        this.notAccepted(proposal, from, outcome.kind === 'unknown' ? undefined : answer);
       else {
-        if (!proposal.isChosen) this.leave(proposal, this.options.nowMs());
+        if (!proposal.isChosen) this.moveToCore(proposal, this.options.nowMs());
         this.options.answered(from, proposal, answer);
       }
     }
@@ -331,40 +335,40 @@ export class FastPath implements BatchListener {
   /** Another replica has accepted a direct write, so the local one may too. Returns true if it did so immediately. */
   private acceptAfterPeer(proposal: Proposal, group: DurableGroup): boolean {
     proposal.builtOn = undefined;
-    const isTaken = this.takeHere(proposal, group);
+    const isTaken = this.acceptLocally(proposal, group);
     if (isTaken) this.options.owner.proposals.conclude(slotOfRow(proposal.row));
-    else this.askHere(proposal);
+    else this.askLocalReplica(proposal);
     if ((proposal.refused | proposal.unable) === 0) return isTaken;
     const { tally } = proposal.route;
     for (const member of tally.members)
-      if ((tally.bitOf(member) & (proposal.refused | proposal.unable)) !== 0) this.noteLack(proposal, member);
+      if ((tally.bitOf(member) & (proposal.refused | proposal.unable)) !== 0) this.noteMissed(proposal, member);
     return isTaken;
   }
 
   /** Asks the local replica asynchronously, under the epoch whose replicas the proposal counts. */
-  private askHere(proposal: Proposal): void {
+  private askLocalReplica(proposal: Proposal): void {
     const { owner, view } = this.options;
-    this.leave(proposal, this.options.nowMs());
+    this.moveToCore(proposal, this.options.nowMs());
     owner.ask(proposal, proposal.route.batch.epoch, (answer) => {
       owner.proposals.conclude(slotOfRow(proposal.row));
-      if (answer.kind !== 'accepted') this.noteLack(proposal, view.self);
+      if (answer.kind !== 'accepted') this.noteMissed(proposal, view.self);
       this.options.tellCore(proposal.attempt, view.self, answer);
     });
   }
 
-  private noteLack({ row, ballot }: Proposal, target: MemberId): void {
+  private noteMissed({ row, ballot }: Proposal, target: MemberId): void {
     this.options.missed.refused({ target, row, ballot, sinceMs: this.options.nowMs() });
   }
 
   /** Handles a replica's failure to accept a direct write. If `answer` is undefined, it may have accepted after all. */
-  private notTaken(proposal: Proposal, from: MemberId, answer: Answer | undefined): void {
+  private notAccepted(proposal: Proposal, from: MemberId, answer: Answer | undefined): void {
     const { register, view } = this.options;
     const { tally } = proposal.route;
     if (answer === undefined) proposal.unable |= tally.bitOf(from);
     else proposal.refused |= tally.bitOf(from);
     if (answer?.kind === 'conflict') register.outpromised(proposal.row, answer.max);
     const isOpen = proposal.builtOn !== undefined;
-    if (!isOpen) this.noteLack(proposal, from);
+    if (!isOpen) this.noteMissed(proposal, from);
     if (proposal.attempt !== NO_ATTEMPT)
       this.options.tellCore(proposal.attempt, from, answer === undefined ? REFUSED : UNSENT);
     if (isOpen && tally.isAll(proposal.refused | proposal.unable | tally.bitOf(view.self))) this.withdraw(proposal);
@@ -377,7 +381,7 @@ export class FastPath implements BatchListener {
     const slot = slotOfRow(proposal.row);
     const isVoid = proposal.unable === 0 && proposal.attempt === NO_ATTEMPT;
     if (isVoid) this.forget(proposal);
-    else this.leave(proposal, this.options.nowMs());
+    else this.moveToCore(proposal, this.options.nowMs());
     owner.proposals.conclude(slot);
     if (proposal.unable === 0) counts.collisions++;
     for (const member of tally.members) if ((tally.bitOf(member) & proposal.unable) !== 0) giveUp(member, slot);
@@ -404,6 +408,7 @@ export class FastPath implements BatchListener {
     proposal.isChosen = true;
     this.forget(proposal);
     if (proposal.direct === undefined) {
+      assert(compareVersions(next, ballot) > 0, 'a used ballot must not be cached again');
       const sinceMs = route.batch.dueMs - PHASE_TIMEOUT_MS;
       this.options.ballots.put(row, { ballot: next, version: ballot, owners: route.owners, sinceMs });
     }
@@ -411,8 +416,13 @@ export class FastPath implements BatchListener {
     proposal.follower?.();
   }
 
+  private remove(proposal: Proposal): void {
+    const wasInProgress = this.inProgress.delete(proposal);
+    assert(wasInProgress, 'a write must leave the fast path only once');
+  }
+
   private forget(proposal: Proposal): void {
-    this.underWay.delete(proposal);
+    this.remove(proposal);
     this.options.register.release();
     this.options.onChangeEnded();
     this.showRow(proposal);
@@ -430,15 +440,15 @@ export class FastPath implements BatchListener {
 
   /** Hands the row's write over to the core. Returns false if the row has no write in progress here. */
   handOver(row: RowName, nowMs: number): boolean {
-    const proposal = this.underWay.get(row);
+    const proposal = this.inProgress.get(row);
     if (proposal === undefined) return false;
-    this.leave(proposal, nowMs);
+    this.moveToCore(proposal, nowMs);
     return true;
   }
 
-  private leave(proposal: Proposal, nowMs: number): void {
+  private moveToCore(proposal: Proposal, nowMs: number): void {
     if (proposal.attempt !== NO_ATTEMPT) return;
-    this.underWay.delete(proposal);
+    this.remove(proposal);
     if (proposal.isInSeries)
       proposal.change = new RunOnce(proposal.change, proposal.direct as DirectTask, () => this.showRow(proposal));
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
@@ -450,8 +460,8 @@ export class FastPath implements BatchListener {
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     this.wakeAtMs = Number.POSITIVE_INFINITY;
-    for (const proposal of this.underWay.values()) {
-      if (proposal.dueMs <= nowMs) this.leave(proposal, nowMs);
+    for (const proposal of this.inProgress.values()) {
+      if (proposal.dueMs <= nowMs) this.moveToCore(proposal, nowMs);
       else this.wakeAtMs = Math.min(this.wakeAtMs, proposal.dueMs);
     }
   }

@@ -3,7 +3,7 @@
  * row. In Paxos terms that node is a learner: it learns from its own acceptor that the value is chosen.
  *
  * ```
- * client's node ── FORWARD ──▶ coordinator ── ACCEPT of version B ──▶ the client's node and the other owners
+ * client's node ── FORWARD ──▶ coordinator ── ACCEPT of version B ──▶ the client's node and the other replicas
  *                              coordinator ── "done, once your own copy is B" ──▶ the client's node
  * ```
  *
@@ -15,7 +15,7 @@
  * For rows under a lease, B is a version of the lease's journal.
  *
  * ```
- * learner reply   u8 5 | u64 stamp | u32 actor | the answer that holds then, as FORWARD's (run/cluster/forward-codec.ts)
+ * learner reply   u8 5 | u64 stamp | u32 actor | the answer, as in run/cluster/codecs/forward-codec.ts
  * of a journal    u8 6 | u64 stamp | u32 actor | u16 the journal's slot | the same
  * question        u8 4 | u64 stamp | u32 actor | name of the row
  * its answer      u8 5 chosen | u8 3 uncertain
@@ -42,7 +42,7 @@ export const QUESTION_FORMAT = 4;
 export const IS_CHOSEN = Uint8Array.of(LEARNER);
 export const UNCERTAIN = Uint8Array.of(3);
 
-const NOBODY: Answer = () => undefined;
+const NO_ANSWER: Answer = () => undefined;
 
 const AFTER_VERSION = 1 + VERSION_BYTES;
 
@@ -91,7 +91,7 @@ export function encodeQuestion(row: RowName, version: Version): Uint8Array {
 /** Throws `DamagedError`. */
 export function decodeQuestion(payload: Uint8Array): { readonly row: RowName; readonly version: Version } {
   const row = latin1(payload, Math.min(AFTER_VERSION, payload.length), payload.length);
-  if (!isRowName(row)) throw new DamagedError('a question about no row');
+  if (!isRowName(row)) throw new DamagedError('invalid row name in a learner request');
   return { row, version: readVersion(payload, 1) };
 }
 
@@ -132,7 +132,7 @@ export class NotChosen {
  */
 export class LearnerReply {
   /** Sends the answer to the current request. */
-  answer: Answer = NOBODY;
+  answer: Answer = NO_ANSWER;
   private readonly otherwise: NotChosen;
   private told: Version | undefined = undefined;
 
@@ -168,7 +168,7 @@ export class LearnerReply {
 
   /** Resets the object for the next request. */
   clear(): void {
-    this.answer = NOBODY;
+    this.answer = NO_ANSWER;
     this.told = undefined;
   }
 }

@@ -17,6 +17,7 @@
  * `FORGET_MS`. A miss that does not become a hint is reported to `giveUp`, which schedules anti-entropy repair.
  */
 
+import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest } from '../register/owner-message.ts';
@@ -198,6 +199,7 @@ export class MissedWrites {
   private drop(ballot: Version, missed: Missed): void {
     this.kept.delete(ballot);
     this.keptBytes -= bytesOf(missed.request);
+    assert(this.kept.size > 0 || this.keptBytes === 0, 'an empty buffer of missed writes must account for no bytes');
   }
 }
 

@@ -153,7 +153,7 @@ export class OwnerAsks {
       return ownState(decodeAnswer(outcome.message.payload));
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
-      this.env.log.error('an owner answered what is no answer', { from, cause: thrown.message });
+      this.env.log.error('received a malformed answer from a replica', { from, cause: thrown.message });
       return REFUSED;
     }
   }

@@ -45,7 +45,7 @@ export interface RankingView {
   rttMs(id: MemberId): number;
 }
 
-interface Pace {
+interface Latency {
   meanMs: number;
   deviationMs: number;
 }
@@ -54,7 +54,7 @@ export class OwnerRanking {
   private readonly view: RankingView;
   private readonly clock: Clock;
   private readonly random: Random;
-  private readonly paces = new Map<MemberId, Pace>();
+  private readonly latencies = new Map<MemberId, Latency>();
   private readonly ranks = new Map<readonly MemberId[], readonly MemberId[]>();
   private ranksUntilUs = 0;
 
@@ -66,22 +66,22 @@ export class OwnerRanking {
 
   /** Records how long a replica took to answer a read. */
   took(member: MemberId, ms: number): void {
-    const pace = this.paces.get(member);
-    if (pace === undefined) {
-      this.paces.set(member, { meanMs: ms, deviationMs: ms / 2 });
+    const latency = this.latencies.get(member);
+    if (latency === undefined) {
+      this.latencies.set(member, { meanMs: ms, deviationMs: ms / 2 });
       return;
     }
-    const error = ms - pace.meanMs;
-    pace.meanMs += error * MEAN_GAIN;
-    pace.deviationMs += (Math.abs(error) - pace.deviationMs) * DEVIATION_GAIN;
+    const error = ms - latency.meanMs;
+    latency.meanMs += error * MEAN_GAIN;
+    latency.deviationMs += (Math.abs(error) - latency.deviationMs) * DEVIATION_GAIN;
   }
 
   /** Returns how long to wait for these replicas before asking others too. */
   hedgeAfterMs(members: readonly MemberId[]): number {
     let longest = MIN_HEDGE_MS;
     for (let i = 0; i < members.length; i++) {
-      const pace = this.paces.get(members[i] as MemberId);
-      const ms = pace === undefined ? FIRST_HEDGE_MS : pace.meanMs + 4 * pace.deviationMs;
+      const latency = this.latencies.get(members[i] as MemberId);
+      const ms = latency === undefined ? FIRST_HEDGE_MS : latency.meanMs + 4 * latency.deviationMs;
       if (ms > longest) longest = ms;
     }
     return longest < MAX_HEDGE_MS ? longest : MAX_HEDGE_MS;

@@ -1,5 +1,6 @@
 /** The fast-path proposals of one tick (fast-path.ts). Their ACCEPTs are encoded once, for all replicas. */
 
+import { assert } from '../../util/assert.ts';
 import { EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
@@ -164,6 +165,11 @@ export class ProposalBatch implements DurableGroup {
 
   /** Adds the request that was encoded last to the bundles of its route. */
   enlist(proposal: Proposal): void {
+    assert(this.isOpen, 'a proposal must not join a batch that is closed');
+    assert(
+      proposal.start === this.end + REQUEST_HEADER,
+      'a proposal must be sent only once, right after it is encoded',
+    );
     const { bundles } = proposal.route;
     writeU32(this.bytes, this.end, proposal.end - proposal.start);
     for (let i = 0; i < bundles.length; i++) (bundles[i] as BatchBundle).include(proposal, this.end, proposal.end);

@@ -18,6 +18,7 @@
  * - A read joins only a group that has not been sent, so both replicas are consulted after the read began.
  */
 
+import { assert } from '../../util/assert.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
@@ -109,6 +110,7 @@ class ReadGroup extends Bundle {
   isTimed = false;
   /** Whether the other replica supports series; undefined until that is first needed. */
   takesSeries: boolean | undefined = undefined;
+  private isSealed = false;
   private readonly groups: ReadGroups;
 
   constructor(groups: ReadGroups, owner: MemberId, epoch: number, nowMs: number) {
@@ -131,11 +133,13 @@ class ReadGroup extends Bundle {
   }
 
   include(read: GroupedRead): void {
+    assert(!this.isSealed, 'a read must not join a group that has been sent');
     this.reads.push(read);
     this.length += REQUEST_HEADER + digestRequestLength(read.row);
   }
 
   seal(): void {
+    this.isSealed = true;
     this.groups.sealed(this);
   }
 
@@ -299,6 +303,7 @@ export class ReadGroups {
   }
 
   private forget(read: GroupedRead): void {
+    assert(read.own !== undefined, 'a read must leave its group only once');
     read.own = undefined;
     this.pending--;
   }

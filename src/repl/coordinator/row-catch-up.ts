@@ -8,6 +8,7 @@
  * order. The delivery's own read, and any no-op write that it needs, do not wait.
  */
 
+import { must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -88,7 +89,7 @@ export class RowCatchUp {
       if (isOver) return;
       isOver = true;
       longest.cancel();
-      const waiting = this.waiting.get(row) ?? [];
+      const waiting = must(this.waiting.get(row), 'a row must have one hint delivery at a time');
       this.waiting.delete(row);
       for (const run of waiting) run();
       answered(answer);

@@ -14,7 +14,14 @@ import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { OwnerAsks } from './owner-asks.ts';
 import { OwnerRanking } from './owner-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
-import { type ElementsSent, type ReadDone, readOutcome, type RowTask, type SeriesRead, Settle } from './row-tasks.ts';
+import {
+  type ElementsSent,
+  type ReadDone,
+  readOutcome,
+  type RowTask,
+  type SeriesRead,
+  NoOpWrite,
+} from './row-tasks.ts';
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 
@@ -174,7 +181,7 @@ export class RowReads {
       else if (outcome.kind === 'overloaded' || !again()) done(outcome);
     });
     const passOn = (): void => this.settle(row, { elements, done }, deadlineMs);
-    if (isElsewhere !== true) this.options.change(row, new Settle(done, again, passOn), deadlineMs);
+    if (isElsewhere !== true) this.options.change(row, new NoOpWrite(done, again, passOn), deadlineMs);
   }
 
   private readerOf(id: number): Reader {

@@ -13,8 +13,8 @@ export type Whole = (state: Uint8Array) => Uint8Array;
  * How much of a large collection a read or a write needs.
  *
  * ```
- * none    its head: the state may be a reference, an empty delta (keyspace/state/row-delta.ts), to any owner's copy
- * here    a reference to this node's copy; looking at elements may throw `Miss`
+ * none    only its head: the state may be a reference (an empty delta, see row-delta.ts) to any replica's copy
+ * here    a reference to this node's copy; reading elements may throw `Miss`
  * whole   all elements, in the state
  * ```
  */
@@ -98,15 +98,15 @@ export function readOutcome(version: Version, state: Uint8Array | undefined, ele
   return elements === 'whole' && isDelta(state) ? { kind: 'too-large' } : { kind: 'done', version, state };
 }
 
-const NOBODY: readonly MemberId[] = [];
+const NO_LEARNERS: readonly MemberId[] = [];
 
 /** Returns a value for `RowTask.learners` with this one member, or with none if it is 0. */
 export function onlyLearner(learner: MemberId): readonly MemberId[] {
-  return learner === 0 ? NOBODY : [learner];
+  return learner === 0 ? NO_LEARNERS : [learner];
 }
 
 export function learnersOf({ learners }: RowTask): readonly MemberId[] {
-  return learners ?? NOBODY;
+  return learners ?? NO_LEARNERS;
 }
 
 /** Tasks store their own replies, so the core only gets placeholders. */
@@ -134,7 +134,7 @@ function runTask(task: RowTask, state: Uint8Array | undefined, ballot: Version, 
 }
 
 /** A no-op write that completes a read whose replicas disagreed. */
-export class Settle implements RowTask {
+export class NoOpWrite implements RowTask {
   readonly elements = 'none';
   readonly looks = true;
   private readonly reader: ReadDone;

@@ -18,10 +18,10 @@
  * known and its length matches its fields; decoding anything else throws a `DamagedError`. Kinds are append-only. The
  * answer `unsent` comes from the node's own bus and is never encoded.
  *
- * Earlier releases know neither kind 4 nor the following flags, so each is sent only to members that support it:
- * - An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind.
- * - A direct request or a read may add 0x20 within a batch, to continue a series. The replica then refuses it unless it
- *   has just accepted the preceding request, or answered it with a version.
+ * Kind 4 needs the capability `fast-path`. Two groups of flags also need a capability of the recipient:
+ * - An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind (capability `eventual-requests`).
+ * - A direct request or a read may add 0x20 within a batch, to continue a series (capability `series`). The replica
+ *   then refuses it unless it has just accepted the preceding request, or answered it with a version.
  */
 
 import { unreachable } from '../../util/assert.ts';
@@ -129,11 +129,12 @@ export function decodeRequest(payload: Uint8Array, start = 0, end = payload.leng
 }
 
 function decodeFields(payload: Uint8Array, start: number, end: number): OwnerRequest<Uint8Array> {
-  if (end - start < NAME_AT + MIN_NAME_BYTES) throw new DamagedError('a request without a row');
+  if (end - start < NAME_AT + MIN_NAME_BYTES) throw new DamagedError('replica request is too short for a row name');
   const nameAt = start + NAME_AT;
   const at = nameAt + readU32(payload, start + 1);
   const left = end - at;
-  if (at < nameAt + MIN_NAME_BYTES || left < 0) throw new DamagedError('a request with half a row’s name');
+  if (at < nameAt + MIN_NAME_BYTES || left < 0)
+    throw new DamagedError('replica request has an invalid row name length');
   const row = latin1(payload, nameAt, at);
   const kind: number = (payload[start] as number) & KIND_MASK;
   switch (kind) {
@@ -155,7 +156,7 @@ function decodeFields(payload: Uint8Array, start: number, end: number): OwnerReq
         ? { kind: 'read', row, digest: false, byReference: true }
         : { kind: 'read', row, digest: payload[at] === 1 };
     default:
-      throw new DamagedError('a request of no known kind');
+      throw new DamagedError('unknown kind of replica request');
   }
 }
 
@@ -320,16 +321,16 @@ export function decodeAnswer(payload: Uint8Array): OwnerAnswer<Uint8Array> {
     case answerKind.UNABLE: {
       expect(length === 2);
       const reason = REASONS[(payload[1] as number) - 1];
-      if (reason === undefined) throw new DamagedError('a refusal without a known reason');
+      if (reason === undefined) throw new DamagedError('unknown refusal reason in a replica answer');
       return { kind: 'unable', reason };
     }
     default:
-      throw new DamagedError('an answer of no known kind');
+      throw new DamagedError('unknown kind of replica answer');
   }
 }
 
 function expect(fits: boolean): void {
-  if (!fits) throw new DamagedError('a message to or from an owner whose fields do not fit');
+  if (!fits) throw new DamagedError('malformed replica request or answer');
 }
 
 function version(bytes: Uint8Array, at: number): Version {

@@ -22,7 +22,7 @@ export class Tally {
 
   constructor(owners: Owners) {
     this.members = distinctOwners(owners);
-    assert(owners.current.length > 0 && this.members.length <= MAX_OWNERS, 'a slot has 1 to 30 owners');
+    assert(owners.current.length > 0 && this.members.length <= MAX_OWNERS, 'a slot must have 1 to 30 replicas');
     this.currentMask = this.maskOf(owners.current);
     this.incomingMask = this.maskOf(owners.incoming);
     this.all = this.currentMask | this.incomingMask;

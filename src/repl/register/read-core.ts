@@ -85,7 +85,7 @@ export class ReadWork<V> {
    * `quorum`: just enough replicas were asked. `all`: all replicas were asked. `others`: a quorum has answered but
    * disagrees, and the read waits briefly for the rest. `backoff`: the read waits before a retry.
    */
-  phase: 'quorum' | 'all' | 'others' | 'rest' = 'quorum';
+  phase: 'quorum' | 'all' | 'others' | 'backoff' = 'quorum';
   /** Identifies the current round. Answers to earlier rounds are ignored. */
   attempt = 0;
   /** When this phase times out. */
@@ -218,7 +218,7 @@ export class ReadCore<V> {
     for (const work of this.attempts.values()) {
       if (work.dueMs > nowMs) continue;
       if (work.phase === 'quorum') this.askAll(work, nowMs);
-      else if (work.phase === 'rest') this.begin(work, nowMs);
+      else if (work.phase === 'backoff') this.begin(work, nowMs);
       else this.conclude(work, nowMs);
     }
     this.nextTickMs = this.attempts.size > 0 ? nowMs + this.tickMs : Number.POSITIVE_INFINITY;
@@ -264,7 +264,7 @@ export class ReadCore<V> {
     }
     const answered = bitCount(work.seenMask | work.failed);
     if (work.phase === 'quorum' && (work.failed !== 0 || answered === work.asked)) this.askAll(work, nowMs);
-    else if (work.phase !== 'rest' && answered === work.ranked.length) this.conclude(work, nowMs);
+    else if (work.phase !== 'backoff' && answered === work.ranked.length) this.conclude(work, nowMs);
     else if (work.phase === 'all' && work.tally.isQuorum(work.seenMask)) this.awaitOthers(work, nowMs);
   }
 
@@ -297,7 +297,7 @@ export class ReadCore<V> {
         return held.value;
       }
     }
-    throw new AssertionError('a quorum holds the version, yet nobody sent its state');
+    throw new AssertionError('a quorum reported the version, but no replica sent its state');
   }
 
   /** Asks the remaining replicas for the complete row. */
@@ -314,7 +314,7 @@ export class ReadCore<V> {
       this.finish(work, { kind: 'settle', id: work.id, row: work.row, deadlineMs: work.deadlineMs });
       return;
     }
-    work.phase = 'rest';
+    work.phase = 'backoff';
     work.dueMs = Math.min(work.deadlineMs, nowMs + READ_RETRY_MS);
   }
 
@@ -350,7 +350,8 @@ interface FirstRound {
 function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
   let mask = 0;
   let first = 0;
-  while (!tally.isQuorum(mask)) mask |= tally.bitOf(must(ranked[first++], 'all owners are ranked'));
+  while (!tally.isQuorum(mask))
+    mask |= tally.bitOf(must(ranked[first++], 'the ranking must contain a quorum of replicas'));
   const firstBit = tally.bitOf(ranked[0] as MemberId);
   const lastBit = tally.bitOf(ranked[first - 1] as MemberId);
   // If the quorum depends on the first member anyway, the last one may send a digest too.

@@ -131,12 +131,13 @@ export class AttemptTable<V, C, R> {
   /** Returns a new id: a sequence number × ATTEMPT_SLOTS + an index that no other attempt in progress uses. */
   newId(): number {
     const slot = this.freeSlots.pop() ?? this.works.push(undefined) - 1;
-    assert(slot < ATTEMPT_SLOTS, 'a slot for each attempt');
+    assert(slot < ATTEMPT_SLOTS, 'too many Paxos attempts in progress');
     this.lastSequence = (this.lastSequence + 1) % ATTEMPT_SEQUENCES;
     return this.lastSequence * ATTEMPT_SLOTS + slot;
   }
 
   enter(work: RowWork<V, C, R>, attempt: Attempt<V, R>): void {
+    assert(work.attempt === undefined, 'a row must have at most one Paxos attempt in progress');
     work.attempt = attempt;
     this.works[attempt.id & (ATTEMPT_SLOTS - 1)] = work;
   }
@@ -176,7 +177,7 @@ export class AttemptTable<V, C, R> {
  * Moves no-op writes that are in doubt back to the queue. Running them again is harmless, and also necessary: they must
  * return the state of the version that is finally chosen, which may include other writes.
  */
-export function lookAgain<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) => boolean): void {
+export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) => boolean): void {
   const { doubt } = work;
   if (doubt === undefined) return;
   const isLook = doubt.changes.map(({ change }) => looks(change));

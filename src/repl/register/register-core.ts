@@ -39,7 +39,7 @@ import { InFlight } from './in-flight.ts';
 import { isMarkRow, slotOfRow, speaksForSlot, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer, OwnerRequest } from './owner-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
-import { changesOf, doubtOf, isDecisive, lookAgain, wantsAll } from './register-attempt.ts';
+import { changesOf, doubtOf, isDecisive, requeueNoOps, wantsAll } from './register-attempt.ts';
 import { backoffMs, DEFAULT_LIMITS, LAST_OWNERS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -106,12 +106,14 @@ export class RegisterCore<V, C, R> {
     return true;
   }
 
-  release(): void {
-    this.changes--;
+  release(count = 1): void {
+    assert(this.changes >= count, 'a write must end only once');
+    this.changes -= count;
   }
 
   /** Takes over a write whose ACCEPT the fast path has sent or will send. Returns the attempt's id. */
   adopt(begun: Begun<V, C, R>, nowMs: number): number {
+    assert(!this.rows.has(begun.row), 'the core must not adopt a write of a row that it is already writing');
     const work = this.attempts.adopt(begun);
     this.rows.set(begun.row, work);
     this.tickFrom(nowMs);
@@ -370,10 +372,10 @@ export class RegisterCore<V, C, R> {
   }
 
   private startPrepare(work: RowWork<V, C, R>, owners: Owners, local: Held<V> | undefined, nowMs: number): void {
-    if (work.tries > 0 && speaksForSlot(work.row)) this.goAhead(work.tries);
+    if (work.tries > 0 && speaksForSlot(work.row)) this.advanceClock(work.tries);
     const ballot = this.newBallot();
     if (ballot === undefined) {
-      this.rest(work, nowMs);
+      this.backOff(work, nowMs);
       return;
     }
     const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, owners, local);
@@ -386,7 +388,7 @@ export class RegisterCore<V, C, R> {
 
   private judgePrepare(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
     if (!attempt.isPromised) {
-      if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.rest(work, nowMs);
+      if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.backOff(work, nowMs);
     } else if (wantsAll(work, attempt, this.deps.looks)) work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS);
     else this.promised(work, attempt, nowMs);
   }
@@ -427,7 +429,7 @@ export class RegisterCore<V, C, R> {
     const modified = isOutdated ? this.newBallot() : ballot;
     const next = this.newBallot();
     if (next === undefined || modified === undefined) {
-      this.rest(work, nowMs);
+      this.backOff(work, nowMs);
       return;
     }
     const { doubt } = work;
@@ -447,12 +449,12 @@ export class RegisterCore<V, C, R> {
     if (result === 'later' || result === 'moved' || result === 'elsewhere') {
       work.waiting = [...work.batch, ...work.waiting];
       work.batch = [];
-      if (result === 'moved') this.rest(work, nowMs);
+      if (result === 'moved') this.backOff(work, nowMs);
       else this.load(work, { ballot, version: held.version, owners, sinceMs }, nowMs);
       return;
     }
-    assert(result.replies.length === changes.length, 'one reply for each change');
-    assert(compareVersions(next, ballot) > 0, 'ballots of this node only grow');
+    assert(result.replies.length === changes.length, 'a proposal must have one reply for each write');
+    assert(compareVersions(next, ballot) > 0, 'the next ballot must be higher than the current one');
     const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, owners, held, result, next);
     const request = { kind: 'accept', row: work.row, ballot, value: result.value, next } as const;
     const wayMs = this.deps.transferMs?.(result.value) ?? 0;
@@ -462,7 +464,7 @@ export class RegisterCore<V, C, R> {
   private passOn(work: RowWork<V, C, R>, nowMs: number): void {
     const { batch } = work;
     work.batch = [];
-    this.changes -= batch.length;
+    this.release(batch.length);
     for (const { change } of batch) this.emit({ kind: 'pass-on', change });
     this.begin(work, nowMs);
   }
@@ -520,7 +522,7 @@ export class RegisterCore<V, C, R> {
     if (this.leftNoTrace(attempt)) {
       work.waiting = [...work.batch, ...work.waiting];
       work.batch = [];
-      this.rest(work, nowMs);
+      this.backOff(work, nowMs);
       return;
     }
     this.abandon(work, attempt);
@@ -533,7 +535,7 @@ export class RegisterCore<V, C, R> {
     // does not cover rows written since. Nor may the flush be retried: a replica that has it may have removed rows.
     if (isMarkRow(work.row)) for (const waiting of batch) this.reply(waiting, UNCERTAIN);
     else work.doubt = this.doubtOf(batch, replies, attempt.ballot, nowMs);
-    if (this.deps.looks !== undefined) lookAgain(work, this.deps.looks);
+    if (this.deps.looks !== undefined) requeueNoOps(work, this.deps.looks);
     this.begin(work, nowMs);
   }
 
@@ -550,7 +552,7 @@ export class RegisterCore<V, C, R> {
   }
 
   /** Backs off exponentially and with jitter, so that one of several competing proposers succeeds. */
-  private rest(work: RowWork<V, C, R>, nowMs: number): void {
+  private backOff(work: RowWork<V, C, R>, nowMs: number): void {
     this.attempts.end(work);
     work.dueMs = nowMs + backoffMs(work.tries++, this.deps.random());
   }
@@ -571,7 +573,7 @@ export class RegisterCore<V, C, R> {
    * Advances the clock further after each refusal. The ballot of a slot-wide register must exceed every promise in the
    * slot, and other nodes, whose clocks may be ahead, keep raising those.
    */
-  private goAhead(tries: number): void {
+  private advanceClock(tries: number): void {
     const from = this.newBallot();
     if (from === undefined) return;
     this.deps.clock.observe(from.stamp + Math.min(MAX_MARK_AHEAD_MS, 2 ** Math.min(tries, 20)) * STAMPS_PER_MS);
@@ -595,7 +597,7 @@ export class RegisterCore<V, C, R> {
   }
 
   private reply(waiting: Waiting<C>, outcome: ChangeOutcome<R>): void {
-    this.changes--;
+    this.release();
     this.emit({ kind: 'reply', change: waiting.change, outcome });
   }
 }

@@ -152,7 +152,7 @@ export class RowRecords {
 
   /** `fields` is the number of user fields in a record. */
   constructor(options: { limit: number; fields: number }) {
-    assert(options.limit < PLACE_MASK, 'the index has room for the number of each record');
+    assert(options.limit < PLACE_MASK, 'the record limit must fit into an index entry');
     this.limit = options.limit;
     this.width = FIRST_FIELD + options.fields;
     this.numbers = new Float64Array(Math.min(FIRST_RECORDS, this.limit) * this.width);

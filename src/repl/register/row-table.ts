@@ -36,15 +36,16 @@ export class RowTable<T extends Chained<T>> {
     this.size++;
   }
 
-  /** Does nothing if the entry is not in the table. */
-  delete(entry: T): void {
+  /** Returns false if the entry is not in the table. */
+  delete(entry: T): boolean {
     let before: T | undefined;
     let each = this.first[entry.chain];
-    for (; each !== entry; before = each, each = each.behind) if (each === undefined) return;
+    for (; each !== entry; before = each, each = each.behind) if (each === undefined) return false;
     if (before === undefined) this.first[entry.chain] = entry.behind;
     else before.behind = entry.behind;
     entry.behind = undefined;
     this.size--;
+    return true;
   }
 
   /** Returns a copy of all entries, in no particular order. */

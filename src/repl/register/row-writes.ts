@@ -11,7 +11,7 @@ export type Writes = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 export function readName(reader: ByteReader): RowName {
   const name = reader.name();
-  if (!isRowName(name)) throw new DamagedError('a row without a name');
+  if (!isRowName(name)) throw new DamagedError('invalid row name');
   return name;
 }
 

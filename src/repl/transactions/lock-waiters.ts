@@ -20,13 +20,13 @@ export class LockWaiters {
   }
 
   /** Resolves to true when a lock on the row is released, or to false after `maxMs`. */
-  wait(row: RowName, mostMs: number): Promise<boolean> {
+  wait(row: RowName, maxMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const waiter: Waiter = { ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
       if (waiters === undefined) this.rows.set(row, [waiter]);
       else waiters.push(waiter);
-      waiter.timer = this.timers.after(mostMs, () => {
+      waiter.timer = this.timers.after(maxMs, () => {
         this.leave(row, waiter);
         resolve(false);
       });

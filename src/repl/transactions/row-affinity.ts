@@ -19,19 +19,19 @@ const REMEMBERED_MS = 10_000;
 /** The table is cleared when it reaches this many rows. */
 const MAX_ROWS = 10_000;
 
-interface Place {
+interface Affinity {
   readonly member: MemberId;
   readonly sinceMs: number;
 }
 
 export class RowAffinity {
-  private readonly rows = new Map<RowName, Place>();
+  private readonly rows = new Map<RowName, Affinity>();
 
   /** Records that a transaction of `self` found the row locked by a transaction of `holder`. */
   met(row: RowName, self: MemberId, holder: MemberId, nowMs: number): void {
     if (holder === self) return;
     if (this.rows.size >= MAX_ROWS) this.rows.clear();
-    const known = this.placeOf(row, nowMs) ?? self;
+    const known = this.memberFor(row, nowMs) ?? self;
     this.rows.set(row, { member: Math.min(known, holder, self), sinceMs: nowMs });
   }
 
@@ -40,13 +40,13 @@ export class RowAffinity {
     if (this.rows.size === 0) return undefined;
     let lowest: MemberId | undefined;
     for (const row of rows) {
-      const place = this.placeOf(row, nowMs);
+      const place = this.memberFor(row, nowMs);
       if (place !== undefined && (lowest === undefined || place < lowest)) lowest = place;
     }
     return lowest;
   }
 
-  private placeOf(row: RowName, nowMs: number): MemberId | undefined {
+  private memberFor(row: RowName, nowMs: number): MemberId | undefined {
     const place = this.rows.get(row);
     return place === undefined || nowMs - place.sinceMs > REMEMBERED_MS ? undefined : place.member;
   }

@@ -2,9 +2,9 @@
  * The locking phase of a transaction (transaction.ts). It requests locks in parallel, but waits for them in row order.
  *
  * ```
- * ask for all locks at once, in order, up to the first row that was busy a moment ago
- *   all locked     go on with the remaining rows
- *   one is busy    give up the locks after it; wait for it, ending its lock if allowed; go on with the rows after it
+ * request all locks at once, up to the first row that was recently found locked
+ *   all locked     continue with the remaining rows
+ *   one is busy    release the locks after it; wait for it, resolving its lock if allowed; continue after it
  * ```
  *
  * Invariants:
@@ -23,7 +23,7 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 import type { RowMark } from '../../keyspace/rows/row.ts';
 
 /** The bounds of the random backoff before a locked row is tried again. */
-const LEAST_WAIT_MS = 1;
+const MIN_WAIT_MS = 1;
 const MAX_WAIT_MS = 8;
 
 /** How long a row that was found locked counts as contended, and how many such rows are remembered. */
@@ -186,7 +186,7 @@ export class RowLocking {
   }
 
   /** Requests the state of an already locked collection again, because the local copy is unusable. */
-  async tellWhole(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
+  async refetch(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
     const { lock, deadlineMs, lacked } = wanted;
     const mayComeYet = this.deps.hasCopy(row) && locked.mayComeYet(row);
     if (!mayComeYet && lacked !== undefined) {
@@ -205,7 +205,7 @@ export class RowLocking {
 
   /** Returns a random backoff before a locked row is tried again. */
   waitMs(): number {
-    return LEAST_WAIT_MS + this.deps.random() * (MAX_WAIT_MS - LEAST_WAIT_MS);
+    return MIN_WAIT_MS + this.deps.random() * (MAX_WAIT_MS - MIN_WAIT_MS);
   }
 
   /**
@@ -290,7 +290,7 @@ export class RowLocking {
         locked.set(row, reply.state, outcome.version);
         return undefined;
       }
-      assert(reply.kind === 'busy', 'an answer to a lock');
+      assert(reply.kind === 'busy', 'unexpected answer to a lock request');
       holder = reply.lock;
     }
   }

@@ -23,18 +23,18 @@ export interface Ticket {
   add(names: Iterable<RowName>): void;
 }
 
-class Place<T> implements Ticket {
+class QueueEntry<T> implements Ticket {
   readonly number: number;
   readonly rows: RowName[] = [];
   /** The entries that must finish first. */
-  readonly before = new Set<Place<T>>();
+  readonly before = new Set<QueueEntry<T>>();
   /** The transactions that share this entry; undefined if no others may join. */
   gathered: T[] | undefined = undefined;
   readonly left: Promise<void>;
-  private readonly last: Map<RowName, Place<T>>;
+  private readonly last: Map<RowName, QueueEntry<T>>;
   private end = (): void => undefined;
 
-  constructor(number: number, last: Map<RowName, Place<T>>) {
+  constructor(number: number, last: Map<RowName, QueueEntry<T>>) {
     this.number = number;
     this.last = last;
     this.left = new Promise((resolve) => {
@@ -81,7 +81,7 @@ class Place<T> implements Ticket {
 
 export class RowQueue<T> {
   /** The last entry in each row's queue. */
-  private readonly last = new Map<RowName, Place<T>>();
+  private readonly last = new Map<RowName, QueueEntry<T>>();
   private opened = 0;
 
   /** Whether no transaction is using or waiting for any of these rows. */
@@ -92,12 +92,12 @@ export class RowQueue<T> {
 
   /** Waits until all earlier transactions have left the rows. Returns undefined if `tooLate` resolves first. */
   async enter(names: Iterable<RowName>, tooLate: () => Promise<void>): Promise<Ticket | undefined> {
-    const place = this.open(names);
-    if (place.before.size === 0) return place;
-    const reached = place.reach();
-    if (await Promise.race([reached.then(() => true), tooLate().then(() => false)])) return place;
+    const entry = this.open(names);
+    if (entry.before.size === 0) return entry;
+    const reached = entry.reach();
+    if (await Promise.race([reached.then(() => true), tooLate().then(() => false)])) return entry;
     // The entry stays queued, because later entries must still wait for the earlier ones.
-    void reached.then(() => place.leave());
+    void reached.then(() => entry.leave());
     return undefined;
   }
 
@@ -106,24 +106,24 @@ export class RowQueue<T> {
    * entry and returns it. The caller must then await `reach` and run all transactions that have joined.
    */
   gather(names: readonly RowName[], one: T): (Ticket & { reach(): Promise<readonly T[]> }) | undefined {
-    let newest: Place<T> | undefined;
+    let newest: QueueEntry<T> | undefined;
     for (const row of names) {
-      const place = this.last.get(row);
-      if (place !== undefined && (newest === undefined || place.number > newest.number)) newest = place;
+      const entry = this.last.get(row);
+      if (entry !== undefined && (newest === undefined || entry.number > newest.number)) newest = entry;
     }
     if (newest?.mayJoin(names.length) === true) {
       newest.gathered?.push(one);
       newest.queueFor(names);
       return undefined;
     }
-    const place = this.open(names);
-    place.gathered = [one];
-    return place;
+    const entry = this.open(names);
+    entry.gathered = [one];
+    return entry;
   }
 
-  private open(names: Iterable<RowName>): Place<T> {
-    const place = new Place<T>(this.opened++, this.last);
-    place.queueFor(names);
-    return place;
+  private open(names: Iterable<RowName>): QueueEntry<T> {
+    const entry = new QueueEntry<T>(this.opened++, this.last);
+    entry.queueFor(names);
+    return entry;
   }
 }

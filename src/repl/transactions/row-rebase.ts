@@ -32,12 +32,12 @@ export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Ver
   if (!isDelta(write)) return modifiedState(write, modified);
   const written = decodeRowState(write);
   const { cells } = written;
-  assert(cells !== undefined, 'a state that is told against a base');
+  assert(cells !== undefined, 'a delta must refer to stored cells');
   const { count, meta, end } = readCollectionHead(written.value);
   const now = decodeRowState(current);
   const front = readCollectionHead(now.value);
-  assert(now.type === written.type, 'a locked row stays of its type');
-  assert(front.count === countBefore(written.value, count, end), 'a locked row keeps its elements');
+  assert(now.type === written.type, 'a locked row must keep its type');
+  assert(front.count === countBefore(written.value, count, end), 'a locked row must keep its number of elements');
   // An earlier write in the same ACCEPT has already turned the state into a non-empty delta.
   if (isDelta(current) && front.end < now.value.length) return writtenState(whole(current), write, ballot, whole);
   if (now.cells !== undefined) {

@@ -7,7 +7,7 @@
  * a member's watched row has changed      it writes nothing, and its outcome is `stale` if the batch commits
  * a body throws, or lacks rows or data    it writes nothing, and runs alone afterwards
  * the batch is too slow or too large      the remaining members queue for the next batch
- * the batch does not commit               see `outcomeOf`
+ * the batch does not commit               see `fateOf`
  * ```
  *
  * Invariants:
@@ -115,7 +115,7 @@ export class TransactionBatch {
     const nowMs = this.deps.wallMs();
     for (const [row, marks] of rows) {
       if (marks.length === 0) continue;
-      assert(states.has(row), 'a row with marks is locked');
+      assert(states.has(row), 'a watched row must be locked');
       const state = written.has(row) ? written.get(row) : states.get(row);
       // An earlier member has modified the row, which therefore has no modification version yet.
       if (written.has(row) && equalVersions(modifiedOf(state), ZERO_VERSION)) return false;

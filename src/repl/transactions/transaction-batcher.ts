@@ -57,8 +57,8 @@ export class TransactionBatcher {
       const one: Waiting = { run, end: resolve };
       this.waiting.add(one);
       if (!this.isWatching) void this.endOverdue();
-      const place = this.queue.gather([...run.rows.keys()], one);
-      if (place !== undefined) void place.reach().then((gathered) => this.begin(gathered, place));
+      const entry = this.queue.gather([...run.rows.keys()], one);
+      if (entry !== undefined) void entry.reach().then((gathered) => this.begin(gathered, entry));
     });
   }
 

@@ -43,6 +43,7 @@ import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decisionRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
 import { type LockingDeps, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
+import { RecordPool, type RecordPoolDeps, type TransactionRecord } from './record-pool.ts';
 import type { Ticket } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
 import { isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
@@ -57,9 +58,6 @@ export const LOCK_MS = 500;
 /** The upper bound of that time, which limits how long the locks of a dead node can block others. */
 const MAX_LOCK_MS = 32 * LOCK_MS;
 
-/** The number of transaction records of this node. Further transactions wait for a free one. */
-const MAX_LANES = 1024;
-
 /** The backoff between retries of a step that must eventually succeed. It doubles up to the maximum. */
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
@@ -71,7 +69,7 @@ const BACKGROUND_MS = 2_000;
  * How long the client's reply, and the next transaction on the rows, wait for the apply phase. Unreachable rows must
  * not block them.
  */
-const WRITTEN_PATIENCE_MS = 100;
+const APPLY_WAIT_MS = 100;
 
 /**
  * The maximum number of rounds in which a body may ask for further rows. More than two are needed only if key names
@@ -85,32 +83,21 @@ export const MAX_ROWS = 100_000;
 const NO_MARKS: readonly RowMark[] = [];
 const NO_STATES: States = new Map();
 
-const NOBODY = (): void => undefined;
+const IGNORE = (): void => undefined;
 
 /**
  * What two-phase commit needs from its node. `change` sends an operation to the row's coordinator at most once, so its
  * outcome may be `uncertain`.
  */
-export interface TransactionDeps extends LockingDeps {
+export interface TransactionDeps extends LockingDeps, RecordPoolDeps {
   /** Resolves when all earlier operations have been sent to the replicas. It may be omitted if that is immediate. */
   sent?(): Promise<void>;
   /** Runs the transaction under a lease. Returns undefined if there is none, and `elsewhere` if it did not run. */
   inJournal?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
-  /** A quorum read. */
-  read(row: RowName, deadlineMs: number): Promise<ReadOutcome>;
   /** Whether the transaction's node is or has been unreachable. The transaction may then be aborted without waiting. */
   isGone?(lock: RowLock): boolean;
   /** Returns a version above all that this node has issued. Throws an `EngineError` `refused` if the clock cannot. */
   newId(): Version;
-  /** Picks a slot for a transaction record, preferably one that this node coordinates. */
-  homeSlot(): number;
-}
-
-interface Lane {
-  readonly number: number;
-  slot: number;
-  /** Whether the record is known to hold no decision from before this node's start. */
-  isClear: boolean;
 }
 
 /** A transaction with the rows that it is known to need. */
@@ -130,7 +117,7 @@ interface Ran {
 interface Locked {
   readonly names: readonly RowName[];
   readonly lock: RowLock;
-  readonly lane: Lane;
+  readonly record: TransactionRecord;
   readonly leave: () => void;
 }
 
@@ -138,26 +125,26 @@ export class Transactions {
   private readonly deps: TransactionDeps;
   private readonly batcher: TransactionBatcher;
   private readonly locking: RowLocking;
-  private readonly free: Lane[] = [];
-  private lanes = 0;
-  private waiting: (() => void)[] = [];
+  private readonly records: RecordPool;
   private isClosed = false;
   /** Counters for INFO. */
   readonly counts = { transactions: 0, transactionsAborted: 0, locksMet: 0, locksEnded: 0 };
 
   constructor(deps: TransactionDeps) {
     this.deps = deps;
+    this.records = new RecordPool(deps);
     this.batcher = new TransactionBatcher(deps, (transaction, ticket) => this.runOne(transaction, ticket));
     this.locking = new RowLocking(deps, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
   }
 
   /** The number of transaction records in use. */
   get pending(): number {
-    return this.lanes - this.free.length;
+    return this.records.inUse;
   }
 
   close(): void {
     this.isClosed = true;
+    this.records.close();
   }
 
   /** Runs a transaction. Resolves at the latest a few seconds after its deadline. */
@@ -253,30 +240,30 @@ export class Transactions {
       leave();
       return 'too-many';
     }
-    const lane = await this.takeLane(deadlineMs);
-    if (lane === undefined) {
+    const record = await this.records.take(deadlineMs);
+    if (record === undefined) {
       leave();
       return 'overloaded';
     }
     const id = this.newId();
-    if (id === undefined || !(await this.clear(lane, id, deadlineMs))) {
-      this.giveLane(lane);
+    if (id === undefined || !(await this.records.checkUnused(record, id, deadlineMs))) {
+      this.records.release(record);
       leave();
       return 'no-quorum';
     }
-    const lock: RowLock = { id, slot: lane.slot, lane: lane.number, deadlineMs: Math.ceil(deps.wallMs() + lockMs) };
+    const lock: RowLock = { id, slot: record.slot, lane: record.number, deadlineMs: Math.ceil(deps.wallMs() + lockMs) };
     const locked = [...names];
     const giveUp = <T>(outcome: T): T => {
       this.counts.transactionsAborted++;
-      this.inBackground(this.unlock(locked, lock, lane), leave);
+      this.inBackground(this.unlock(locked, lock, record), leave);
       return outcome;
     };
     const again = async <T>(outcome: T): Promise<T> => {
       this.counts.transactionsAborted++;
-      await this.awhile(this.unlock(locked, lock, lane));
+      await this.waitBriefly(this.unlock(locked, lock, record));
       return outcome;
     };
-    const wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? NOBODY, lacked: known.lacked };
+    const wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked: known.lacked };
     const held = await this.locking.lockAll(names, wanted);
     if (held === 'aborted') return again(held);
     if (typeof held === 'string') return giveUp(held);
@@ -284,7 +271,7 @@ export class Transactions {
     for (let rounds = 0; ;) {
       const given = held.given(deps, lock);
       if (typeof given === 'string') {
-        const failure = await this.locking.tellWhole(given, wanted, held);
+        const failure = await this.locking.refetch(given, wanted, held);
         if (failure === 'aborted') return again(failure);
         if (failure !== undefined) return giveUp(failure);
         continue;
@@ -309,7 +296,7 @@ export class Transactions {
       const isWhole = !('missed' in result);
       if (isWhole && missed.length === 0) {
         if (known.mayCommit !== undefined && !(await known.mayCommit(lock))) return again('aborted');
-        return this.decide({ names: locked, lock, lane, leave }, result, deadlineMs);
+        return this.decide({ names: locked, lock, record, leave }, result, deadlineMs);
       }
       if (!isWhole) ran = undefined;
       if (++rounds > MAX_ROUNDS) return giveUp('rows');
@@ -333,7 +320,7 @@ export class Transactions {
   }
 
   private async decide(
-    { names, lock, lane, leave }: Locked,
+    { names, lock, record, leave }: Locked,
     writes: Writes,
     deadlineMs: number,
   ): Promise<TransactionOutcome | 'aborted'> {
@@ -346,22 +333,22 @@ export class Transactions {
     if (outcome.kind === 'done') {
       const result = outcome.reply;
       if (result.kind === 'decided' && result.decision.kind === 'committed') {
-        const written = this.finish(names, lock, lane, result.decision);
+        const written = this.finish(names, lock, record, result.decision);
         // The next transaction's lock requests follow these writes to the coordinators, and may share their ACCEPT.
         leave();
         // The transaction is committed, but the reply waits for the writes because level `one` does not resolve locks.
-        await this.awhile(written);
+        await this.waitBriefly(written);
         return 'committed';
       }
       this.counts.transactionsAborted++;
-      await this.awhile(this.unlock(names, lock, lane));
+      await this.waitBriefly(this.unlock(names, lock, record));
       return 'aborted';
     }
     if (outcome.kind !== 'uncertain') {
-      this.inBackground(this.unlock(names, lock, lane), leave);
+      this.inBackground(this.unlock(names, lock, record), leave);
       return outcome.kind;
     }
-    this.inBackground(this.learn(names, lock, lane), leave);
+    this.inBackground(this.finishUncertain(names, lock, record), leave);
     return 'uncertain';
   }
 
@@ -377,11 +364,11 @@ export class Transactions {
   }
 
   /** Retries until the outcome of an uncertain commit is known from the record, then applies or unlocks the rows. */
-  private async learn(names: readonly RowName[], lock: RowLock, lane: Lane): Promise<void> {
+  private async finishUncertain(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
     for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, MAX_RETRY_MS)) {
-      const decision = await this.endIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
+      const decision = await this.abortIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
       if (decision !== undefined) {
-        await this.finish(names, lock, lane, decision);
+        await this.finish(names, lock, record, decision);
         return;
       }
       await this.deps.sleep(retryMs);
@@ -389,21 +376,26 @@ export class Transactions {
   }
 
   /** Applies the decision to every row, and frees the record once all of them have it. */
-  private async finish(names: readonly RowName[], lock: RowLock, lane: Lane, decision: Decision): Promise<void> {
+  private async finish(
+    names: readonly RowName[],
+    lock: RowLock,
+    record: TransactionRecord,
+    decision: Decision,
+  ): Promise<void> {
     await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
-    if (!this.isClosed) this.giveLane(lane);
+    if (!this.isClosed) this.records.release(record);
   }
 
   /**
    * Removes the locks of a transaction that certainly did not commit. The record may be reused immediately, because a
    * lock that remains or arrives late is void once a later transaction has used the record.
    */
-  private async unlock(names: readonly RowName[], lock: RowLock, lane: Lane): Promise<void> {
+  private async unlock(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
     const deadlineMs = this.deps.nowMs() + BACKGROUND_MS;
     await onAll(this.deps, names, (row) =>
       this.deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs),
     );
-    this.giveLane(lane);
+    this.records.release(record);
   }
 
   private async applyUntilDone(row: RowName, lock: RowLock, decision: Decision): Promise<void> {
@@ -431,7 +423,7 @@ export class Transactions {
     const decision =
       deps.wallMs() < lock.deadlineMs && deps.isGone?.(lock) !== true
         ? await this.decisionOf(lock, deadlineMs)
-        : await this.endIfUndecided(lock, deadlineMs);
+        : await this.abortIfUndecided(lock, deadlineMs);
     if (decision === undefined) return 'failed';
     if (decision === 'undecided') return 'standing';
     counts.locksEnded++;
@@ -481,7 +473,7 @@ export class Transactions {
   }
 
   /** Aborts the transaction if it is undecided, and returns its decision. Returns undefined if the write fails. */
-  private async endIfUndecided(lock: RowLock, deadlineMs: number): Promise<Decision | undefined> {
+  private async abortIfUndecided(lock: RowLock, deadlineMs: number): Promise<Decision | undefined> {
     const outcome = await this.deps.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
     if (outcome.kind !== 'done') return undefined;
     const result = outcome.reply;
@@ -493,57 +485,24 @@ export class Transactions {
     return this.locking.waitMs();
   }
 
-  // --- transaction records -------------------------------------------------------------------------------------------
-
-  private async takeLane(deadlineMs: number): Promise<Lane | undefined> {
-    for (;;) {
-      const lane = this.free.pop();
-      if (lane !== undefined) return lane;
-      if (this.lanes < MAX_LANES) return { number: this.lanes++, slot: this.deps.homeSlot(), isClear: false };
-      if (this.deps.nowMs() >= deadlineMs || this.isClosed) return undefined;
-      await Promise.race([
-        new Promise<void>((resolve) => this.waiting.push(resolve)),
-        this.deps.sleep(deadlineMs - this.deps.nowMs()),
-      ]);
-    }
-  }
-
-  /**
-   * Checks a record before its first use. It may hold a decision from before this node's start that some rows still
-   * need; the record then moves to another slot. Returns false if it could not be read in time.
-   */
-  private async clear(lane: Lane, id: Version, deadlineMs: number): Promise<boolean> {
-    while (!lane.isClear) {
-      const row = decisionRow({ id, slot: lane.slot, lane: lane.number });
-      const outcome = await this.deps.read(row, deadlineMs);
-      if (outcome.kind !== 'done' || this.deps.nowMs() >= deadlineMs) return false;
-      if (outcome.state === undefined) lane.isClear = true;
-      else lane.slot = this.deps.homeSlot();
-    }
-    return true;
-  }
-
-  private giveLane(lane: Lane): void {
-    this.free.push(lane);
-    this.waiting.shift()?.();
-  }
+  // --- helpers -------------------------------------------------------------------------------------------------------
 
   /** Lets `work` continue after the reply. Calls `leave` when it finishes, or when others have waited long enough. */
   private inBackground(work: Promise<void>, leave: () => void): void {
-    void this.awhile(work).then(leave);
+    void this.waitBriefly(work).then(leave);
   }
 
   /**
    * Waits for `work`, but at most APPLY_WAIT_MS; the work continues afterwards. Disk and network failures are ordinary
    * outcomes, so a rejection is a bug and is rethrown.
    */
-  private async awhile(work: Promise<void>): Promise<void> {
+  private async waitBriefly(work: Promise<void>): Promise<void> {
     work.catch((error: unknown) => {
       queueMicrotask(() => {
         throw error;
       });
     });
-    await Promise.race([work.catch(() => undefined), this.deps.sleep(WRITTEN_PATIENCE_MS)]);
+    await Promise.race([work.catch(() => undefined), this.deps.sleep(APPLY_WAIT_MS)]);
   }
 }
 

@@ -22,14 +22,8 @@ import type { Fence } from '../../repl/forwarding/outcome-finder.ts';
 import type { OutcomeRegisters } from '../../repl/forwarding/outcomes.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
-import {
-  decodeRowOp,
-  encodeRowOp,
-  LOOK,
-  LOOK_BY_REFERENCE,
-  type RowOp,
-  type RowOpResult,
-} from '../../repl/transactions/row-op.ts';
+import { LOOK, LOOK_BY_REFERENCE, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
+import { decodeRowOp, encodeRowOp } from '../../repl/transactions/row-op-codec.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';

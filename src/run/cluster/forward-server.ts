@@ -28,7 +28,7 @@ import { decodeQuestion, QUESTION_FORMAT, type NotChosen, UNCERTAIN } from '../.
 import { encodePostponed, ENVELOPE_BYTES, isTracked, readTracked } from '../../repl/forwarding/tracked-request.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../../repl/register/register-limits.ts';
-import { ROW_OP_FORMAT } from '../../repl/transactions/row-op.ts';
+import { ROW_OP_FORMAT } from '../../repl/transactions/row-op-codec.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { ClusterLevels } from './cluster-levels.ts';

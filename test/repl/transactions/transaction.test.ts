@@ -4,15 +4,13 @@ import { EngineError } from '../../../src/engine/engine-error.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import { decisionRow } from '../../../src/keyspace/state/row-lock.ts';
+import { applyRowOp, type RowOp, type RowOpResult } from '../../../src/repl/transactions/row-op.ts';
 import {
-  applyRowOp,
   decodeRowOp,
   decodeRowOpResult,
   encodeRowOp,
   encodeRowOpResult,
-  type RowOp,
-  type RowOpResult,
-} from '../../../src/repl/transactions/row-op.ts';
+} from '../../../src/repl/transactions/row-op-codec.ts';
 import {
   encodeRowState,
   isLockedState,

@@ -31,8 +31,8 @@ export const transactionMutants = {
       '        if (!isSameLock(holder, wanted))',
     also: {
       file: 'repl/transactions/transaction.js',
-      find: 'async decide({ names, lock, lane, leave }, writes, deadlineMs) {',
-      replace: 'async decide({ names, lock, lane, leave }, writes, deadlineMs) {\n        leave();',
+      find: 'async decide({ names, lock, record, leave }, writes, deadlineMs) {',
+      replace: 'async decide({ names, lock, record, leave }, writes, deadlineMs) {\n        leave();',
     },
     seed: 1,
   },

@@ -1,0 +1,96 @@
+/**
+ * This node's transaction records. A record is a register that holds one transaction's decision. It is reused by one
+ * transaction after another, because a register per transaction would leave a tombstone each. A lock names its record
+ * by slot and number (`RowLock.lane`).
+ *
+ * Invariant: a record belongs to one transaction at a time. The caller releases it only when that transaction has
+ * aborted, or has committed and written all its rows.
+ */
+
+import { assert } from '../../util/assert.ts';
+import { decisionRow } from '../../keyspace/state/row-lock.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { ReadOutcome } from '../coordinator/row-tasks.ts';
+
+/** The number of records per node. Further transactions wait for a free one. */
+const MAX_RECORDS = 1024;
+
+export interface RecordPoolDeps {
+  /** Makes a quorum read. */
+  read(row: RowName, deadlineMs: number): Promise<ReadOutcome>;
+  /** Picks a slot for a transaction record, preferably one that this node coordinates. */
+  homeSlot(): number;
+  nowMs(): number;
+  sleep(ms: number): Promise<void>;
+}
+
+export interface TransactionRecord {
+  readonly number: number;
+  slot: number;
+  /** Whether the record is known to hold no decision from before this node's start. */
+  isChecked: boolean;
+  isInUse: boolean;
+}
+
+export class RecordPool {
+  private readonly deps: RecordPoolDeps;
+  private readonly free: TransactionRecord[] = [];
+  private readonly waiting: (() => void)[] = [];
+  private created = 0;
+  private isClosed = false;
+
+  constructor(deps: RecordPoolDeps) {
+    this.deps = deps;
+  }
+
+  get inUse(): number {
+    return this.created - this.free.length;
+  }
+
+  close(): void {
+    this.isClosed = true;
+  }
+
+  /** Waits for a free record. Resolves to undefined at the deadline. */
+  async take(deadlineMs: number): Promise<TransactionRecord | undefined> {
+    const { deps } = this;
+    for (;;) {
+      const record = this.free.pop();
+      if (record !== undefined) {
+        record.isInUse = true;
+        return record;
+      }
+      if (this.created < MAX_RECORDS) {
+        return { number: this.created++, slot: deps.homeSlot(), isChecked: false, isInUse: true };
+      }
+      if (deps.nowMs() >= deadlineMs || this.isClosed) return undefined;
+      await Promise.race([
+        new Promise<void>((resolve) => this.waiting.push(resolve)),
+        deps.sleep(deadlineMs - deps.nowMs()),
+      ]);
+    }
+  }
+
+  /**
+   * Checks a record before its first use. It may hold a decision from before this node's start that some rows still
+   * need; the record then moves to another slot. Returns false if it could not be read in time.
+   */
+  async checkUnused(record: TransactionRecord, id: Version, deadlineMs: number): Promise<boolean> {
+    const { deps } = this;
+    while (!record.isChecked) {
+      const outcome = await deps.read(decisionRow({ id, slot: record.slot, lane: record.number }), deadlineMs);
+      if (outcome.kind !== 'done' || deps.nowMs() >= deadlineMs) return false;
+      if (outcome.state === undefined) record.isChecked = true;
+      else record.slot = deps.homeSlot();
+    }
+    return true;
+  }
+
+  release(record: TransactionRecord): void {
+    assert(record.isInUse, 'a transaction record must be released only once');
+    record.isInUse = false;
+    this.free.push(record);
+    this.waiting.shift()?.();
+  }
+}
