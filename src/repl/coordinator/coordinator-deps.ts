@@ -76,8 +76,6 @@ export interface RowLeases {
    * node can make the write.
    */
   declined(slot: number, member: MemberId): void;
-  /** Returns the leaseholder if a single lease covers all these rows. */
-  leaseholderFor(rows: Iterable<RowName>): MemberId | undefined;
   /** Whether the member's current process is known to support leases. */
   knows(member: MemberId): boolean;
   /** The number of unanswered requests. */

@@ -9,13 +9,8 @@ import type { ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.
 import type { ElementsNeeded } from '../../repl/coordinator/row-tasks.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
-import {
-  applyRowOp,
-  decodeRowOpResult,
-  encodeRowOpResult,
-  type RowOp,
-  type RowOpResult,
-} from '../../repl/transactions/row-op.ts';
+import { applyRowOp, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
+import { decodeRowOpResult, encodeRowOpResult } from '../../repl/transactions/row-op-codec.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
