@@ -1,4 +1,4 @@
-/** Sends this node's copies of rows to owners that lack them: versions that are known to be chosen (move-core.ts). */
+/** Sends this node's copy of a row to the replicas that lack it, for versions known to be chosen (move-core.ts). */
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -10,7 +10,7 @@ import type { ChosenCopy } from './move-core.ts';
 import type { Owner } from '../owner/owner.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 
-/** Rows up to this size travel as one message, with the requests of clients; larger ones would hold these up. */
+/** Rows up to this size are batched with client requests. Larger ones would delay those, and get a lower priority. */
 const BATCHED_BYTES = 4_096;
 
 export interface ChosenCopiesOptions {
@@ -26,8 +26,8 @@ export class ChosenCopies {
   }
 
   /**
-   * `done` is called once; false: this node has another version, or a large collection, which is copied in parts, or a row of the
-   * system, or somebody has refused it.
+   * Sends the copy and calls `done` once. It reports false if a target has refused the row, or if this node cannot send
+   * it: it has another version, the row is a large collection, or the row is in the system database.
    */
   send(row: RowName, copy: ChosenCopy, done: (isThere: boolean) => void): void {
     this.copy(row, copy).then(done, () => done(false));

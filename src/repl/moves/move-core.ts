@@ -1,34 +1,36 @@
 /**
- * Moves one slot from its current owners O to the incoming ones O' (DESIGN.md, section 8), while everything goes on.
+ * The state machine that moves one slot from its current replicas O to its incoming replicas O' while reads and writes
+ * continue. It is a reconfiguration with joint quorums (docs/design/moves.md).
  *
  * ```
- * 1         the document says {O → O'}: every quorum is now a majority of O and of O'      (before this core begins)
- * 2  FENCE  a majority of O knows that epoch, and so refuses earlier requests
- * 3  COPY   each row that owners list is settled: after that a majority of O' holds the last chosen version
- *           a majority of O lists one version of it   whoever of O' lacks that gets a copy: usually only the newcomers
- *           else, or where that fails                 a no-op change under the joint quorum; nobody waits for the others of O',
- *                                                     who get it as a hint, or when owners are compared
- *                                                     (repair/anti-entropy.ts)
- * 4         the document says O'                                                           (effect `done`)
- * 5         former owners delete their copies when they learn of it                        (slot-drop.ts)
+ * 1         the topology says {O → O'}: a quorum is now a majority of O and a majority of O'   (before this core starts)
+ * 2  FENCE  a majority of O has that epoch, and so refuses requests from earlier epochs
+ * 3  COPY   each row that O lists is *settled*, so that a majority of O' has its last chosen version:
+ *           - if a majority of O lists the same version, it is copied to the members of O' that lack it
+ *           - otherwise, or if that fails, the row gets a no-op write under the joint quorum; the rest of O'
+ *             receives it later, from a hint or from anti-entropy (repair/)
+ * 4         the topology says O'                                                               (effect `done`)
+ * 5         former replicas delete the slot when they receive that topology                    (owner/slot-drop.ts)
  * ```
  *
- * Why nothing is lost: what was chosen before the fence stands at a majority of O, so any majority of fenced owners
- * has one that lists it. What is chosen after it was also chosen by a majority of O', since a quorum of O alone would
- * need an owner that refuses. So no row is settled before the fence is complete, and no owner lists rows before it is
- * fenced. Neither one source nor a list from before the fence is enough (mutants copiesFromOne, noFence).
+ * Why nothing is lost: a version that was chosen before the fence is stored at a majority of O, so any majority of
+ * fenced replicas includes one that lists it. A version that is chosen after the fence is also stored at a majority of
+ * O', because a quorum of O alone would need a fenced replica, which refuses. So no replica lists rows, and no row is
+ * settled, before the fence is complete. Neither a single source nor a list from before the fence would be enough; the
+ * mutants copiesFromOne and noFence show that.
  *
- * Why a version that a majority of O lists may be copied: they have accepted it, so it is chosen. A newer one that was chosen
- * before the fence would stand at a majority of O, so at one of the fenced owners that listed this one (mutants comparesNames,
- * copiesMinority). What they list is durable there (owner-endpoint.ts).
+ * Why a version that a majority of O lists may be copied: a majority has accepted it, so it is chosen. A newer version
+ * that was chosen before the fence would be stored at a majority of O, and so at one of the replicas that listed this
+ * one (mutants comparesNames and copiesMinority). Replicas list only durable versions (owner/slot-queries.ts).
  *
- * Lists and copies go side by side, in the order of the names. The *horizon* is the row up to which a majority of O has listed, and
- * so have all of O that stay, unless they are silent; rows up to it are judged and forgotten. The arguments above are about one row
- * each, so it does not matter that the majority may be another one for the next row. Nobody lists far ahead: a move needs memory
- * for a few pages, however large the slot, and a row is copied while the block that it was listed from is still in the cache.
+ * Listing and copying overlap, in the order of the row names. The *horizon* is the row up to which a majority of O has
+ * listed, as well as every responsive member of O that stays. Rows up to the horizon are settled and then forgotten.
+ * The arguments above hold for each row separately, so the majority may differ from row to row. No replica lists far
+ * beyond the horizon. A move therefore needs memory for only a few pages, however large the slot is, and it copies a
+ * row while the row's block is still cached from the listing.
  *
- * A pure state machine. It keeps nothing that cannot be found out again: if the node that drives the move crashes,
- * another one starts over from the document.
+ * The core is pure and stores nothing. If the node that drives the move crashes, another one starts over from the
+ * topology.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -38,19 +40,19 @@ import type { Owners } from '../../cluster/owners.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** Rows asked for at a time. */
+/** The number of rows in one page of a list. */
 const LIST_LIMIT = 256;
 
-/** Rows settled at a time, so that clients get their share. */
+/** Limits the rows that are settled concurrently, to leave capacity for clients. */
 const SETTLE_WINDOW = 16;
 
-/** Wait for an owner's answer, and before a retry. */
+/** How long to wait for a replica's answer. `MOVE_RETRY_MS` is the delay after a failure. */
 const MOVE_TIMEOUT_MS = 1_000;
 const MOVE_RETRY_MS = 50;
 
 /**
- * Nothing is settled that the list of another owner may show to be settled already, unless that owner has been silent
- * for so many timeouts.
+ * The horizon waits for every replica that stays, because its list may show that a row needs no work. It stops waiting
+ * for a replica that has been silent for this many timeouts.
  */
 const MAX_SILENT_TIMEOUTS = 3;
 
@@ -60,14 +62,14 @@ export interface MovingRow {
 }
 
 export type MoveRequest =
-  /** Learn this message's epoch durably, then answer. */
+  /** Asks the replica to answer once it has durably adopted this message's epoch. */
   | { readonly kind: 'fence'; readonly slot: number }
-  /** List the rows after `after` in order of their names, tombstones included. */
+  /** Asks for the rows after `after`, sorted by name and including tombstones. */
   | { readonly kind: 'list'; readonly slot: number; readonly after: RowName | undefined; readonly limit: number };
 
 export type MoveAnswer =
   | { readonly kind: 'fenced' }
-  /** Requires: the owner will not forget these versions in a crash. */
+  /** Requires: these versions are durable at the replica. */
   | { readonly kind: 'rows'; readonly rows: readonly MovingRow[]; readonly complete: boolean }
   | { readonly kind: 'failed' };
 
@@ -80,14 +82,14 @@ export type MoveEvent =
 export type MoveEffect =
   | { readonly kind: 'ask'; readonly id: number; readonly to: MemberId; readonly request: MoveRequest }
   /**
-   * Bring the copy to whoever lacks it; or, without one or if that fails, make a no-op change of the row in an epoch not before the
-   * move's. Then report `settled`.
+   * Asks the shell to send `copy` to the replicas that lack it. Without a copy, or if sending fails, the shell makes a
+   * no-op write of the row in the move's epoch or a later one. It then reports `settled`.
    */
   | { readonly kind: 'settle'; readonly row: RowName; readonly copy: ChosenCopy | undefined }
-  /** The document may now name O' as the owners. */
+  /** The topology may now name O' as the slot's replicas. */
   | { readonly kind: 'done' };
 
-/** A version of a row that is known to be chosen, and the incoming owners that lack it. */
+/** A version of a row that is known to be chosen, and the incoming replicas that lack it. */
 export interface ChosenCopy {
   readonly version: Version;
   readonly to: readonly MemberId[];
@@ -107,26 +109,26 @@ const DEFAULT_LIMITS: MoveLimits = {
   retryMs: MOVE_RETRY_MS,
 };
 
-/** What is known of one current owner. */
+/** The progress of one current replica. */
 interface Source {
   readonly member: MemberId;
   readonly bit: number;
   state: 'unknown' | 'fenced' | 'listed';
   /** The last row it has listed. */
   after: RowName | undefined;
-  /** Number of its open question; 0: none. */
+  /** The id of the request that it has not answered yet, or 0 if there is none. */
   asked: number;
-  /** Since when it is asked without an answer of use; undefined: it is not. */
+  /** The time of the first request since its last useful answer, or undefined if there has been none. */
   wantedMs: number | undefined;
 }
 
-/** The version in which a row was first listed, and the current owners that list it so: the bits of their sources. */
+/** The version in which a row was first listed, and a bit mask of the sources that list that same version. */
 interface Listed {
   readonly version: Version;
   at: number;
 }
 
-/** A place in the order of the rows: behind this row, before all, or behind all. */
+/** A position in the order of the rows: after the named row, before all rows (undefined), or after all (`END`). */
 type Place = RowName | undefined | typeof END;
 const END = Symbol('end');
 
@@ -138,7 +140,7 @@ export class MoveCore {
   private horizon: Place = undefined;
   /** Rows that were listed beyond the horizon. */
   private readonly ahead = new Map<RowName, Listed>();
-  /** Rows up to the horizon that are not settled yet; those of them that nothing is under way for. */
+  /** The rows up to the horizon that are not settled yet. `waiting` holds those of them that are ready to start. */
   private readonly open = new Map<RowName, ChosenCopy | undefined>();
   private readonly waiting: RowName[] = [];
   private settling = 0;
@@ -166,12 +168,12 @@ export class MoveCore {
     return this.over ? Number.POSITIVE_INFINITY : this.alarms.nextMs;
   }
 
-  /** Rows settled, and rows found so far. */
+  /** The number of rows that have been settled, and that have been found so far. */
   get progress(): { readonly settled: number; readonly found: number } {
     return { settled: this.settledRows, found: this.settledRows + this.open.size + this.ahead.size };
   }
 
-  /** `nowMs`: monotonic milliseconds. */
+  /** Applies an event and returns the effects to carry out. `nowMs` is monotonic time. */
   step(event: MoveEvent, nowMs: number): MoveEffect[] {
     if (this.over) return [];
     switch (event.kind) {
@@ -227,12 +229,12 @@ export class MoveCore {
       const due = this.alarms.take(nowMs);
       if (due === undefined) return;
       if (typeof due === 'string') this.waiting.push(due);
-      // No answer in time, or time to ask again: a late answer to the open question is ignored.
+      // A request has timed out or its retry delay is over. The source is asked again, and a late answer is ignored.
       else for (const source of this.sources) if (source.asked === due) source.asked = 0;
     }
   }
 
-  /** Asks and settles as much as the limits allow; ends when nothing is left. */
+  /** Starts as many requests and copies as the limits allow, and ends the move when nothing is left. */
   private proceed(nowMs: number): void {
     this.advance(nowMs);
     this.settleWaiting();
@@ -255,7 +257,7 @@ export class MoveCore {
     }
   }
 
-  /** Moves the horizon as far as the lists allow, and judges the rows that it passes. */
+  /** Advances the horizon as far as the lists allow, and decides what each row that it passes needs. */
   private advance(nowMs: number): void {
     const maxSilenceMs = MAX_SILENT_TIMEOUTS * this.limits.timeoutMs;
     const isAwaited = ({ member, wantedMs = nowMs }: Source): boolean =>
@@ -293,12 +295,15 @@ export class MoveCore {
     }
   }
 
-  /** Whether a version is chosen that so many current owners list. Broken by a mutant of test/sim/cluster/mutants.ts. */
+  /** Whether a version that this many current replicas list is chosen. A mutant overrides this method. */
   protected isChosen(listedBy: number): boolean {
     return 2 * listedBy > this.sources.length;
   }
 
-  /** undefined: it is not known which version is chosen, or some owner that stays has told nothing. */
+  /**
+   * Returns the chosen version and who lacks it. Returns undefined if no version is known to be chosen, or if a replica
+   * that stays has not listed this far.
+   */
   private chosenCopy(row: RowName, { version, at }: Listed): ChosenCopy | undefined {
     const having = this.sources.filter(({ bit }) => (at & bit) !== 0);
     if (!this.isChosen(having.length)) return undefined;
@@ -319,7 +324,7 @@ export class MoveCore {
   }
 }
 
-/** How far the owner has listed. */
+/** Returns how far the replica has listed. */
 function placeOf({ state, after }: Source): Place {
   return state === 'listed' ? END : after;
 }

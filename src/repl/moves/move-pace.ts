@@ -1,14 +1,14 @@
 /**
- * The pace of all moves that a node drives: a little work, then a pause, so that no client waits long behind them, here or at the
- * owners that are asked.
+ * Throttles all moves that a node drives. Short bursts of work alternate with pauses, so that clients never wait long
+ * behind a move, either here or at the replicas that it reads from.
  */
 
 import { monotonicMs, type Env } from '../../env/env.ts';
 
-/** What the steps of a move cost, as shares of what is begun between two pauses: about half a millisecond of work. */
+/** The cost of each kind of step, as a share of one burst. A burst is about half a millisecond of work. */
 export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
 
-/** A pause, as a share of the work before it. */
+/** The length of a pause relative to the burst before it. */
 const PAUSE_SHARE = 0.5;
 const MIN_PAUSE_MS = 1;
 
@@ -26,7 +26,7 @@ export class MovePace {
     this.env = env;
   }
 
-  /** Calls `begin` after all steps that were added before, perhaps at once. */
+  /** Calls `begin` after all steps that were added earlier, which may be immediately. */
   add(cost: number, begin: () => void): void {
     this.waiting.push({ cost, begin });
     this.proceed();

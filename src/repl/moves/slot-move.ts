@@ -1,27 +1,29 @@
 /**
- * The shell of `move-core`: moves a batch of slots with the same current and the same incoming owners, as if it were
- * one slot: a fence holds for the whole document, and a list covers all slots of the batch.
+ * The shell of move-core.ts. It moves a batch of slots with the same current and incoming replicas as if they were one
+ * slot. That works because a fence applies to the whole topology, and one list can cover all slots of the batch.
  *
  * ```
- * core: fence  ─▶ MOVE, fence  ─▶ an owner answers once it serves with that epoch, and reports its highest promise
- * core: list   ─▶ LIST         ─▶ slot-list.ts
- * core: settle ─▶ copies for those who lack a chosen version; else a no-op change, by the coordinator
- * core: done   ─▶ MOVE, raise  ─▶ a majority of the incoming owners promises at least what the fenced ones had promised
- *              ─▶ whoever drives the move makes the next document
+ * fence  ─▶ MOVE fence  ─▶ a replica answers once it uses that epoch, and reports its highest promise
+ * list   ─▶ LIST        ─▶ owner/slot-list.ts
+ * settle ─▶ a copy of the chosen version for the replicas that lack it; otherwise a no-op write
+ * done   ─▶ MOVE raise  ─▶ a majority of the incoming replicas promises at least what the fenced ones had promised
+ *        ─▶ the rebalancer proposes the next topology
  * ```
  *
- * Where owners only leave, as when a lost one is forgotten, hash trees stand in for long lists: in slots where all that stay have the
- * same rows, and are a majority, the lists would show nothing to settle. Trees are asked for after a first page, since an owner gives
- * that only when it is fenced and the entries of its journals are in its rows.
+ * If replicas only leave, as when a lost node is forgotten, Merkle trees replace long lists. Where all remaining
+ * replicas have the same rows and are a majority, the lists would show nothing to do. The trees are requested after the
+ * first page, because a replica sends that page only once it is fenced and has written its journal entries to the rows.
  *
- * Why promises are handed on: an owner that is not fenced yet may take a change from before the move, for a row that
- * nobody lists. Its ballot was promised by a majority of the current owners, so by one that is fenced. What the
- * incoming owners choose later must be above it, or that old change could later pass for the newer one.
+ * Why promises are handed over: a replica that is not fenced yet may still accept a write from before the move, for a
+ * row that no list shows. A majority of the current replicas promised that write's ballot, so a fenced replica did.
+ * Everything that the incoming replicas choose later must be above that ballot, or the old write could pass for the
+ * newer one.
  *
- * The MOVE message is in owner/move-message.ts.
+ * The MOVE message is defined in owner/move-message.ts.
  *
- * Invariants: nothing is settled in an epoch before the move's; a batch may be given up (`cancel`) at any moment at
- * no cost, since whoever starts it again finds out everything anew.
+ * Invariants:
+ * - No row is settled in an epoch before that of the move.
+ * - A batch may be cancelled at any moment, because the next attempt starts from scratch.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -44,23 +46,25 @@ import { MovePace, stepCost } from './move-pace.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
 import { maxVersion, readVersion, VERSION_BYTES, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
-/** Slots in a batch: takes about a tenth of a second if they are empty, and the list of names fits in memory if not. */
+/** The most slots in a batch. A batch of empty slots moves in about a tenth of a second. */
 const MAX_BATCH_SLOTS = 1_024;
 
-/** Rows of a batch settled at a time: fills the round trips to other machines, and leaves clients their share. */
+/**
+ * The rows that are settled concurrently: enough to hide the network's latency, but not so many as to starve clients.
+ */
 const BATCH_SETTLE_WINDOW = 64;
 
-/** Rows of a page of a list: an owner reads them in one go, while its clients wait. */
+/** The rows in one page of a list. It is small, because the replica's clients wait while it reads a page. */
 const LIST_ROWS = 96;
 
-/** Wait before asking incoming owners again that have not promised yet. */
+/** The delay before the incoming replicas that have not promised yet are asked again. */
 const RAISE_RETRY_MS = 50;
 
 export interface SlotBatch {
-  /** Ascending; at most `MAX_BATCH_SLOTS`. */
+  /** In ascending order, and at most `MAX_BATCH_SLOTS`. */
   readonly slots: readonly number[];
   readonly owners: Owners;
-  /** Epoch of the document by which they move. */
+  /** The epoch of the topology that orders the move. */
   readonly epoch: number;
 }
 
@@ -68,19 +72,19 @@ export interface SlotMoveDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly pace: Pick<MovePace, 'add'>;
   /**
-   * Asks a member, which may be this node, in this epoch; `undefined`: no answer, or a failure. The answer's
-   * `payload` is valid only during the call.
+   * Sends a request to a member, which may be this node. `answered` gets undefined after a failure or a timeout. Its
+   * payload is valid only during the call.
    */
   ask(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
     answered: (payload: Uint8Array | undefined) => void,
   ): void;
-  /** What an owner tells of its hash trees; undefined: nothing. */
+  /** Asks a replica about its Merkle trees. Resolves to undefined if it does not answer. */
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
-  /** Brings this version of the row to the owners that lack it; `done` is called once, false: not all have it. */
+  /** Sends this version of the row to the replicas that lack it. `done` is called once, with false on any failure. */
   copy(row: RowName, copy: ChosenCopy, epoch: number, done: (isThere: boolean) => void): void;
-  /** Makes a no-op change, at a quorum of an epoch not before `epoch`; `done` is called once. */
+  /** Makes a no-op write with a quorum of `epoch` or a later epoch. `done` is called once. */
   settle(row: RowName, epoch: number, done: (settled: boolean) => void): void;
   readonly limits?: Partial<MoveLimits>;
 }
@@ -91,19 +95,19 @@ export class SlotMove {
   private readonly ranges: readonly SlotRange[];
   /** The slots whose rows have to be listed. */
   private listed: readonly SlotRange[];
-  /** Owners that have given a page of their list, and have more. */
+  /** The remaining replicas whose list has more than one page. */
   private readonly listing = new Set<MemberId>();
   private readonly core: MoveCore;
   private readonly done: () => void;
   private readonly timer: WakeTimer;
   private over = false;
-  /** The highest promise that a fenced owner has reported. */
+  /** The highest promise that a fenced replica has reported. */
   private highest = ZERO_VERSION;
-  /** Incoming owners that have promised at least that. */
+  /** The incoming replicas that have promised at least `highest`. */
   private readonly raised = new Set<MemberId>();
   private raiseTimer: Timer | undefined = undefined;
 
-  /** `done`: the document may give the slots to the incoming owners. Not called after `cancel`. */
+  /** `done` is called when the topology may assign the slots to the incoming replicas, and never after `cancel`. */
   constructor(deps: SlotMoveDeps, batch: SlotBatch, done: () => void) {
     this.deps = deps;
     this.batch = batch;
@@ -138,7 +142,7 @@ export class SlotMove {
   private carryOut(effect: MoveEffect): void {
     switch (effect.kind) {
       case 'ask':
-        // The first page is all there is of empty slots, which move at once.
+        // The first page is not throttled, so that empty slots move at once.
         if (effect.request.kind === 'fence' || effect.request.after === undefined) this.ask(effect);
         else {
           this.inPace(stepCost.PAGE, () => {
@@ -204,7 +208,7 @@ export class SlotMove {
     const request = { kind: 'digests', slots: this.ranges } as const;
     const digests = await Promise.all(owners.incoming.map((owner) => this.deps.askTrees(owner, request)));
     const unequal = new Set(digests.flatMap((each) => unequalSlots(slots, digests[0], each) ?? slots));
-    // With the first and the last one, the row at which a list goes on stays within its slots.
+    // Keep the first and the last slot, so that the row at which a list continues stays within its slot ranges.
     this.listed = slotRanges(slots.filter((slot, i) => unequal.has(slot) || i === 0 || i === slots.length - 1));
   }
 
@@ -219,13 +223,13 @@ export class SlotMove {
     return list === undefined ? FAILED : { kind: 'rows', ...list };
   }
 
-  /** Everything is settled: makes the incoming owners promise what the fenced ones had promised. */
+  /** The last step: makes a majority of the incoming replicas promise what the fenced ones had promised. */
   private raise(): void {
     const { epoch, owners } = this.batch;
     const payload = encodeMoveRequest({ kind: 'raise', version: this.highest, slots: this.ranges });
     const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
     const asked = owners.incoming.filter((to) => !this.raised.has(to));
-    // Counted first: whoever is out of reach answers at once.
+    // The count is set before the loop, because the callback for an unreachable member runs immediately.
     let open = asked.length;
     for (const to of asked) {
       this.deps.ask(to, { method: busMethod.MOVE, payload, epoch, timeoutMs }, (answered) => {
@@ -248,12 +252,12 @@ export class SlotMove {
   }
 }
 
-/** As the core's own timeout: later answers are ignored. */
+/** The same as the core's own timeout, since the core ignores later answers. */
 const MOVE_ASK_TIMEOUT_MS = 1_000;
 
 const FAILED = { kind: 'failed' } as const;
 
-/** The slots among these that move, in batches with the same owners. */
+/** Groups the slots that are moving into batches with the same current and incoming replicas. */
 export function batchesOf(
   slots: Iterable<readonly [slot: number, entry: { readonly owners: Owners }]>,
   epoch: number,

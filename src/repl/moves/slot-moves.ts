@@ -1,8 +1,8 @@
 /**
- * Carries out the rebalancer's moves in batches: slots that are requested in one turn and have the same current and
- * incoming owners are moved together (slot-move.ts).
+ * Carries out the rebalancer's moves. Slots that are requested in the same tick and have the same current and incoming
+ * replicas are moved as one batch (slot-move.ts).
  *
- * A move that is no longer in the document (it is done, or was cancelled) is given up and rejected.
+ * If a move disappears from the topology, because it was completed elsewhere or cancelled, its promise is rejected.
  */
 
 import type { Owners } from '../../cluster/owners.ts';
@@ -30,7 +30,7 @@ export interface SlotMovesOptions {
 export class SlotMoves {
   private readonly options: SlotMovesOptions;
   private readonly asked = new Map<number, Asked>();
-  /** Requested in this turn. */
+  /** The slots that were requested in this tick. */
   private fresh: number[] = [];
   private readonly running = new Set<Running>();
   private readonly stopListening: () => void;
@@ -40,7 +40,7 @@ export class SlotMoves {
     this.stopListening = options.view.onTopology((next) => this.giveUpEnded(next));
   }
 
-  /** Rows settled, and rows found, by the moves under way. */
+  /** The number of rows that the running moves have settled, and have found so far. */
   get progress(): { readonly settled: number; readonly found: number } {
     let settled = 0;
     let found = 0;
@@ -51,7 +51,7 @@ export class SlotMoves {
     return { settled, found };
   }
 
-  /** Fulfilled when the document may give the slot to its incoming owners. */
+  /** Moves a slot. Resolves when the topology may assign it to its incoming replicas. */
   run(slot: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.asked.set(slot, { resolve, reject });
@@ -92,7 +92,7 @@ export class SlotMoves {
   private giveUpEnded(next: Topology): void {
     for (const running of this.running) {
       const { owners, slots, epoch } = running.batch;
-      // A move that was cancelled and started again is another move: the owners may have gone on alone in between.
+      // A move that was cancelled and restarted is a new move: writes in between did not need the incoming replicas.
       const isUnchanged = slots.every((slot) => {
         const entry = next.slots[slot] as SlotEntry;
         return entry.since <= epoch && isSameMove(entry.owners, owners);
@@ -110,7 +110,7 @@ export class SlotMoves {
   }
 }
 
-/** Whether the owners are still those of the batch; compared by content, since each slot has its own object. */
+/** Whether a slot's replicas are still those of the batch. It compares contents, since each slot has its own object. */
 function isSameMove(now: Owners, then: Owners): boolean {
   return now.current.join() === then.current.join() && now.incoming.join() === then.incoming.join();
 }

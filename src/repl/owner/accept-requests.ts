@@ -1,9 +1,9 @@
 /**
- * How an owner takes an ACCEPT: the rule of acceptor.ts, and what the rule does not know of. A flush mark hides the rows of
- * its slot (mark-apply.ts), a journal's state changes many of them (journal/), and a delta may need the changes that lead to
- * its base, or a copy of it (row-copies.ts).
+ * Serves an ACCEPT. The acceptor rule (register/acceptor.ts) decides it, and this file adds the three cases that the
+ * rule does not cover: a flush marker deletes the rows of its slot (mark-apply.ts), a journal entry changes many rows
+ * (owner-journals.ts), and a delta may need earlier deltas or a copy of its base (row-copies.ts).
  *
- * Requires: the row was looked up in this turn (owner-rows.ts).
+ * Requires: the row was looked up in this tick (owner-rows.ts).
  */
 
 import { pooledCopy } from '../../util/bytes.ts';
@@ -38,11 +38,11 @@ export interface AcceptRequestsOptions {
   readonly journals: OwnerJournals;
   readonly copies: RowCopies | undefined;
   readonly deferred: DeferredRequests;
-  /** Since the start. */
+  /** Counters since the process started. */
   readonly counts: { refused: number; accepts: number; conflicts: number };
-  /** Whether this node may vote on the slot in a request of this epoch. */
+  /** Whether this node may vote on the slot for a request that was made in this epoch. */
   votesOn(slot: number, epoch: number): boolean;
-  /** Answers once this sequence is durable; with a group at once, and the group waits. */
+  /** Sends the answer once `sequence` is durable. With a group, it answers at once and makes the group wait instead. */
   readonly give: (sequence: number, reply: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup) => void;
 }
 
@@ -53,7 +53,9 @@ export class AcceptRequests {
     this.options = options;
   }
 
-  /** `group`: as in `Owner.answerNow`; then nothing waits. */
+  /**
+   * With a `group` (see `Owner.answerNow`), a request that would have to wait is left unanswered and is not deferred.
+   */
   take(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { store, rows, copies, deferred, counts, acceptor, marks } = this.options;
     if (store.refusal !== undefined) {
@@ -66,7 +68,7 @@ export class AcceptRequests {
       return;
     }
     const { row, ballot, next, value, builtOn } = request;
-    // A damaged state is refused before anything is decided.
+    // Decoding comes first, so that a malformed state is refused before the promise changes.
     const state = value === undefined ? undefined : decodeRowState(value);
     if (isJournalRow(row) && !this.isJournalReady(request, state, epoch, answer, group)) return;
     const isMark = isMarkRow(row);
@@ -101,8 +103,8 @@ export class AcceptRequests {
   }
 
   /**
-   * Applies a delta whose base this owner does not hold: after the changes that lead there, or to a copy of the base, if
-   * there is either.
+   * Applies a delta whose base version this replica does not have. It uses the logged deltas that lead to the base, or
+   * a fetched copy of the base. If it has neither, it answers NEED.
    */
   private acceptCopied(
     request: AcceptRequest<Uint8Array>,
@@ -117,14 +119,14 @@ export class AcceptRequests {
     const base = state.cells?.base as Version;
     const way = copies?.wayTo(row, rows.isInCells ? held : undefined, base, ballot);
     if (way === undefined) {
-      // Whoever names a version only, without changes, does not send it whole (Coordinator.deliverName).
-      // Changes can only be applied to cells.
+      // The sender will not send the whole row if the collection is too large, or if it only named a version
+      // (`Coordinator.deliverName`), so this replica must fetch it. Missed deltas help only if the row is in cells.
       const have = rows.isInCells ? held : ZERO_VERSION;
       if (copies?.isCopied(value) === true || equalVersions(base, ballot)) copies?.missed(row, have, base);
       answer(NEED);
       return;
     }
-    // The copy may have been written to since the row was looked up.
+    // `wayTo` may have written to the store, so the row must be looked up again.
     if (rows.lookUp(row) === lookup.MISS) {
       if (group === undefined) this.options.deferred.fetch(request, epoch, answer);
       return;
@@ -146,7 +148,7 @@ export class AcceptRequests {
     if (isMark) return marks.apply(ballot, state);
     if (isJournalRow(row)) {
       const sequence = journals.writing(() => rows.apply(ballot, state));
-      // The request's bytes are gone when it has been answered.
+      // The state is copied, because the request's buffer is reused after the answer.
       journals.follow(slotOfRow(row), value === undefined ? undefined : decodeJournal(pooledCopy(value)));
       return sequence;
     }
@@ -155,7 +157,10 @@ export class AcceptRequests {
     return rows.apply(ballot, state, record);
   }
 
-  /** Whether a state of a slot's journal can be taken in this turn; else the request was dealt with. */
+  /**
+   * Whether this state of a journal can be decided now. If not, this method has answered or deferred the request, or
+   * left it to the caller that passed `group`.
+   */
   private isJournalReady(
     request: AcceptRequest<Uint8Array>,
     state: RowState | undefined,

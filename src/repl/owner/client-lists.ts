@@ -1,15 +1,16 @@
 /**
- * LIST and COUNT for clients (method CLIENT_LIST), which must include committed transactions that are not applied yet. The
- * owner first waits until its pending journal entries are in its rows. It then answers as usual, and adds the rows that are
- * locked; the asking node looks up their transactions (reads/row-lists.ts).
+ * Serves CLIENT_LIST: a LIST or COUNT for a client command such as SCAN or DBSIZE. The result must include transactions
+ * that are committed but not yet applied. So the replica first waits until its pending journal entries are written to
+ * the rows, and adds the names of its locked rows to the usual answer. The asking node then looks up the transactions
+ * that hold those locks (reads/row-lists.ts).
  *
  * ```
- * request   u8 method: LIST or COUNT | its request (slot-list.ts)
- * answer    the locked rows (keyspace/rows/locked-rows.ts) | u32 digests, each u32 | its answer
+ * request   u8 method: LIST or COUNT | the request of that method (slot-list.ts)
+ * answer    the locked rows (keyspace/rows/locked-rows.ts) | u32 number of digests, each u32 | the method's answer
  * ```
  *
- * A count has a digest of each slot in order (owner/hash-trees.ts), or 0 where it is not known: two replicas may have equally
- * many rows, but not the same ones.
+ * The answer to a COUNT has a Merkle digest for each slot (hash-trees.ts), or 0 if the digest is unknown. The digests
+ * are needed because two replicas may have the same number of rows without having the same rows.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -57,14 +58,15 @@ export async function answerClientList(deps: ClientListDeps, payload: Uint8Array
   const [method] = payload;
   if (method !== busMethod.LIST && method !== busMethod.COUNT)
     throw new DamagedError('CLIENT_LIST request contains neither a LIST nor a COUNT');
-  // The payload is valid only during the call.
+  // The request is copied, because the payload is valid only until the first `await`.
   const request = Uint8Array.from(payload.subarray(1));
   const { slots, database } = method === busMethod.LIST ? decodeListRequest(request) : decodeCountRequest(request);
   if (!(await owner.journals.stillness(slots))) return { failed: 'a journal entry is still pending' };
   const isAsked = new Uint8Array(SLOT_COUNT);
   for (const { from, end } of slots) isAsked.fill(1, from, end);
   locked.forget((row) => !owner.isThere(slotOfRow(row)));
-  // The locks are taken before the rows are read: a lock that ends in between has been applied when they are.
+  // The locks are listed before the rows are read. If a lock is released in between, the rows already include its
+  // transaction's write.
   const locks = locked.select(
     (row) => isAsked[slotOfRow(row)] === 1 && (database === ANY_DATABASE || row.charCodeAt(2) === database),
   );

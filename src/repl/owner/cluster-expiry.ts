@@ -1,11 +1,12 @@
 /**
- * Expiry of rows that are shared: a row past its deadline, or a hash with such fields, is changed by the first healthy
- * owner of its slot, or by the writer of its journal, as by any client. The other owners have it in their indexes too (keyspace/rows/deadline-index.ts) and leave
- * it alone; their entries go when the change reaches them.
+ * Active expiry in a cluster. One node per slot deletes the keys and hash fields whose deadline has passed: the
+ * leaseholder if the slot is leased, and otherwise the first healthy replica. It does so by an ordinary replicated
+ * write. The other replicas skip the entries in their own expiry indexes (keyspace/rows/deadline-index.ts), which
+ * disappear when that write reaches them.
  *
- * Readers do not wait for this: to them what is past its deadline is gone (commands/), at every level.
+ * Reads do not depend on this. At every consistency level, commands treat an expired key as absent.
  *
- * Invariant: one expiry of a row is under way at a time, and a bounded number in all.
+ * Invariant: at most one expiry per row is in flight, and at most `MAX_IN_FLIGHT` in total.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -23,22 +24,22 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Row } from '../../keyspace/rows/row.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 
-/** Entries of an index looked at in one sweep. */
+/** The number of entries of each expiry index that one sweep examines. */
 const SWEPT_ROWS = 200;
 
-/** Expiries under way at a time, so that clients get their share of the owners. */
+/** Limits concurrent expiries, so that they leave capacity for clients. */
 const MAX_IN_FLIGHT = 256;
 
-/** Time limit of one expiry; a later sweep tries again. */
+/** If an expiry takes longer than this, a later sweep tries again. */
 const EXPIRY_TIMEOUT_MS = 2_000;
 
-/** Fields that one change removes. */
+/** The maximum number of hash fields that one write removes. */
 const REMOVED_FIELDS = 1_000;
 
-/** The state after an expiry; undefined: nothing is due. */
+/** Returns the row's state after expiry, or undefined if nothing has expired. */
 type Expire = (state: Uint8Array | undefined, nowMs: number) => Uint8Array | undefined;
 
-/** As `Coordinator.change`, with a time limit from now. */
+/** Makes a replicated write, like `Coordinator.change`, but with a timeout instead of a deadline. */
 type Change = (
   row: RowName,
   change: (state: Uint8Array | undefined) => { state: Uint8Array | undefined; reply: boolean },
@@ -50,16 +51,16 @@ export interface ClusterExpiryOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'isHealthy'>;
-  /** The node that writes the journal which covers the slot: a change by any other would have it closed. */
+  /** Returns the slot's leaseholder, if any. A write by another node would revoke the lease. */
   leaseholderOf?(slot: number): MemberId | undefined;
   readonly change: Change;
-  /** As `change`, without the elements of large collections. */
+  /** Like `change`, but does not load the elements of large collections. */
   readonly changeHead: Change;
-  /** Wall clock in ms. */
+  /** Returns the wall-clock time. */
   nowMs(): number;
-  /** A change of this node has ended a row. */
+  /** Called after this node has deleted an expired key. */
   onExpired(row: RowName): void;
-  /** A change of this node has removed so many fields; `isGone`: the hash had no others. */
+  /** Called after this node has removed expired hash fields. `isGone` is true if the hash had no other fields. */
   onExpiredFields(row: RowName, fields: number, isGone: boolean): void;
 }
 
@@ -76,7 +77,7 @@ export class ClusterExpiry {
     this.hashes = new DueWalk({ store, state, index: fieldDeadlines, most: SWEPT_ROWS });
   }
 
-  /** Expires some rows and fields that are due. True: there are more. Rejects with an `EngineError`. */
+  /** Starts expiring some keys and fields that are due. Returns true if more are due. Rejects with an `EngineError`. */
   async sweep(): Promise<boolean> {
     const { options } = this;
     const mayWrite = (): boolean => true;
@@ -84,7 +85,7 @@ export class ClusterExpiry {
       this.expire(latin1(key), options.changeHead, tombstoneIfExpired, (row) => options.onExpired(row)),
     );
     const moreFields = await this.hashes.sweep(options.nowMs(), mayWrite, (key) => {
-      // Of the last run of the change, whose outcome counts.
+      // The write may be retried, so this holds the result of the last attempt.
       let left: WithoutDueFields | undefined;
       const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, nowMs))?.state;
       return this.expire(latin1(key), options.change, expire, (row) => {
@@ -94,7 +95,7 @@ export class ClusterExpiry {
     return more || moreFields;
   }
 
-  /** Begins the expiry, if that is up to this node. */
+  /** Starts to expire the row if this node is responsible for its slot. */
   private expire(row: RowName, change: Change, expired: Expire, ended: (row: RowName) => void): Ended {
     const { inFlight, options } = this;
     if (inFlight.size >= MAX_IN_FLIGHT) return 'stop';
@@ -112,7 +113,7 @@ export class ClusterExpiry {
   }
 }
 
-/** Whether the expiries of the slot are up to this node. */
+/** Whether this node is responsible for expiring the keys of the slot. */
 function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
   const { view } = options;
   if (view.topology === undefined) return false;
@@ -126,13 +127,13 @@ function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
 }
 
 /**
- * The tombstone of a row past its deadline; undefined: it is not past it. Expiry is not a change by a user: the
- * modification version stays, so WATCH does not see it, as in Redis.
+ * Returns a tombstone if the row has expired, and undefined otherwise. The modification version stays the same, so that
+ * WATCH ignores the expiry, as it does in Redis.
  */
 function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8Array | undefined {
   if (state === undefined) return undefined;
   const { type, expiresAtMs, modified, lock } = decodeRowState(state);
-  // The lock's holder ends the row, or whoever meets it once the lock is gone.
+  // A locked row is left to its transaction, or to a sweep or read after the lock is released.
   if (lock !== undefined) return undefined;
   if (type === rowType.DELETED || expiresAtMs === 0 || expiresAtMs > nowMs) return undefined;
   return deletedRowState(modified);
@@ -144,11 +145,11 @@ interface WithoutDueFields {
   readonly isGone: boolean;
 }
 
-/** The hash without some or all of the fields past their deadline; undefined: it has none. */
+/** Returns the hash without up to `REMOVED_FIELDS` of its expired fields, or undefined if none has expired. */
 export function withoutDueFields(state: Uint8Array | undefined, nowMs: number): WithoutDueFields | undefined {
   if (state === undefined) return undefined;
   const decoded = decodeRowState(state);
-  // The lock's holder has seen the fields; they go once the lock is gone.
+  // The transaction that holds the lock may have read the fields, so they stay until it releases the lock.
   if (decoded.type !== rowType.HASH || decoded.lock !== undefined) return undefined;
   const { count, meta, end } = readCollectionHead(decoded.value);
   const dueMs = earliestDeadline(meta);

@@ -1,25 +1,26 @@
 /**
- * Shows other nodes the elements of large collections part by part, so that neither a message nor a turn of the event
- * loop nor memory grows with the collection. row-copies.ts is the other side.
+ * Streams a large collection to another replica in parts, so that message size, memory and time per tick do not grow
+ * with the collection. The receiving side is row-copies.ts.
  *
  * ```
- * open ─▶ the row has that version here, or a newer one
- *            ─▶ few changes have been made since the version that the asker has: these (delta-log.ts)
- *            ─▶ else a cursor: the elements as they are in this turn
- * next ─▶ the following elements … until the last; then, or after a pause, the cursor is closed
+ * open ─▶ this replica has the wanted version or a newer one
+ *           ─▶ if the peer has missed only a few deltas, it gets those (delta-log.ts)
+ *           ─▶ otherwise a cursor is opened on a snapshot of the elements
+ * next ─▶ the following elements; the cursor is closed after the last part, or when it has been idle too long
  *
- * COPY request   u8 1 open | version: the oldest one wanted | version that the asker has, or zero | name of the row
+ * COPY request   u8 1 open | oldest version wanted | version that the peer has, or zero | name of the row
  *                u8 2 next | u32 number of the copy | u32 number of the part, from 1
- *      answer    open: u8 1 changes | each: version | u32 length, delta
+ *      answer    open: u8 1 deltas | each: version | u32 length, delta
  *                      u8 2 elements | u32 number of the copy | version | u32 length, state | part 0
  *                next: part
- *      part      u8 1: it is the last | elements to the end, each: u8 tag | u32 length, key | u32 length, value
+ *      part      u8 1 if it is the last | elements to the end, each: u8 tag | u32 length, key | u32 length, value
  * ```
- * A version is u64 stamp, u32 actor. The state is an empty delta (row-delta.ts). A request that cannot be served is
- * answered with METHOD_FAILED.
+ * A version is a u64 stamp and a u32 actor. The state is an empty delta (row-delta.ts). A request that cannot be served
+ * is answered with METHOD_FAILED.
  *
- * Invariants: a version is shown once it is durable here; the number of open cursors is bounded, since each keeps
- * tables that compaction has replaced.
+ * Invariants:
+ * - A version is sent only after it is durable here.
+ * - The number of open cursors is bounded, because each one keeps compacted SSTables from being deleted.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -42,17 +43,16 @@ import type { OwnerRows } from './owner-rows.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
-/** A part ends after this many elements, or bytes: about a millisecond of work on either side. */
+/** A part ends at this many elements or `PART_BYTES`, which is about a millisecond of work on each side. */
 const PART_ELEMENTS = 500;
 const PART_BYTES = 64 * 1024;
 
-/** Copies shown at a time. */
 const MAX_OPEN_COPIES = 16;
 
-/** A cursor that nobody asks for this long is closed. */
+/** A cursor is closed if the peer asks for no further part within this time. */
 const IDLE_MS = 10_000;
 
-/** More changes than this are not sent: the elements are. */
+/** If the missed deltas are larger than this in total, the elements are sent instead. */
 const MAX_CHANGES_BYTES = 1024 * 1024;
 
 const OPEN = 1;
@@ -66,11 +66,11 @@ export type CopyRequest =
 
 export interface CopyPart {
   readonly isLast: boolean;
-  /** Views of the bytes. */
+  /** These point into the message's buffer. */
   readonly elements: readonly PackedElement[];
 }
 
-/** Changes that lead to the version wanted, the first one first. Views of the bytes. */
+/** The deltas that lead to the wanted version, oldest first. They point into the message's buffer. */
 export interface CopiedChanges {
   readonly changes: readonly { readonly version: Version; readonly state: Uint8Array }[];
 }
@@ -78,7 +78,7 @@ export interface CopiedChanges {
 export interface OpenedCopy extends CopyPart {
   readonly copy: number;
   readonly version: Version;
-  /** An empty delta; its generation is that of the other node. */
+  /** An empty delta. Its generation number is valid only on the source node. */
   readonly state: Uint8Array;
 }
 
@@ -151,22 +151,24 @@ function versionBytes(version: Version): Uint8Array {
   return bytes;
 }
 
-/** What it needs of its owner. */
 export interface SourceDeps {
   readonly timers: Env['timers'];
   readonly store: Store;
   readonly rows: OwnerRows;
   readonly deltas: DeltaLog | undefined;
-  /** Above every number that an earlier process gave to a copy: whoever asks it for more must not get another row. */
+  /**
+   * Must be above every copy number that an earlier process used. Otherwise a peer that continues a copy after this
+   * node's restart could receive the elements of a different row.
+   */
   readonly firstNumber: number;
-  /** Whether the owner owns the slot and has emptied it of old rows. */
+  /** Whether this node is a replica of the slot and has deleted the rows left from an earlier assignment. */
   isThere(slot: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
 }
 
 interface OpenCopy {
   readonly steps: ReturnType<CellElements['everyStep']>;
-  /** Number of the part that comes next. */
+  /** The number of the next part to send. */
   part: number;
   idle: Timer;
 }
@@ -187,7 +189,7 @@ export class CopySource {
     this.last = deps.firstNumber >>> 0;
   }
 
-  /** Answers COPY. Throws `DamagedError`, rejects with an `EngineError`. */
+  /** Answers a COPY request. Rejects with a `DamagedError` or an `EngineError`. */
   async answer(payload: Uint8Array): Promise<Uint8Array | Failed> {
     const request = decodeCopyRequest(payload);
     return request.kind === 'open' ? await this.open(request) : await this.next(request);
@@ -210,7 +212,7 @@ export class CopySource {
     if (state === undefined || generation === undefined) return { failed: 'the key is not a large collection' };
     if (compareVersions(version, wanted) < 0) return { failed: 'this replica has only an older version of the key' };
     const changes = have.stamp === 0 ? undefined : deltas?.path(row, have, version, MAX_CHANGES);
-    // A small collection is quicker to copy than many changes.
+    // Copying a small collection is faster than replaying many deltas.
     if (changes !== undefined && bytesOf(changes) <= Math.min(MAX_CHANGES_BYTES, wholeLength(state) / 2)) {
       await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
       const writer = new ByteWriter().u8(CHANGES);
@@ -242,7 +244,7 @@ export class CopySource {
     const start = writer.length;
     writer.u8(0);
     for (let count = 0; count < PART_ELEMENTS && writer.length - start < PART_BYTES;) {
-      // The disk may have been slow.
+      // The idle timer may have closed the cursor during a slow disk read.
       if (!this.shown.has(copy)) return { failed: 'the copy was cancelled' };
       let isThere: boolean;
       try {

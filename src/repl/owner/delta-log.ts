@@ -1,20 +1,21 @@
 /**
- * The latest deltas of large collections (row-delta.ts) that this owner was sent, whether it applied them or not. They
- * lead from one version to a later one, so an owner that has missed a few changes need not copy all elements:
+ * A log of the latest deltas of large collections (row-delta.ts) that this replica has received, whether it applied
+ * them or not. A replica that has missed a few writes can catch up from them without copying all elements:
  *
  * ```
- * held ── delta of B₁ ──▶ B₁ ── delta of B₂ ──▶ B₂
+ * local version ── delta of B₁ ──▶ B₁ ── delta of B₂ ──▶ B₂
  * ```
  *
- * The last ones that were applied are also in the store, written with the version that they make, so that owners which
- * all restart at once find together again:
+ * The latest applied deltas are also stored, each in the same batch as the version that it produces. Replicas can
+ * therefore still catch up from each other after they have all restarted.
  *
  * ```
- * key     row of this node "delta" | u16 BE place        value   stamp u64 BE, actor u32 BE | u16 BE length, name | delta
+ * key     local row "delta" | u16 BE position
+ * value   u64 BE stamp, u32 BE actor | u16 BE length, name of the row | delta
  * ```
- * The places are used in turn. A record is valid if its delta is one; any other is ignored.
+ * The positions form a ring buffer. A record that does not contain a delta is ignored.
  *
- * Invariants: what is kept is bounded; the oldest deltas are forgotten first. A base is older than what is built on it.
+ * Invariants: the log is bounded, and drops its oldest deltas first. A delta's base is older than its version.
  */
 
 import { copyOf, latin1 } from '../../util/bytes.ts';
@@ -35,17 +36,17 @@ import {
 import { localKey } from '../../keyspace/rows/row-key.ts';
 import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
 
-/** Bytes of the deltas of one row, and of all rows. */
+/** The memory limit for the deltas of one row. `MAX_BYTES` is the limit for all rows. */
 const MAX_ROW_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 64 * 1024 * 1024;
 
-/** So many changes are applied in one turn, at most: some twenty milliseconds. After more, elements are copied. */
+/** The most deltas to apply in one tick (about 20 ms). A replica that has missed more copies the elements instead. */
 export const MAX_CHANGES = 5_000;
 
-/** What a kept delta takes besides its bytes. */
+/** The estimated memory of a logged delta in addition to its bytes. */
 const DELTA_OVERHEAD = 200;
 
-/** Deltas in the store, and the longest of them in bytes. */
+/** The number of deltas in the stored ring buffer. Deltas above `MAX_STORED_BYTES` are not stored. */
 const PLACES = 4_096;
 const MAX_STORED_BYTES = 4 * 1024;
 
@@ -58,17 +59,17 @@ export interface KeptDelta {
 }
 
 interface RowDeltas {
-  /** By version, in the order in which they came. */
+  /** The deltas by version, in order of arrival. */
   readonly deltas: Map<string, KeptDelta>;
   newestBase: Version;
   bytes: number;
 }
 
 export class DeltaLog {
-  /** The row that was changed last is the last one. */
+  /** Ordered from the least to the most recently changed row. */
   private readonly rows = new Map<RowName, RowDeltas>();
   private bytes = 0;
-  /** Where the next delta is stored. */
+  /** The position in the ring buffer at which the next delta is stored. */
   private place = 0;
 
   /** Loads what earlier processes have stored. Rejects with an `EngineError`. */
@@ -104,7 +105,7 @@ export class DeltaLog {
     this.place = ((found.at(-1)?.place ?? -1) + 1) % PLACES;
   }
 
-  /** The record to be written with the version that this delta makes; undefined: it is too long. */
+  /** Returns the record to write together with this delta's version, or undefined if the delta is too long. */
   record(row: RowName, version: Version, state: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
     if (row.length + state.length > MAX_STORED_BYTES) return undefined;
     const key = Buffer.allocUnsafe(PREFIX.length + 2);
@@ -120,10 +121,10 @@ export class DeltaLog {
     return { key, value };
   }
 
-  /** Keeps a copy of the delta that makes this version. */
+  /** Logs a copy of the delta that produces this version. */
   add(row: RowName, version: Version, state: Uint8Array): void {
     const base = baseOf(state);
-    // An empty delta against its own version only names it.
+    // An empty delta against its own version only names that version, so there is nothing to log.
     if (compareVersions(base, version) >= 0) return;
     let kept = this.rows.get(row);
     const name = versionText(version);
@@ -146,8 +147,8 @@ export class DeltaLog {
   }
 
   /**
-   * The deltas that lead from one version to another, the first one first; undefined: not all of them are kept, or there
-   * are more than `most`.
+   * Returns the deltas that lead from one version to another, oldest first. Returns undefined if one of them is missing
+   * or if there are more than `limit`.
    */
   path(row: RowName, from: Version, to: Version, limit = Infinity): KeptDelta[] | undefined {
     const deltas = this.rows.get(row)?.deltas;
@@ -161,7 +162,7 @@ export class DeltaLog {
     return path.reverse();
   }
 
-  /** The newest version that a change was made to; zero: none is known. */
+  /** Returns the newest base of any logged delta of the row, or zero if there is none. */
   newestBase(row: RowName): Version {
     return this.rows.get(row)?.newestBase ?? ZERO_VERSION;
   }

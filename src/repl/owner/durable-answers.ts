@@ -1,10 +1,11 @@
 /**
- * Answers held back until what they reveal is as durable as the fsync policy asks, in the order of their sequences.
+ * Holds answers back until the data that they reveal is as durable as `appendfsync` requires. Answers are released in
+ * the order of their WAL sequence numbers.
  *
- * Invariant: an answer is given once, and never before its sequence is durable.
+ * Invariant: an answer is sent once, and never before its sequence number is durable.
  */
 
-/** Answers that leave together, once all that they reveal is durable. */
+/** A group of answers that are sent together, once the highest sequence number that any of them needs is durable. */
 export interface DurableGroup {
   sequence: number;
 }
@@ -17,14 +18,14 @@ interface Waiting<A> {
 
 export class DurableAnswers<A> {
   private waiting: Waiting<A>[] = [];
-  /** Answers before this index were given. */
+  /** The answers before this index have been sent. */
   private first = 0;
 
   get size(): number {
     return this.waiting.length - this.first;
   }
 
-  /** A read may wait for less than the writes before it, so its place is searched from the end. */
+  /** Inserts the answer in order. Most answers go last, but a read may need a lower sequence than earlier writes. */
   hold(sequence: number, answer: A, give: (answer: A) => void): void {
     const { waiting } = this;
     let at = waiting.length;
@@ -34,7 +35,7 @@ export class DurableAnswers<A> {
     else waiting.splice(at, 0, entry);
   }
 
-  /** Gives all answers up to this sequence. An answer may cause new ones. */
+  /** Sends all answers up to this sequence number. Sending an answer may add new ones. */
   release(durableSequence: number): void {
     for (;;) {
       const next = this.waiting[this.first];

@@ -1,22 +1,28 @@
 /**
- * Hash trees (Merkle trees) over the rows of this node's slots, so that two owners find what differs without listing everything.
+ * Merkle trees over the rows of this node's slots. Two replicas compare them to find their differences without listing
+ * all rows.
  *
  * ```
  * slot ─ digest of its leaves ─ 16 leaves of 64 bits, each the XOR of hash(name, version) over a sixteenth of the rows
  * ```
  *
- * A row's leaf follows from its name. Since XOR is its own inverse, a write changes one leaf by the hashes of the row
- * before and after, and nothing is read. Deleted rows count like others until they are gone (purge.ts); rows under a flush
- * mark do not. The number of deleted rows is kept too, to know where there is something to purge.
+ * A row's name determines its leaf. XOR is its own inverse, so a write updates one leaf from the row's old and new hash
+ * and reads nothing. Tombstones are included until they are purged (purge/purge.ts), and rows under a flush marker are
+ * not. Tombstones are also counted, which shows where there is something to purge.
  *
- * A slot's leaves are *known* from the moment they were built by a walk (tree-builder.ts) until its rows change in a way
- * that is not told row by row: a flush mark, slots dropped.
+ * A slot's leaves are *known* from the moment a scan has built them (repair/tree-builder.ts) until a flush marker or a
+ * slot deletion changes its rows in bulk.
  *
- * Kept over a clean stop: local rows "trees", one for each SLOTS_IN_CHUNK slots: `u64 stop | known, a bit for each slot |
- * leaves, u32 each word | u32 deleted rows of each slot`, and the durable value "trees": `u64 stop`, empty while the node runs. Only if both name the same stop were all
- * rows written before the trees. After any other end the trees are built anew.
+ * A clean shutdown saves the trees:
+ * ```
+ * local rows "trees", one per SLOTS_IN_CHUNK slots   u64 shutdown id | one "known" bit per slot | leaves, as u32 words
+ *                                                    | u32 number of tombstones per slot
+ * durable value "trees"                              u64 shutdown id; empty while the node runs
+ * ```
+ * The saved trees are valid only if both have the same id, which proves that no row was written after them. After any
+ * other kind of stop, the trees are rebuilt.
  *
- * Invariant: the leaves of a known slot are those of its rows as the store has them.
+ * Invariant: the leaves of a known slot match the slot's rows in the store.
  */
 
 import type { Bytes } from '../../util/bytes.ts';
@@ -29,12 +35,12 @@ import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-st
 import { readNow } from '../../keyspace/rows/read-now.ts';
 import { localKey } from '../../keyspace/rows/row-key.ts';
 
-/** Leaves of a slot. */
+/** The number of leaves per slot. */
 export const LEAVES = 16;
 
 const LEAF_SHIFT = 28;
 
-/** Numbers of 32 bits that a slot has. */
+/** The number of 32-bit words per slot. */
 export const SLOT_WORDS: number = 2 * LEAVES;
 
 const TREES = 'trees';
@@ -43,15 +49,15 @@ const KNOWN_BYTES = SLOTS_IN_CHUNK / 8;
 const DELETED_AT = 8 + KNOWN_BYTES + SLOTS_IN_CHUNK * SLOT_WORDS * 4;
 const CHUNK_BYTES = DELETED_AT + SLOTS_IN_CHUNK * 4;
 
-/** Changes of leaves that are made together: one by one each would wait for its memory, together they wait once. */
+/** Leaf updates are buffered and applied this many at a time, so that their CPU cache misses overlap. */
 const BUFFERED_CHANGES = 128;
 
 const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
 
-/** The leaves of a number of rows, to which rows are added and from which they are taken in the same way. */
+/** Maintains the leaves for a set of rows. Adding and removing a row are the same XOR operation. */
 export class RowHasher {
   private readonly leaves: Uint32Array;
-  /** Changes that are not in the leaves yet: place, and what to XOR its two words with. */
+  /** The buffered updates. Each is the index of a leaf, followed by the two words to XOR into it. */
   private readonly changes = new Int32Array(3 * BUFFERED_CHANGES);
   private end = 0;
 
@@ -59,7 +65,7 @@ export class RowHasher {
     this.leaves = words;
   }
 
-  /** The leaves, with all changes. */
+  /** The leaves, including all buffered updates. */
   get words(): Uint32Array {
     this.applyChanges();
     return this.leaves;
@@ -75,19 +81,19 @@ export class RowHasher {
     this.end = 0;
   }
 
-  /** Index of the leaf of the row with this head key, within a slot. */
+  /** Returns the index, within its slot, of the leaf for the row with this head key. */
   static leafOf(key: Bytes, start: number, end: number): number {
     return nameHash(key, start, end) >>> LEAF_SHIFT;
   }
 
-  /** Adds the row name[start, end) with this version to the slot whose words begin at `base`, or takes it away. */
+  /** Adds or removes the row key[start, end) with this version, in the slot whose words begin at `base`. */
   toggle(key: Bytes, start: number, end: number, head: Head, base: number): void {
     const name = nameHash(key, start, end);
     const hash = firstWord(name, head);
     this.noteChange(base + 2 * (name >>> LEAF_SHIFT), hash, secondWord(name, hash));
   }
 
-  /** The row had the one version and now has the other. */
+  /** Replaces the row's version `before` by `after`. */
   replace(key: Bytes, start: number, end: number, before: Head, after: Head, base: number): void {
     const name = nameHash(key, start, end);
     const was = firstWord(name, before);
@@ -105,7 +111,7 @@ export class RowHasher {
   }
 }
 
-/** Of the hash of a row: Murmur3's mixing, with its name and the parts of its version as the blocks. */
+/** Returns the first word of a row's hash: Murmur3's mixing steps over the name's hash and the version. */
 function firstWord(name: number, { stamp, actor }: Head): number {
   let hash = Math.imul(name ^ stamp, 0xcc9e2d51);
   hash = (hash << 15) | (hash >>> 17);
@@ -134,7 +140,7 @@ export class HashTrees implements RowListener {
   private readonly states = new Uint8Array(SLOT_COUNT);
   private readonly deleted = new Int32Array(SLOT_COUNT);
   private readonly state: Pick<KeyspaceState, 'isGone'>;
-  /** Slots written before what the last run left was loaded. */
+  /** The slots that were written before `load` finished. Their saved leaves are out of date. */
   private touched: Uint8Array | undefined = new Uint8Array(SLOT_COUNT);
 
   constructor(state: Pick<KeyspaceState, 'isGone'>) {
@@ -161,30 +167,30 @@ export class HashTrees implements RowListener {
     } else this.hasher.replace(key, start, end, before, after, base);
   }
 
-  /** Deleted rows of the slot that are still stored. */
+  /** Returns the number of tombstones that the slot still stores. */
   deletedIn(slot: number): number {
     return this.isKnown(slot) ? Math.max(0, this.deleted[slot] as number) : 0;
   }
 
-  /** Those of all slots. */
+  /** The number of tombstones in all slots. */
   get deletedRows(): number {
     let deleted = 0;
     for (let slot = 0; slot < SLOT_COUNT; slot++) deleted += this.deletedIn(slot);
     return deleted;
   }
 
-  /** So many deleted rows of the slot were removed. */
+  /** Records that `count` tombstones of the slot were purged. */
   removed(slot: number, count: number): void {
     this.deleted[slot] = (this.deleted[slot] as number) - count;
   }
 
-  /** Rows of the slot have changed without being told. */
+  /** Invalidates the slot's leaves, because its rows have changed in bulk. */
   upset(slot: number): void {
     this.states[slot] = slotState.UNKNOWN;
     if (this.touched !== undefined) this.touched[slot] = 1;
   }
 
-  /** Starts or stops following the rows of this node. */
+  /** Starts or stops tracking this node's writes. Either way, all leaves become unknown. */
   follow(follows: boolean): void {
     if (follows === this.isListening) return;
     this.isListening = follows;
@@ -195,14 +201,17 @@ export class HashTrees implements RowListener {
     return this.states[slot] === slotState.KNOWN;
   }
 
-  /** Begins a slot anew: from now on what is written counts. Then `built` with the rows as they are in this turn. */
+  /**
+   * Starts rebuilding a slot and tracks its writes from now on. The caller scans a snapshot from the same tick and
+   * passes the result to `built`.
+   */
   begin(slot: number): void {
     this.states[slot] = slotState.BUILDING;
     this.words.fill(0, slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
     this.deleted[slot] = 0;
   }
 
-  /** Adds the rows that were there at `begin`, and the number of deleted ones. False: they have been upset since. */
+  /** Adds the rows and tombstones that the scan found. Returns false if the slot was invalidated since `begin`. */
   built(slot: number, found: Uint32Array, deleted: number): boolean {
     if (this.states[slot] !== slotState.BUILDING) return false;
     this.deleted[slot] = (this.deleted[slot] as number) + deleted;
@@ -212,7 +221,7 @@ export class HashTrees implements RowListener {
     return true;
   }
 
-  /** A copy of the slot's leaves, two words each. */
+  /** Returns a copy of the slot's leaves, two words each. */
   leaves(slot: number): Uint32Array {
     return this.words.slice(slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
   }
@@ -231,9 +240,9 @@ export class HashTrees implements RowListener {
     target[at + 1] = other;
   }
 
-  // --- over a stop -------------------------------------------------------------------------------------------------
+  // --- saving and loading ------------------------------------------------------------------------------------------
 
-  /** Loads what a clean stop has left, and makes durable that it holds no longer. */
+  /** Loads the trees that a clean shutdown saved, and durably marks the saved copy as invalid for later starts. */
   async load(store: Store, values: DurableValues): Promise<void> {
     const value = values.getValue(TREES);
     const touched = this.touched as Uint8Array;
@@ -260,7 +269,7 @@ export class HashTrees implements RowListener {
     }
   }
 
-  /** To be called when no row is written any more. `stop`: a number that was never used before. */
+  /** Saves the trees. Requires: no row will be written any more, and the id `stop` was never used before. */
   async save(store: Store, values: DurableValues, stop: number): Promise<void> {
     if (!this.isListening || this.touched !== undefined) return;
     const batch = store.newBatch();

@@ -1,12 +1,12 @@
 /**
- * What an owner remembers of the rows that it wrote last, next to their promises: version and type, so that the next
- * ACCEPT or digest need not ask the engine.
+ * A cache of the version and type of the rows that this replica wrote last. With it, the next ACCEPT or digest read of
+ * such a row needs no lookup in the engine. The entries are stored in the records of the promise table.
  *
- * Two rows whose names have the same hash (row-records.ts) share a record. That is harmless: a version belongs to one
- * row only, so whoever compares versions notices; the shared promise is at least what either row holds, so nothing
- * older is accepted; and a state always comes from the engine.
+ * Two rows whose names have the same hash share a record (register/row-records.ts). That is harmless for three reasons.
+ * A version belongs to only one row, so any comparison of versions detects the collision. The shared promise is at
+ * least the version of either row, so nothing older is accepted. And values always come from the engine.
  *
- * Invariant: nothing remembered is used after a write to the store that was not reported here.
+ * Invariant: no entry is used after a write to the store that was not reported to this cache.
  */
 
 import type { Batch, Store } from '../../engine/store.ts';
@@ -15,12 +15,12 @@ import { Head, headFlag, type RowType } from '../../keyspace/rows/head.ts';
 import { HELD_FIELD } from '../register/promise-table.ts';
 import type { RowRecords } from '../register/row-records.ts';
 
-/** Fields of a record. `TYPE`: the row's type plus 1; 0: nothing is remembered. */
+/** The offsets of the cache's fields in a record. `TYPE` is the row's type plus 1, or 0 if nothing is cached. */
 const heldField = { STAMP: HELD_FIELD, ACTOR: HELD_FIELD + 1, SEQUENCE: HELD_FIELD + 2, TYPE: HELD_FIELD + 3 } as const;
 
 const NEEDS_MORE_THAN_HEAD = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
 
-/** Whether a new head is all that has to be written in its place: no other record and no lock belongs to it. */
+/** Whether the row can be overwritten by just writing a new head: it has no other records and no lock. */
 export function isSelfContained(head: Head): boolean {
   return (head.flags & NEEDS_MORE_THAN_HEAD) === 0 && fieldDeadlines.dueMs(head) === 0;
 }
@@ -28,25 +28,25 @@ export function isSelfContained(head: Head): boolean {
 export class HeldRows {
   private readonly store: Store;
   readonly records: RowRecords;
-  /** The store's write count when all writes were last accounted for. */
+  /** The store's write count at the last write that this cache knows of. */
   private seenAt = 0;
-  /** What was written up to here may have been overwritten by others. */
+  /** Entries up to this sequence number are invalid, because an unreported write may have overwritten their rows. */
   private otherWritesAt = 0;
 
   /**
-   * Results of `recall`: type and version, which is taken for that of the last modification too, as it mostly is; and
-   * the sequence that must be durable before the version may be revealed.
+   * The result of `recall`: the row's type and version. The modification version is set to the same value, which it
+   * usually has. `sequence` must be durable before the version may be revealed.
    */
   readonly head = new Head();
   sequence = 0;
 
-  /** `records`: those of the promises. */
+  /** `records` are the records of the promise table. */
   constructor(store: Store, records: RowRecords) {
     this.store = store;
     this.records = records;
   }
 
-  /** Whether the row with this record (-1: it has none) is remembered; then the fields describe it. */
+  /** Whether the row with record `at` (-1 for none) is cached. If so, it sets `head` and `sequence`. */
   recall(at: number): boolean {
     this.noteOtherWrites();
     if (at < 0) return false;
@@ -62,7 +62,7 @@ export class HeldRows {
     return true;
   }
 
-  /** To be called before a write that is reported here: notices writes of others since the last one. */
+  /** Invalidates the cache if the store has had unreported writes. Must be called before each reported write. */
   noteOtherWrites(): void {
     const { writeCount } = this.store;
     if (writeCount === this.seenAt) return;
@@ -70,14 +70,14 @@ export class HeldRows {
     this.otherWritesAt = this.store.lastSequence;
   }
 
-  /** Writes records that belong to no row of a slot, so that all stays remembered. Throws `EngineError`. */
+  /** Writes records that belong to no slot, without invalidating the cache. Throws `EngineError`. */
   writeBeside(batch: Batch): void {
     this.noteOtherWrites();
     this.store.write(batch);
     this.seenAt = this.store.writeCount;
   }
 
-  /** The row with this record (-1: it has none) was just written, as the store's last record, with this head. */
+  /** Caches the head that was just written for the row with record `at` (-1 for none). */
   remember(at: number, head: Head, sequence: number): void {
     this.seenAt = this.store.writeCount;
     if (at < 0) return;

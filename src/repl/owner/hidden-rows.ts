@@ -1,7 +1,8 @@
 /**
- * Rows that this node does not show while its own direct change of them is undecided and a later change of the same series
- * may already be visible (coordinator/fast-path.ts). A replica that has the later change has this one too, so a majority that
- * does not know of this change includes this node. Quorum reads, lists and counts therefore wait here.
+ * Keeps pipelined fast-path writes in order for readers (coordinator/fast-path.ts). While one of this node's writes is
+ * undecided, a later write of the same series may already be visible at another replica. That replica has the earlier
+ * write too, so any majority that lacks the earlier write includes this node. This node therefore *hides* the row:
+ * quorum reads, lists and counts wait here until the write is decided.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -32,7 +33,7 @@ export class HiddenRows {
     return hidden;
   }
 
-  /** To be called once for each result of `hide`. */
+  /** Ends the hiding and runs the waiting reads. Must be called once for each result of `hide`. */
   show(hidden: HiddenRow): void {
     assert(this.hasAnyIn(slotOfRow(hidden.row)), 'a hidden row must be shown only once');
     this.rows.delete(hidden);
@@ -48,12 +49,12 @@ export class HiddenRows {
     return this.hasAnyIn(slotOfRow(row)) && this.rows.get(row) !== undefined;
   }
 
-  /** Calls `run` when the row is shown again. Requires: it is hidden. */
+  /** Calls `run` when the row is no longer hidden. Requires: it is hidden now. */
   whenShown(row: RowName, run: () => void): void {
     ((this.rows.get(row) as HiddenRow).waiting ??= []).push(run);
   }
 
-  /** Settles when the rows that are hidden now are shown again. Returns undefined if there are none. */
+  /** Resolves when all rows that are hidden now are visible again. Returns undefined if no row is hidden. */
   whenAllShown(): Promise<void> | undefined {
     let left = this.count;
     if (left === 0) return undefined;

@@ -1,11 +1,12 @@
 /**
- * How an owner applies the flush marks of a slot: the mark's row, the record derived from it (slot-marks.ts), and what
- * the flush does to the counts, in one batch.
+ * Applies the flush markers of a slot at a replica. One batch holds the marker's register, the record derived from it
+ * (slot-marks.ts) and the new key counts.
  *
- * A mark that is being set is above every version of the slot, as its promise is (promise-table.ts), so nothing is
- * left of its databases. A mark that arrives late, by a hint or a move, may find newer rows: they are counted first,
- * in the same turn. Compaction is then not told of the mark (`lateMarks` in keyspace-state.ts): a newer collection
- * may have cells from before it. They stay until the row goes or the next flush.
+ * A new marker is above every version in the slot, because its promise was (promise-table.ts), so it empties its
+ * databases. A marker that arrives late, through a hint or a slot move, may find newer rows. These are counted first,
+ * in the same tick. Compaction is not told of such a marker (`lateMarks` in keyspace-state.ts), because a newer
+ * collection may have cells from before it. The flushed data then stays on disk until the row is deleted or the next
+ * flush.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -35,7 +36,7 @@ export class MarkApply {
   private readonly rows: OwnerRows;
   private readonly reclaim: MarkReclaim;
   private readonly head = new Head();
-  /** Found by `prepare`, for `apply` in the same turn. */
+  /** The results of `prepare`, which `apply` uses in the same tick. */
   private slot = 0;
   private marks: readonly DatabaseMark[] = [];
   private left: RowsLeft[] = [];
@@ -59,8 +60,8 @@ export class MarkApply {
   }
 
   /**
-   * Reads the marks and counts the rows that they leave. False: await `load`, then begin again. Throws
-   * `DamagedError`.
+   * Decodes the markers and counts the rows that survive them. Returns false if that needs a disk read; the caller then
+   * awaits `load` and starts over. Throws `DamagedError`.
    */
   prepare(slot: number, state: RowState | undefined): boolean {
     this.slot = slot;
@@ -74,7 +75,7 @@ export class MarkApply {
       const mark = markFor(this.marks, database);
       const known = slotMarks.of(slot, database);
       if (mark === undefined || (known !== undefined && compareVersions(mark, known) <= 0)) {
-        // The record that said so is about to be overwritten.
+        // `apply` overwrites the record that says that this database's marker came late, so carry that over.
         if (lateMarks.has(slot * 256 + database)) this.left.push({ database, count: counts.inSlot(database, slot) });
         continue;
       }
@@ -89,12 +90,14 @@ export class MarkApply {
     this.reclaim.close();
   }
 
-  /** Loads what `prepare` has missed. */
+  /** Resolves when the block that `prepare` needs is in memory. */
   load(): Promise<void> {
     return this.loading ?? Promise.resolve();
   }
 
-  /** Writes what `prepare` has read; the mark's row was looked up in this turn. See `OwnerRows.apply`. */
+  /**
+   * Writes what `prepare` has found, and returns the sequence number. Requires: the marker's row was looked up last.
+   */
   apply(version: Version, state: RowState | undefined): number {
     assert(this.loading === undefined, 'the rows above a flush marker must be counted before it is written');
     const { slot, marks, left } = this;
@@ -114,8 +117,8 @@ export class MarkApply {
   }
 
   /**
-   * Number of live rows of a database in the slot that are newer than the mark; undefined: not everything was in
-   * memory.
+   * Counts the database's live rows in the slot that are newer than the marker. Returns undefined if that needs a disk
+   * read.
    */
   private countAbove(slot: number, database: number, mark: Version): number | undefined {
     const cursor = this.store.cursor({ lower: databaseStart(slot, database), upper: databaseEnd(slot, database) });
@@ -143,7 +146,7 @@ export class MarkApply {
   }
 }
 
-/** The highest mark that applies to this database. */
+/** Returns the highest marker that applies to this database. */
 function markFor(marks: readonly DatabaseMark[], database: number): Version | undefined {
   let highest: Version | undefined;
   for (const each of marks) {

@@ -1,11 +1,11 @@
 /**
- * Holds back changes of a slot's rows while the slot's flush mark is promised but not set: its ballot must be above
- * every promise of the slot, so in a busy slot it would be refused for ever.
+ * Holds back the writes of a slot while its flush marker is promised but not yet accepted. The marker's ballot must be
+ * above every promise in the slot, so in a busy slot it would otherwise never be accepted.
  */
 
 import type { Timer, Timers } from '../../env/env.ts';
 
-/** How long they wait at most: a few round trips. */
+/** The longest time for which writes are held back: a few round trips. */
 const MAX_WAIT_MS = 25;
 
 interface Queue {
@@ -15,14 +15,14 @@ interface Queue {
 
 export class MarkQueues {
   private readonly timers: Timers;
-  /** By slot. */
+  /** The queues by slot. */
   private readonly slots = new Map<number, Queue>();
 
   constructor(timers: Timers) {
     this.timers = timers;
   }
 
-  /** Whether some slot's mark is on its way. */
+  /** Whether any slot is waiting for its flush marker. */
   get isOn(): boolean {
     return this.slots.size > 0;
   }
@@ -33,7 +33,7 @@ export class MarkQueues {
     this.slots.set(slot, { timer, waiting: [] });
   }
 
-  /** Runs what waits. */
+  /** Stops holding back the slot's writes, and runs those that have waited. */
   end(slot: number): void {
     const queue = this.slots.get(slot);
     if (queue === undefined) return;
@@ -42,12 +42,12 @@ export class MarkQueues {
     for (const run of queue.waiting) run();
   }
 
-  /** The changes that wait for the slot's mark; undefined: none is on its way. */
+  /** Returns the queue of writes that wait for the slot's marker, or undefined if no marker is expected. */
   queueOf(slot: number): (() => void)[] | undefined {
     return this.slots.get(slot)?.waiting;
   }
 
-  /** Waiting changes are dropped. */
+  /** Cancels the timers. Waiting writes are never run. */
   close(): void {
     for (const { timer } of this.slots.values()) timer.cancel();
   }

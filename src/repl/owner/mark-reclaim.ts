@@ -1,13 +1,15 @@
 /**
- * Frees the space of flushed slots. What is under a mark goes when compaction passes, which after a FLUSHALL may be
- * never. So a run of neighbouring slots that were flushed as a whole gets one range delete. Their rows in the system
- * database (marks, users, functions, decisions of transactions) are put back: no flush is about them.
+ * Frees the disk space of flushed slots. Compaction drops the rows under a flush marker, but after a FLUSHALL it may
+ * never run again. So each range of adjacent slots in which all databases were flushed gets one range delete. The
+ * range's rows in the system database (markers, users, functions, transaction records) are written back, because a
+ * flush does not apply to them.
  *
- * Only long runs: a range delete costs every look-up until its memtable is flushed. After a FLUSHALL of a database of some
- * size all slots of a node are a few runs; of a small one, compaction has little to do.
+ * Only long ranges are deleted, because a range delete slows every lookup until its memtable is flushed. After a
+ * FLUSHALL of a large data set, all slots of a node form a few ranges. For a small one there is little space to free.
  *
- * Invariant: a slot is emptied only while everything in it is below its mark, tombstones too. So none of its rows was
- * written since its system rows were read, which takes several turns; marks are read in the turn of the range delete.
+ * Invariant: a slot is emptied only while all its rows and tombstones are below its marker. Hence none of its rows was
+ * written while its system rows were being read, which takes several ticks. The markers themselves are read in the same
+ * tick as the range delete.
  */
 
 import { pushAll } from '../../util/arrays.ts';
@@ -22,13 +24,13 @@ import { databaseStart, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/
 import type { SlotMarks } from '../../keyspace/state/slot-marks.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
 
-/** Slots of a run at least. */
+/** The fewest adjacent slots that get a range delete. */
 const MIN_RUN_SLOTS = 64;
 
-/** Wait after the last mark: those of one FLUSHALL come within about a second. */
+/** The delay after the last marker. The markers of one FLUSHALL arrive within about a second. */
 const QUIET_MS = 1_000;
 
-/** Slots whose system rows are read in one turn: about a millisecond. */
+/** The number of slots whose system rows are read in one tick, which takes about a millisecond. */
 const SLOTS_PER_TICK = 64;
 
 interface Cell {
@@ -41,7 +43,7 @@ export interface MarkReclaimOptions {
   readonly store: Store;
   readonly slotMarks: SlotMarks;
   readonly promises: PromiseTable;
-  /** Whether elements may be written in the slot without a promise: it is left to compaction. */
+  /** Whether recovery or a copy may write to the slot without a promise. Such a slot is left to compaction. */
   isFilling(slot: number): boolean;
 }
 
@@ -55,7 +57,7 @@ export class MarkReclaim {
     this.options = options;
   }
 
-  /** Every database of the slot was flushed. */
+  /** Schedules a slot in which all databases were flushed. */
   add(slot: number): void {
     this.slots.add(slot);
     this.timer?.cancel();
@@ -84,20 +86,20 @@ export class MarkReclaim {
     }
   }
 
-  /** Whether everything in the slot is below its mark: a newer version would have needed a higher promise. */
+  /** Whether all rows of the slot are below its marker. A newer row would have raised the slot's highest promise. */
   private isDead(slot: number): boolean {
     const { slotMarks, promises, isFilling } = this.options;
     const mark = slotMarks.ofEvery(slot);
     return mark !== undefined && compareVersions(promises.highestOfRows(slot), mark) <= 0 && !isFilling(slot);
   }
 
-  /** Adds the range delete of a run and, after it, its system rows as they are. */
+  /** Adds a range delete for these slots to the batch, followed by their system rows. */
   private empty(batch: Batch, run: readonly number[], cells: ReadonlyMap<number, readonly Cell[]>): void {
     const found = new Found();
     const kept: Cell[] = [];
     for (const slot of run) {
       const key = markKey(slot);
-      // If one is not in memory, the run is left to compaction.
+      // If a marker is not in memory, the whole range is left to compaction.
       if (this.options.store.get(key, key.length, found) !== lookup.FOUND) return;
       pushAll(kept, [{ key, value: copyOf(found.bytes.subarray(found.start, found.end)) }, ...(cells.get(slot) ?? [])]);
     }
@@ -105,7 +107,7 @@ export class MarkReclaim {
     for (const { key, value } of kept) batch.put(key, value);
   }
 
-  /** What these slots have in the system database besides their marks, by slot. */
+  /** Reads the records of these slots in the system database, except for the markers. Returns them by slot. */
   private async systemCells(slots: readonly number[]): Promise<Map<number, Cell[]>> {
     const { store, timers } = this.options;
     const cells = new Map<number, Cell[]>();
@@ -124,7 +126,7 @@ export class MarkReclaim {
   }
 }
 
-/** The runs of neighbouring slots that are worth a range delete. Requires: they ascend. */
+/** Groups ascending slots into ranges of adjacent ones, and returns the ranges that are worth a range delete. */
 function runsOf(slots: readonly number[]): number[][] {
   const runs: number[][] = [];
   for (const slot of slots) {
@@ -139,7 +141,7 @@ function markKey(slot: number): Uint8Array {
   return Buffer.from(markRowOf(slot), 'latin1');
 }
 
-/** What the slot has in the system database besides its mark. */
+/** Reads the slot's records in the system database, except for its marker. */
 async function systemCellsOf(cursor: Cursor, slot: number): Promise<Cell[]> {
   const start = databaseStart(slot, SYSTEM_DATABASE);
   const mark = markKey(slot);

@@ -4,9 +4,10 @@
  * ```
  * MOVE request  u8 1 fence | slots                           answer  u8 1 | u64 stamp, u32 actor: highest promise
  *               u8 2 raise | u64 stamp, u32 actor | slots            u8 1
- *               either                                               u8 0: not yet
+ *               either                                               u8 0: not ready yet
  * ```
- * `slots` as in slot-list.ts; the epoch is that of the message. Anything else is a `DamagedError`.
+ * `slots` is a list of ranges (slot-list.ts). The epoch is in the message's header. Any other payload causes a
+ * `DamagedError`.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -52,25 +53,25 @@ export function decodeMoveRequest(payload: Uint8Array): MoveQuestion {
   return kind === FENCE ? { kind: 'fence', slots } : { kind: 'raise', slots, version };
 }
 
-/** What MOVE needs of an owner. */
+/** The parts of a replica that are needed to answer MOVE. */
 export interface MoveOwner {
-  /** The slots that it votes on: of the others it may have forgotten something. */
+  /** `votes` is false for a slot in which this replica may have lost writes. */
   readonly recall: { votes(slot: number): boolean };
   readonly journals: { endWide(): boolean };
-  /** The highest promise for any row of these slots. */
+  /** Returns the highest ballot that is promised for any row of these slots. */
   highestPromise(slots: readonly SlotRange[]): Version;
-  /** Promises at least this version for every row of these slots. False: it cannot yet. */
+  /** Promises at least this version for every row of these slots. Returns false if the replica cannot do so yet. */
   raisePromises(slots: readonly SlotRange[], version: Version): boolean;
 }
 
-/** Answers MOVE. `epochInForce`: of the document that this node serves with. Throws `DamagedError`, `EngineError`. */
+/** Answers MOVE. `epochInForce` is the epoch of this node's topology. Throws `DamagedError` or `EngineError`. */
 export function answerMove(payload: Uint8Array, epoch: number, epochInForce: number, owner: MoveOwner): Uint8Array {
   const request = decodeMoveRequest(payload);
   if (epochInForce < epoch) return NOT_YET;
   if (request.kind === 'raise') {
     return owner.raisePromises(request.slots, request.version) ? Uint8Array.of(YES) : NOT_YET;
   }
-  // Its list might lack rows that were chosen with its vote.
+  // A recovering replica must not count as fenced: its list might lack rows that were chosen with its vote.
   for (const { from, end } of request.slots) {
     for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
   }

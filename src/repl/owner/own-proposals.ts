@@ -1,9 +1,10 @@
 /**
- * This node's owner as the one that proposes direct changes (coordinator/fast-path.ts). It promises the ballot first, but takes the change
- * only once another owner has. Until then the proposal is *open*, and requests that would outbid it wait: else it could be left with one
- * vote, and nobody could tell what became of it.
+ * The local replica's part in this node's own fast-path writes (coordinator/fast-path.ts). It promises the ballot
+ * first, but accepts the write only after another replica has. Until then the proposal is *open*, and requests with a
+ * higher ballot wait. Otherwise the write could be left with a single vote, and its outcome would be uncertain.
  *
- * Only the promise is needed for the safety of a register, and the hidden rows for the order of a series.
+ * Only the promise is needed for the safety of the register. The hidden rows (hidden-rows.ts) keep the order of a
+ * pipeline.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -19,15 +20,15 @@ import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';
 
 /**
- * A row whose changes follow each other more closely stays reserved for its coordinator, where they queue: direct ones would collide,
- * which costs as much as ten changes.
+ * A row that is written more often than this stays reserved for its coordinator, which queues the writes. Fast-path
+ * writes from several nodes would collide, and a collision costs as much as ten writes.
  */
 const BUSY_ROW_MS = 50;
 
 export interface Wanted {
-  /** Only a row that is reserved for this node, which the change ends. */
+  /** Take the fast path only if the row is reserved for this node. The write then ends the reservation. */
   readonly isReserved: boolean;
-  /** Its version without its state. */
+  /** The write does not depend on the old value, so only the version is needed. */
   readonly isBlind: boolean;
 }
 
@@ -35,9 +36,9 @@ export class OwnProposals {
   readonly hidden = new HiddenRows();
   private readonly rows: OwnerRows;
   private readonly promises: PromiseTable;
-  /** For each slot. */
+  /** The number of open proposals in each slot. */
   private readonly open = new Uint32Array(SLOT_COUNT);
-  /** By slot, until it has no open proposal. */
+  /** The requests that wait until their slot has no open proposal, by slot. */
   private readonly waiting = new Map<number, (() => void)[]>();
   private actor = 0;
 
@@ -46,7 +47,10 @@ export class OwnProposals {
     this.promises = promises;
   }
 
-  /** A copy of the row, if it is small and a direct change of it may have this ballot. Throws `EngineError`. */
+  /**
+   * Returns the local version and state on which a fast-path write with this ballot can build. Returns undefined if the
+   * row is large, locked, reserved, promised to a higher ballot or not in memory. Throws `EngineError`.
+   */
   baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
@@ -62,7 +66,7 @@ export class OwnProposals {
     return stamp - this.promises.of(row).stamp < BUSY_ROW_MS * STAMPS_PER_MS;
   }
 
-  /** Promises the ballot. Requires: `baseForDirect` gave it, and nothing was promised or written since. */
+  /** Promises the ballot and opens the proposal. Requires: nothing was promised or written since `baseForDirect`. */
   promise(row: RowName, ballot: Version): void {
     const slot = slotOfRow(row);
     this.promises.raise(row, ballot);
@@ -70,7 +74,7 @@ export class OwnProposals {
     this.open[slot] = (this.open[slot] as number) + 1;
   }
 
-  /** This node has taken the change, or will not. */
+  /** Closes a proposal, after this node has either accepted or withdrawn it. */
   conclude(slot: number): void {
     const left = (this.open[slot] as number) - 1;
     assert(left >= 0, 'a fast-path proposal must be concluded only once');
@@ -81,12 +85,15 @@ export class OwnProposals {
     for (const run of waiting) run();
   }
 
-  /** Whether a request with this ballot may have to wait, by what is known without a look at the row. */
+  /** Whether a request with this ballot may have to wait. This is a quick test that does not look at the row. */
   mayHoldBack(slot: number, { actor }: Version): boolean {
     return this.open[slot] !== 0 && actor !== this.actor;
   }
 
-  /** Requires: the row was looked up last. A direct change never waits: its sender's proposal is open too. */
+  /**
+   * Whether the request must wait. Another node's fast-path write never waits, because its own proposal is open too and
+   * the two nodes could deadlock. Requires: the row was looked up last.
+   */
   holdsBack(request: OwnerRequest<Uint8Array>): boolean {
     const { row } = request;
     const slot = slotOfRow(row);
@@ -98,8 +105,8 @@ export class OwnProposals {
   }
 
   /**
-   * Calls `run` once a read's row is shown, or the slot of another request has no open proposal; no proposal begins there
-   * before. Requires: `holdsBack` the request.
+   * Calls `run` when the request may proceed: a read when its row is no longer hidden, and any other request when its
+   * slot has no open proposal. No new proposal starts in that slot meanwhile. Requires: `holdsBack` returned true.
    */
   wait({ kind, row }: OwnerRequest<Uint8Array>, run: () => void): void {
     if (kind === 'read') {

@@ -1,13 +1,16 @@
 /**
- * An owner as other nodes see it on the bus: OWNER (one row under the one rule), MOVE (fence), LIST and COUNT (rows
- * of whole slots); and, also for suspect slots, RECALL (what another owner may have forgotten) and COPY (a large
- * collection).
+ * Connects a replica to the cluster bus. It dispatches these requests:
  *
- * A request that cannot be served is answered with METHOD_FAILED and a text: it is damaged, this node does not own
- * the slot, or does not know the epoch yet (and fetches it). The asker tries again, or asks another owner.
+ * ```
+ * OWNER          PREPARE, ACCEPT or READ of one row, singly or in a batch   owner.ts
+ * MOVE           the fence of a slot move                                   move-message.ts
+ * LIST, COUNT    the rows of whole slots                                    slot-queries.ts
+ * RECALL(_HELD)  data for a replica that is recovering                      slot-queries.ts
+ * COPY           a large collection, in parts                               copy-source.ts
+ * ```
  *
- * Invariant: a list or count comes only from an owner that serves with the request's epoch, or with a later one in
- * which the slot has the same owners; so it is from after the fence of a move.
+ * A request is answered with METHOD_FAILED and a text if it is malformed, if this node does not serve the slot, or if
+ * this node does not know the epoch yet (it then fetches the topology). The sender retries or asks another replica.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -37,7 +40,7 @@ const REFUSED_BYTES = encodeAnswer({ kind: 'unable', reason: 'refused' });
 export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly owner: Owner;
-  /** Serves requests below quorum that the owner might keep waiting. */
+  /** Serves requests below quorum that the replica might keep waiting (handoff/parked-writes.ts). */
   readonly parked?: {
     concerns(request: OwnerRequest<Uint8Array>): boolean;
     ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void;
@@ -45,7 +48,7 @@ export interface OwnerEndpointOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: ClusterView;
-  /** `from` carries an epoch: `TopologyKeeper.heard`. */
+  /** Called when a message from this node shows a newer epoch, so that the topology is fetched. */
   heard(from: NodeName, epoch: number): void;
 }
 
@@ -66,7 +69,7 @@ export class OwnerEndpoint {
     this.heard = (from, epoch) => options.heard(from, epoch);
   }
 
-  /** Registers the owner's methods on the bus. To be called before it listens. */
+  /** Registers the handlers on the bus. Must be called before the bus listens. */
   serve(bus: Pick<Bus, 'onRequest' | 'onBatch'>): void {
     bus.onRequest(busMethod.OWNER, this.onOwner);
     bus.onBatch(busMethod.OWNER, this.onOwners);
@@ -90,7 +93,7 @@ export class OwnerEndpoint {
     });
   }
 
-  /** Answers MOVE, LIST and COUNT for this node itself. Rejects with a `DamagedError` or `EngineError`. */
+  /** Answers this node's own MOVE, LIST or COUNT without the bus. Rejects with a `DamagedError` or an `EngineError`. */
   async answerSelf(method: number, payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
     if (method === busMethod.MOVE) return answerMove(payload, epoch, this.epoch, this.owner);
     if (method === busMethod.LIST) return await this.queries.list(payload, epoch);
@@ -120,7 +123,7 @@ export class OwnerEndpoint {
     }
   };
 
-  /** As `onOwner`; the answers that are ready at once wait for the disk together. */
+  /** Serves a batch of OWNER requests. The answers that are ready at once wait for durability together. */
   private readonly onOwners = (arrival: Arrival, batch: ArrivedBatch): void => {
     const { owner } = this;
     const { epoch, payload } = arrival.message;
@@ -129,7 +132,8 @@ export class OwnerEndpoint {
     const group = { sequence: 0 };
     const reply: (Uint8Array | undefined)[] = [];
     let accepted = 0;
-    // The last request that was served at once. Only the one right behind it may continue its series.
+    // The index of the last request that was served at once. A request that continues a pipelined series is served only
+    // if it directly follows this one.
     let served: number | undefined;
     for (let place = 0; place < count; place++) {
       if (place % EXPECTED_ROWS === 0 && count - place >= EXPECTED_MIN) this.expect(payload, batch, place);
@@ -170,7 +174,7 @@ export class OwnerEndpoint {
     });
   };
 
-  /** Fetches the memory of the next rows of a batch, in parallel. */
+  /** Prefetches the next rows of a batch into the CPU cache (rows-ahead.ts). */
   private expect(payload: Uint8Array, batch: ArrivedBatch, from: number): void {
     const { ahead } = this.owner;
     const to = Math.min(from + EXPECTED_ROWS, batch.count);
@@ -202,7 +206,7 @@ export class OwnerEndpoint {
     }
   }
 
-  /** Answers with a failure. Rethrows what is a bug. */
+  /** Answers a malformed request or an engine error with METHOD_FAILED. Rethrows any other error, which is a bug. */
   private fail(arrival: Arrival, answer: Answer, error: unknown): void {
     if (!(error instanceof DamagedError) && !(error instanceof EngineError)) throw error;
     if (error instanceof DamagedError) {
@@ -212,7 +216,7 @@ export class OwnerEndpoint {
   }
 }
 
-/** Whether this node answers for all these slots, for who knows the document of this epoch. */
+/** Whether this node may answer for all these slots to a request that was made in this epoch. */
 export function ownsAll(
   owner: Pick<Owner, 'owns'>,
   topology: Topology | undefined,

@@ -1,10 +1,14 @@
 /**
- * What an owner may have forgotten: its suspect slots, how it gets back what other owners hold, and what it tells
- * others that have forgotten something. See slot-recovery.ts. After a start a slot is *unheard* until enough of its
- * other owners have said that nothing later is known of this node (roll-call.ts).
+ * The replica's side of recovery (recovery/slot-recovery.ts). It tracks the slots on which this node must not vote,
+ * writes the rows that are fetched from other replicas, and serves rows to peers that are recovering.
  *
- * Invariants: a suspect slot is owned, and stays suspect until it is trusted or no longer owned; the same goes for
- * unheard ones. This owner votes on neither.
+ * A slot is *recovering* (`isSuspect`) if this node may have lost writes in it. After a start, a slot is *unconfirmed*
+ * until enough of its other replicas have confirmed that this data directory was not rolled back
+ * (recovery/roll-call.ts).
+ *
+ * Invariants:
+ * - Only slots that this node owns are recovering or unconfirmed, and it votes on neither kind.
+ * - A slot leaves these states only when it is recovered or confirmed, or when this node no longer owns it.
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -21,20 +25,19 @@ import type { RowCopies } from './row-copies.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** What it needs of its owner. */
 export interface RecallDeps {
   readonly rows: OwnerRows;
   readonly marks: MarkApply;
   readonly acceptor: Acceptor;
   readonly copies: RowCopies | undefined;
-  /** Whether the owner writes nothing: the engine refuses, or it is closed. */
+  /** Whether the replica cannot write, because the engine refuses writes or the replica is closed. */
   isStopped(): boolean;
-  /** Whether the owner owns the slot and has emptied it of old rows; the slot may be suspect. */
+  /** Whether this node owns the slot and has deleted the rows of an earlier assignment. It may still be recovering. */
   isThere(slot: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
-  /** Whether the row has to wait for its slot's journal, as it now does. */
+  /** Returns true, and queues the waiter, if the row must wait for a pending journal entry. */
   waits(row: RowName, waiter: Waiter): boolean;
-  /** The answer for an error of the engine. Rethrows what is a bug. */
+  /** Returns the answer for an engine error. Rethrows any other error, which is a bug. */
   unableFor(error: unknown): OwnerAnswer<Uint8Array>;
 }
 
@@ -51,7 +54,7 @@ export class OwnerRecall {
     this.journals = new JournalRecall(deps);
   }
 
-  /** Number of suspect slots. */
+  /** The number of slots that are recovering. */
   get suspectSlots(): number {
     return this.count;
   }
@@ -60,12 +63,11 @@ export class OwnerRecall {
     return this.count > 0 && this.suspect[slot] === 1;
   }
 
-  /** Whether this owner votes on the slot, if it owns it. */
+  /** Whether the slot is neither recovering nor unconfirmed. Does not check that this node owns it. */
   votes(slot: number): boolean {
     return this.count + this.unconfirmedCount === 0 || (this.suspect[slot] === 0 && this.unconfirmed[slot] === 0);
   }
 
-  /** Number of unheard slots. */
   get unconfirmedSlots(): number {
     return this.unconfirmedCount;
   }
@@ -74,13 +76,13 @@ export class OwnerRecall {
     return this.unconfirmed[slot] === 1;
   }
 
-  /** Other owners of these slots must be heard first; `owned`: 1 for each. */
+  /** Marks slots as unconfirmed. `owned` has a 1 for each such slot. */
   awaitRollCall(owned: Uint8Array): void {
     this.unconfirmed.set(owned);
     this.unconfirmedCount = owned.reduce((sum, one) => sum + one, 0);
   }
 
-  /** Enough owners of these slots were heard, or they are no longer owned. */
+  /** Ends the unconfirmed state of slots, because enough replicas have answered or this node no longer owns them. */
   heard(slots: readonly number[]): void {
     for (const slot of slots) {
       this.unconfirmedCount -= this.unconfirmed[slot] as number;
@@ -88,13 +90,13 @@ export class OwnerRecall {
     }
   }
 
-  /** Marks slots of which something may have been forgotten; `owned`: 1 for each. */
+  /** Marks slots as recovering at startup. `owned` has a 1 for each such slot. */
   suspectAll(owned: Uint8Array): void {
     this.suspect.set(owned);
     this.count = owned.reduce((sum, one) => sum + one, 0);
   }
 
-  /** Something of these slots was lost. Requires: they are owned. */
+  /** Marks slots as recovering because they have lost records. Requires: this node owns them. */
   distrust(slots: readonly number[]): void {
     for (const slot of slots) {
       this.count += 1 - (this.suspect[slot] as number);
@@ -102,7 +104,7 @@ export class OwnerRecall {
     }
   }
 
-  /** These slots have everything that their quorums need, or are no longer owned. */
+  /** Ends the recovering state of slots, because they are recovered or this node no longer owns them. */
   trust(slots: readonly number[]): void {
     for (const slot of slots) {
       this.count -= this.suspect[slot] as number;
@@ -110,7 +112,9 @@ export class OwnerRecall {
     }
   }
 
-  /** The version held of a row, and whether a part of it stands in other records; undefined: it cannot be told. */
+  /**
+   * Returns the row's local version, and whether it has records besides its head. Returns undefined on an engine error.
+   */
   async held(row: RowName): Promise<{ readonly version: Version; readonly hasSeparateRecords: boolean } | undefined> {
     const { rows } = this.deps;
     try {
@@ -123,9 +127,9 @@ export class OwnerRecall {
   }
 
   /**
-   * Takes another owner's version, if it is newer, whatever was promised: slot-recovery.ts says why it may. `anew`:
-   * the same version too, and an older one in place of a row that has lost a part. True: it is durable here.
-   * Requires: the slot is suspect.
+   * Writes another replica's version of a row if it is newer, regardless of promises (slot-recovery.ts explains why
+   * that is safe). With `anew`, it also rewrites the same version, and takes an older one if the local row has lost a
+   * part. Returns false if the caller must try again. Requires: the slot is recovering.
    */
   async restore(row: RowName, version: Version, value: Uint8Array | undefined, anew = false): Promise<boolean> {
     const { rows, marks, acceptor } = this.deps;
@@ -153,9 +157,10 @@ export class OwnerRecall {
   }
 
   /**
-   * Takes what other owners hold of a journal (journal-recall.ts). If its home is not suspect, only rows are written. `anew`: as
-   * in `restore`. `isWritten`: whether this owner has written the row of the last entry of this journal, which is then
-   * chosen. Returns false if it has to be tried again.
+   * Restores a journal from the other replicas' copies (journal-recall.ts). If its anchor slot `home` is not
+   * recovering, only the rows of chosen entries are written. `anew` is passed on to `restore`. `isWritten` says whether
+   * this replica has written a row of the journal's last entry, which proves that the entry is chosen. Returns false if
+   * the caller must try again.
    */
   async restoreJournal(
     home: number,
@@ -183,7 +188,7 @@ export class OwnerRecall {
     }
   }
 
-  /** Whether the row that was looked up last stays in place of this version; undefined: fetch it. */
+  /** Whether to keep the row that was looked up last instead of `version`. Returns undefined if it must be fetched. */
   private isKept(version: Version, anew: boolean): boolean | undefined {
     const { rows, copies } = this.deps;
     const order = compareVersions(rows.floor, version);
@@ -197,17 +202,17 @@ export class OwnerRecall {
     }
   }
 
-  /** As `restore`, for a large collection: copies this version of it, or a newer one. */
+  /** Restores a large collection by copying this version, or a newer one, in parts. */
   private async restoreCopied(row: RowName, version: Version, anew: boolean): Promise<boolean> {
     const { rows, copies, acceptor } = this.deps;
     const copied = await copies?.bring(row, version);
-    // What nobody else has whole is left as it is.
+    // No other replica has a complete copy. When an existing row was only being checked, keep it as it is.
     if (copied === 'lost') return anew;
     if (copied === undefined) return false;
     while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
     if (this.deps.isStopped()) return false;
     if (compareVersions(rows.floor, copied.version) >= (anew ? 1 : 0)) return true;
-    // It may have been dropped meanwhile.
+    // The copy may have been dropped during the disk read.
     if (copies?.at(row, copied.version) !== copied) return false;
     const { kind } = acceptor.accept(row, copied.version, copied.version, rows.floor);
     if (kind !== 'apply' && kind !== 'conflict' && kind !== 'repeat') return false;
@@ -218,8 +223,8 @@ export class OwnerRecall {
   }
 
   /**
-   * Answers with the version held of a row, for an owner that has forgotten it, once it is durable; also for suspect
-   * slots. `waits`: a pending entry of a journal is written to the row first.
+   * Answers a recovering peer with the local version and state of a row, once they are durable. This works even if the
+   * slot is recovering here too. With `waits`, a pending journal entry is written to the row first.
    */
   tell(row: RowName, waits: boolean, answer: (reply: OwnerAnswer<Uint8Array>) => void): void {
     const { rows } = this.deps;

@@ -1,21 +1,21 @@
 /**
- * The rows of an owner as registers: which version and state the engine holds for a row, and how new ones are
- * written. The cells are the same as those of a single node (head, element of a long string, expiry index, row
- * counts), so that scans, counts, replay and compaction work alike; and a row written by a single node reads as a
- * state whose version is that write's.
+ * Maps registers to engine records: reads the version and state of a row, and writes new ones. The records are the same
+ * as on a standalone node (head, long string, elements, expiry index, counts), so scans, WAL replay and compaction work
+ * the same way. A row that was written in standalone mode reads as a state with that write's version.
  *
  * ```
- * held          the version of the record; under its slot's flush mark: the mark, with a deleted state
- * floor         what a new ballot must be above: `held`, and the mark of a flush from before the node was in a cluster
- * large         elements of more than MAX_INLINE_BYTES stand in cells of a generation of their own (element-cells.ts);
- *               the head's value is the part in front of the elements, then u64 BE their packed size
- * no state      head of type 0 whose modification version is zero: the row was settled, but never written
+ * held       the record's version; a row under its slot's flush marker is deleted and has the marker's version
+ * floor      a new ballot must be above it: `held`, or a flush from before the node joined a cluster
+ * large      a collection above MAX_INLINE_BYTES has one cell per element, under its own generation (element-cells.ts);
+ *            the head's value is the collection's header, followed by the packed size of the elements as u64 BE
+ * no state   a head of type 0 with a zero modification version: the row has only had no-op writes
  * ```
  *
- * Rows written by `apply` are remembered (held-rows.ts), so that the next ACCEPT or digest need not ask the engine.
+ * Rows written by `apply` are cached (held-rows.ts), so the next ACCEPT or digest read needs no engine lookup.
  *
- * Invariants: one row at a time: `lookUp`, then `readState` and `apply` in the same turn. The counts in memory change
- * after the write: `write` may freeze the memtable, and the counts are its last record.
+ * Invariants:
+ * - The object works on one row at a time: `lookUp`, then `readState` and `apply` in the same tick.
+ * - The counts in memory change after the write. The write may freeze the memtable, whose last record is the counts.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -58,16 +58,16 @@ const FIRST_KEY_BYTES = 256;
 
 const NOTHING = new Uint8Array(0);
 
-/** Collections whose measured sizes are kept. */
+/** The number of collections whose measured size is cached. */
 const MAX_SIZES = 64;
 
-/** A name for all elements, whatever their tags. */
+/** The key in `RangeSizes` for the size of all elements, whatever their tags. */
 const EVERYTHING = { tag: 0, lower: NOTHING, upper: NOTHING } as const;
 
 /** Size of the field in the head of a collection in cells that holds its packed size. */
 const SIZE_BYTES = 8;
 
-/** Where the base of a delta comes from, if it is not the row's version. */
+/** How to reach a delta's base if it is not the local version: by earlier deltas, or from a copy's generation. */
 export interface BaseSource {
   readonly changes?: readonly KeptDelta[] | undefined;
   readonly generation?: number | undefined;
@@ -85,38 +85,38 @@ export class OwnerRows {
   private readonly before = new Head();
   private key = new Uint8Array(FIRST_KEY_BYTES);
   private keyLength = 0;
-  /** There is a record, whether under a mark or not. */
+  /** The row has a head record, which may be under a flush marker. */
   private hasRecord = false;
-  /** There is a record, and it is under no mark. */
+  /** The row has a head record that is not under a flush marker. */
   private exists = false;
-  /** It counts as a live row. */
+  /** The row counts as live: it exists and is not a tombstone. */
   private counted = false;
-  /** It is under its slot's flush mark. */
+  /** The row is under its slot's flush marker. */
   private flushed = false;
 
-  /** The miss of `readState` or `readHere` on the row's cells. */
+  /** The cache miss that `readState` or `readHere` hit in the row's cells, for `fetch` to load. */
   private missedCells: Miss | undefined = undefined;
-  /** Sizes of collections that a single node has put into cells, by generation. */
+  /** The measured sizes of large collections that were written in standalone mode, by generation. */
   private readonly sizes = new Map<number, RangeSizes>();
 
-  /** The row that was looked up last, and the store's write count then. */
+  /** The row that was looked up last. `lookedUpAt` is the store's write count at that moment. */
   private lookedUp: RowName = '';
   private lookedUpAt = 0;
   private slotMark: Version | undefined = undefined;
-  /** The last look-up was answered from memory: of `before` only type and version are set. */
+  /** The last lookup was answered from the cache, so `before` has only the type and the version. */
   private isRemembered = false;
 
-  /** Version of the row that was looked up last. */
+  /** The version of the row that was looked up last. */
   held: Version = ZERO_VERSION;
   floor: Version = ZERO_VERSION;
-  /** Sequence that must be durable before `held` may be revealed; 0: it is. */
+  /** The sequence number that must be durable before `held` may be revealed, or 0 if it is durable already. */
   sequence = 0;
-  /** After `readState`. */
+  /** The result of `readState`, `readHere` or `readToSend`. */
   stateRead: Uint8Array | undefined = undefined;
 
   /**
-   * `newGeneration`: a number above all that this node has given; throws an `EngineError` `refused` when there is
-   * none. `memory`: of cells; it follows what is written.
+   * `newGeneration` returns a number above all earlier ones, or throws the `EngineError` `refused` if it cannot.
+   * `memory` is the derived data about large collections, which this class keeps up to date.
    */
   constructor(options: {
     store: Store;
@@ -134,19 +134,22 @@ export class OwnerRows {
   }
 
   /**
-   * Whether the fields are what `apply` needs of this row: it was looked up last, and nothing was written since. The
-   * bytes of its state may be gone.
+   * Whether `apply` can be called for this row without another lookup: it was looked up last, and nothing has been
+   * written since. The bytes of its value may no longer be valid.
    */
   isLookedUp(row: RowName): boolean {
     const { before, isRemembered } = this;
     if (row !== this.lookedUp || this.store.writeCount !== this.lookedUpAt) return false;
-    // The writer looks at what stands in front of the elements.
+    // For these types the row writer reads the collection's header, which needs valid bytes.
     if (!isRemembered && (before.type === rowType.HASH || (before.flags & headFlag.CELLS) !== 0)) return false;
-    // Marks that were written earlier may have been loaded since.
+    // A flush marker may have been loaded from disk since the lookup.
     return this.state.slotMarks.of(this.slot, this.key[2] as number) === this.slotMark;
   }
 
-  /** FOUND or ABSENT: the fields describe the row. MISS: await `fetch`, then look it up again. Throws `EngineError`. */
+  /**
+   * Looks the row up and sets the public fields. On MISS, the caller awaits `fetch` and tries again. Throws
+   * `EngineError`.
+   */
   lookUp(row: RowName): Lookup {
     this.writeKey(row);
     if (this.recall(row)) {
@@ -156,7 +159,7 @@ export class OwnerRows {
     return this.lookUpStore(row);
   }
 
-  /** As `lookUp`, if the state will be read too: always asks the engine. */
+  /** Like `lookUp`, but bypasses the cache, for callers that will read the state too. */
   lookUpWhole(row: RowName): Lookup {
     this.writeKey(row);
     return this.lookUpStore(row);
@@ -176,7 +179,7 @@ export class OwnerRows {
     return outcome;
   }
 
-  /** Whether the row is remembered; then `before` has its type and version. */
+  /** Whether the row is cached. If so, `before` gets its type and version. */
   private recall(row: RowName): boolean {
     const { before, remembered } = this;
     if (!remembered.recall(remembered.records.find(row))) return false;
@@ -191,7 +194,7 @@ export class OwnerRows {
     return true;
   }
 
-  /** Sets the fields from the record that was found, and the marks. */
+  /** Sets `held`, `floor` and the flags from the record that was found and from the flush markers. */
   private resolveVersion(row: RowName): void {
     const { before } = this;
     this.exists = this.hasRecord;
@@ -217,7 +220,7 @@ export class OwnerRows {
     this.slotMark = slotMark;
   }
 
-  /** Loads what a `lookUp` or `readState` of this row has missed. */
+  /** Loads from disk what a `lookUp` or `readState` of this row did not find in memory. */
   fetch(row: RowName): Promise<void> {
     this.writeKey(row);
     this.lookedUp = '';
@@ -229,10 +232,7 @@ export class OwnerRows {
     return missedCells === undefined ? this.store.fetch(elementKey(this.key, this.keyLength)) : missedCells.load();
   }
 
-  /**
-   * The elements of a collection in cells that a single node wrote, packed; undefined: `fetch` them. Once written as
-   * a register it stays packed.
-   */
+  /** Packs all cells of a large collection into one value. Returns undefined if the caller must `fetch` first. */
   private packCells(): Uint8Array | undefined {
     const { before, key, keyLength } = this;
     const { count, meta } = readCollectionHead(
@@ -245,7 +245,7 @@ export class OwnerRows {
       return packWhole(count, meta, [...cells.all()]);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
-      // A walk that nobody loaded ends here.
+      // Finish an earlier miss that was never fetched, so that its cursor is released.
       this.missedCells?.load().catch(() => undefined);
       this.missedCells = thrown;
       return undefined;
@@ -253,8 +253,8 @@ export class OwnerRows {
   }
 
   /**
-   * As `readState`, but a collection in cells becomes an empty delta, without its elements: for callers that read
-   * them from this store (row-delta.ts).
+   * Like `readState`, but returns a large collection as an empty delta without elements (row-delta.ts). This is for
+   * callers that read the elements from the local store.
    */
   readHere(): boolean {
     this.stateRead = undefined;
@@ -275,7 +275,8 @@ export class OwnerRows {
   }
 
   /**
-   * Packed size of a collection in cells that a single node wrote, whose head does not have it; undefined: `fetch` it.
+   * Measures the packed size of a large collection whose head lacks it, because it was written in standalone mode.
+   * Returns undefined if the caller must `fetch` first.
    */
   private measured(): number | undefined {
     const { before, key, keyLength, memory, sizes } = this;
@@ -299,8 +300,8 @@ export class OwnerRows {
   }
 
   /**
-   * As `readState`, for another node: a collection of more than `copiedAbove` bytes becomes an empty delta, since others
-   * copy it in parts (row-copies.ts).
+   * Like `readState`, for sending to another node. A collection above `copiedAbove` bytes is returned as an empty
+   * delta, because the peer copies it in parts (row-copies.ts).
    */
   readToSend(copiedAbove: number): boolean {
     const { before } = this;
@@ -316,13 +317,13 @@ export class OwnerRows {
     return this.exists && !this.isRemembered && (this.before.flags & headFlag.CELLS) !== 0;
   }
 
-  /** Whether a part of the row that was looked up last stands apart from its head. */
+  /** Whether the row that was looked up last keeps its value outside its head, as a long string or in cells. */
   get hasSeparateRecords(): boolean {
-    // No remembered row has such parts (LOOKED_AT).
+    // Such rows are never cached (`isSelfContained`), so the flags are reliable after a cache hit too.
     return this.exists && (this.before.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
   }
 
-  /** Whether the row that was looked up last has the lock of a transaction. */
+  /** Whether a transaction has locked the row that was looked up last. */
   get isLocked(): boolean {
     return this.exists && this.before.lock !== undefined;
   }
@@ -331,12 +332,12 @@ export class OwnerRows {
   takesDelta(): boolean {
     const { before } = this;
     if (this.exists && !this.isRemembered && (before.flags & headFlag.CELLS) !== 0) return true;
-    // Its elements stand in the head, whose bytes may be gone.
+    // A small collection is packed in the head, whose bytes may no longer be valid, so read it again.
     if (this.lookUpStore(this.lookedUp) === lookup.MISS) return false;
     return this.exists && before.type > rowType.STRING && (before.flags & headFlag.APART) === 0;
   }
 
-  /** Puts a copy of the state of the row that was looked up last into `stateRead`. False: `fetch` it. */
+  /** Copies the state of the row that was looked up last into `stateRead`. Returns false if the caller must `fetch`. */
   readState(): boolean {
     this.stateRead = undefined;
     if (this.isRemembered && this.lookUpStore(this.lookedUp) === lookup.MISS) return false;
@@ -378,10 +379,9 @@ export class OwnerRows {
   }
 
   /**
-   * Writes this version and state of the row that was looked up last, in this turn. Returns the sequence to await.
-   * `along`: another record for the same batch. `from`: how to get to the base of a delta that the row does not
-   * have (row-copies.ts): changes to be made before, or the generation of other cells. Throws `EngineError` if the engine refuses the write; nothing has
-   * changed then.
+   * Writes this version and state of the row that was looked up last, in the same tick. `along` is an extra record for
+   * the same batch. `from` says how to reach the base of a delta if that is not the local version (row-copies.ts).
+   * Returns the write's sequence number. If the engine refuses the write, it throws `EngineError` and changes nothing.
    */
   apply(
     version: Version,
@@ -423,7 +423,7 @@ export class OwnerRows {
     return sequence;
   }
 
-  /** Adds the value of a live row; returns the changes if they are all that its cells, which stay, have gone through. */
+  /** Adds the value of a live row to the batch. Returns the delta if that is the only change to existing cells. */
   private putValue(state: RowState, from: BaseSource | undefined): Changes | undefined {
     const { writer, before } = this;
     const { type, value, cells } = state;
@@ -446,11 +446,11 @@ export class OwnerRows {
       writer.putCells(from.generation, delta);
       writer.adoptCells();
     } else if (isInCells) {
-      // What lies between the row's version and the base of the delta.
+      // First apply the missed deltas between the local version and this delta's base.
       for (const earlier of from?.changes ?? []) writer.putCells(before.generation, changesOf(earlier.state));
       writer.putCells(before.generation, delta);
     } else {
-      // It stood in its head.
+      // The collection was packed in its head, and now moves into cells.
       const packed = (before.bytes as Bytes).subarray(before.valueStart, before.valueEnd);
       const base = new PackedElements(packed, readCollectionHead(packed).end);
       const staged = new Elements(new Row(0), base, count, meta, delta).merged();
@@ -471,13 +471,13 @@ export class OwnerRows {
   }
 }
 
-/** The changes in a delta. */
+/** Decodes the element changes of a delta. */
 function changesOf(state: Uint8Array): Changes {
   const { value } = decodeRowState(state);
   return readDelta(value, readCollectionHead(value).end);
 }
 
-/** The head value of a collection in cells: the part before the elements, and their packed size. */
+/** Encodes the head value of a collection in cells: its header, followed by the packed size of its elements. */
 function headOfCells(front: Uint8Array, size: number): Uint8Array {
   const bytes = new Uint8Array(front.length + SIZE_BYTES);
   bytes.set(front);

@@ -1,13 +1,11 @@
 /**
- * The slots that an owner may answer for: those that it owns by the document in force, once old rows were removed,
- * and that are not suspect.
+ * Tracks which slots this replica owns according to the current topology, and which of them are ready to be served.
  *
  * Invariants:
- * - A slot that was owned before, and left, has none of its rows when it is owned again (slot-drop.ts): they might be
- *   newer than what was chosen meanwhile. So a newly owned slot is emptied before anything is said about it. The
- *   node's local row "cluster" (cluster id as text of 32 characters, u64 BE epoch) says up to which document that was
- *   done.
- * - A suspect slot (owner-recall.ts) is ready, but not answered for.
+ * - A newly assigned slot is emptied before the replica answers for it (slot-drop.ts). Rows left from an earlier
+ *   assignment might have higher versions than what was chosen in the meantime. The local row "cluster" (the cluster id
+ *   as 32 characters, then a u64 BE epoch) records the topology up to which new slots have been emptied.
+ * - A recovering slot (owner-recall.ts) counts as ready here, but the replica does not vote on it.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -22,7 +20,7 @@ import type { OwnerRecall } from './owner-recall.ts';
 import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import { SlotDrop } from './slot-drop.ts';
 
-/** Wait before a failed write is tried again. */
+/** The delay before a failed read or write of the local row "cluster" is retried. */
 const UNBLOCK_RETRY_MS = 500;
 
 const CLUSTER_KEY = localKey('cluster');
@@ -36,15 +34,15 @@ export interface OwnerSlotsOptions {
     OwnerRecall,
     'isSuspect' | 'suspectAll' | 'trust' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
   >;
-  /** Writes of earlier processes may have been forgotten: every slot owned at the start is suspect. */
+  /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
   readonly mayHaveForgotten: boolean;
-  /** Other owners of the slots owned at the start must be heard first: see roll-call.ts. */
+  /** The slots that are owned at startup must first be confirmed by their other replicas (recovery/roll-call.ts). */
   readonly awaitsOthers: boolean;
-  /** Rows that this node may have written alone are shared from now on: nobody was promised anything for them. */
+  /** Called when a standalone node becomes part of a cluster. Its existing rows were written without promises. */
   onShare(): void;
-  /** It is followed. */
+  /** Called after a new topology has been applied. */
   onFollowed(topology: Topology): void;
-  /** Notes an error of the engine. Rethrows what is a bug. */
+  /** Counts an engine error. Rethrows any other error, which is a bug. */
   noteError(error: unknown): void;
 }
 
@@ -52,11 +50,11 @@ export class OwnerSlots {
   private readonly options: OwnerSlotsOptions;
   private readonly drop: SlotDrop;
   private wasShared = false;
-  /** Slots that this node owns by `known`. */
+  /** Has a 1 for each slot that this node owns in the topology `followed`. */
   private readonly owned = new Uint8Array(SLOT_COUNT);
-  /** Newly owned slots that are not emptied yet, and so not answered for. */
+  /** Newly assigned slots that are not served yet, because they are still being emptied. */
   private readonly blocked = new Set<number>();
-  /** The document up to which newly owned slots were emptied; undefined until it was read. */
+  /** The topology up to which newly assigned slots have been emptied. Undefined until it has been read from disk. */
   private emptied: { readonly clusterId: string; readonly epoch: number } | undefined = undefined;
   private mayHaveForgotten: boolean;
   private awaitsOthers: boolean;
@@ -73,22 +71,22 @@ export class OwnerSlots {
     this.drop = new SlotDrop({ env, store, state });
   }
 
-  /** The document that is followed; it lags behind the one in force only until it is known what was emptied. */
+  /** The topology that has been applied. It lags behind the current one only until `emptied` has been read. */
   get topology(): Topology | undefined {
     return this.followed;
   }
 
-  /** Whether it is still unknown which slots are suspect. */
+  /** Whether the slots that need recovery have not been marked yet. */
   get isUndecided(): boolean {
     return this.mayHaveForgotten;
   }
 
-  /** Slots whose rows are still to be deleted here, since this node no longer owns them. */
+  /** The number of slots whose rows still have to be deleted here. */
   get slotsToDrop(): number {
     return this.drop.pending;
   }
 
-  /** Settles once nothing is left to delete. */
+  /** Resolves when no slot is left to delete. */
   whenIdle(): Promise<void> {
     return this.drop.whenIdle();
   }
@@ -102,17 +100,17 @@ export class OwnerSlots {
     return this.owned[slot] === 1;
   }
 
-  /** Whether it is being emptied of rows from an earlier ownership. */
+  /** Whether the slot is still being emptied of rows from an earlier assignment. */
   isBlocked(slot: number): boolean {
     return this.blocked.size > 0 && this.blocked.has(slot);
   }
 
-  /** Whether it is owned and emptied of old rows; it may be suspect. */
+  /** Whether the slot is owned and has been emptied of old rows. It may still be recovering. */
   isReady(slot: number): boolean {
     return this.owned[slot] === 1 && !this.isBlocked(slot);
   }
 
-  /** Follows the document in force: which slots are owned, and which are to be deleted. */
+  /** Applies the current topology: updates the owned slots and schedules the deletion of the others. */
   follow(): void {
     const { recall, view, onFollowed } = this.options;
     const { topology, self } = view;
@@ -133,7 +131,7 @@ export class OwnerSlots {
         isOwner = distinctOwners(entry.owners).includes(self);
         owning.set(entry.owners, isOwner);
       }
-      // A slot that was not owned before is gone already, or going.
+      // A slot that was not owned before either has been deleted already or is scheduled for deletion.
       if (!isOwner && (before === undefined || this.owned[slot] === 1)) left.push(slot);
       if (isOwner && entry.since > emptied && this.isNew(entry, before?.slots[slot], this.owned[slot] === 1)) {
         fresh.push(slot);
@@ -151,7 +149,10 @@ export class OwnerSlots {
     onFollowed(topology);
   }
 
-  /** A newcomer, which owns nothing yet, has written nothing: it can take any version of the rows that come to it. */
+  /**
+   * Calls `onShare` when the node becomes clustered. A joining node that owns no slot yet is exempt: it has written
+   * nothing, and must be able to accept rows of any version.
+   */
   private noteShared({ slots }: Topology): void {
     const { view, onShare } = this.options;
     const hasWritten = this.followed !== undefined || slots.some(({ owners }) => owners.current.includes(view.self));
@@ -160,9 +161,8 @@ export class OwnerSlots {
   }
 
   /**
-   * Whether the slot is newly owned, so that any rows here are left from an earlier ownership: it is being moved to
-   * this node, and was not in the document before; or it was moved while this node knew only documents in which it
-   * was no owner.
+   * Whether the slot is newly assigned, so that any local rows are left from an earlier assignment. That is so if a
+   * move to this node has just begun, or if the slot has moved here since the last topology that this node applied.
    */
   private isNew(entry: SlotEntry, before: SlotEntry | undefined, wasOwner: boolean): boolean {
     if (before !== undefined && before.since === entry.since) return false;
@@ -170,7 +170,7 @@ export class OwnerSlots {
     return !entry.owners.current.includes(this.followedSelf);
   }
 
-  /** The slots that are newly owned by this document have been emptied. */
+  /** Records that the slots newly assigned in this topology have been emptied, and starts serving them. */
   private unblock(topology: Topology): void {
     if (this.followed !== topology) return;
     const { env, store, noteError } = this.options;
@@ -191,7 +191,7 @@ export class OwnerSlots {
     this.blocked.clear();
   }
 
-  /** Reads up to which document slots were emptied. False: it is being loaded from disk. */
+  /** Reads `emptied` from the store. Returns false if it is still being loaded from disk. */
   private readEmptied(): boolean {
     if (this.emptied !== undefined) return true;
     if (this.isReading) return false;
@@ -225,7 +225,7 @@ export class OwnerSlots {
     if (!this.isClosed) this.follow();
   }
 
-  /** Until it can be read, this node answers for no slot. Rethrows what is a bug. */
+  /** Retries after a failed read. Until the read succeeds, this node serves no slot. */
   private readLater(error: unknown): void {
     const { env, noteError } = this.options;
     this.isReading = true;

@@ -1,28 +1,30 @@
 /**
- * An owner of rows: the shell of `acceptor` over this node's engine. Every request may come through `ask`, whichever
- * node sent it, this one included, and whatever it is for (client, hint, read repair, move). `answerNow` and `answerPlain` are
- * shorter ways for those that can be answered at once.
+ * A replica: the shell that runs the acceptor rule (register/acceptor.ts) over this node's storage engine. This file
+ * assembles the parts of the folder and decides whether the node may answer a request at all. Admitted requests
+ * continue in row-requests.ts.
+ *
+ * `ask` takes any request, from this node or another, whether it is for a client, a hint, read repair or a slot move.
+ * `answerNow` and `answerPlain` are shortcuts for requests that can be answered at once.
  *
  * ```
- * ask ─▶ epoch and ownership ─▶ owner-rows (look up, fetch) ─▶ acceptor decides ─▶ owner-rows writes ─▶ durable ─▶ answer
+ * ask ─▶ check epoch and ownership ─▶ look the row up ─▶ acceptor decides ─▶ write ─▶ wait until durable ─▶ answer
  * ```
  *
- * What an owner says besides the rule's own answers:
+ * Besides the acceptor's answers, a replica may give these:
  * ```
- * stale             the slot's owners have changed since the epoch of the request
- * unable, refused   it knows no document, or by its document it is no owner (a request of a newer epoch waits for its
- *                   document); the engine refuses writes, now or for so long that too many wait
- * unable, amnesia   the row may stand in a damaged table, or its slot is suspect: this owner may have forgotten what it
- *                   took (slot-recovery.ts); or it was just started (roll-call.ts)
+ * stale             the slot's replicas have changed since the request's epoch
+ * unable, refused   the node has no topology or does not own the slot (a request from a newer epoch waits for that
+ *                   topology); or the engine refuses writes, or has delayed so many that no more can wait
+ * unable, amnesia   the node may have lost writes: the row may be in a damaged SSTable, the slot is recovering
+ *                   (recovery/slot-recovery.ts), or the roll call after a start is not over (recovery/roll-call.ts)
  * ```
  *
  * Invariants:
- * - Deciding and writing happen in one turn, on the row as it was looked up in that turn.
- * - No answer that reveals a version leaves before that version is durable.
- * - Nothing is said about a slot that this owner may not answer for (owner-slots.ts).
- * - Each request is answered once, and never taken up again after that.
- * - Before rows are shared with others, every version that this node gave on its own is below what counts as
- *   promised.
+ * - The lookup, the decision and the write of a row happen in one tick.
+ * - An answer that reveals a version is sent only after that version is durable.
+ * - The replica reveals nothing about a slot that it may not serve (owner-slots.ts).
+ * - Each request is answered once, and is never retried after that.
+ * - When a standalone node joins a cluster, every version that it has written is below its promises.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -76,20 +78,20 @@ export interface OwnerOptions {
   readonly state: KeyspaceState;
   readonly hlc: Hlc;
   /**
-   * What counts as promised by earlier processes: the highest version at the clock ceiling that the last one
-   * persisted.
+   * The ballot that counts as promised for all rows after a restart. Promises are not stored, so this is the highest
+   * version at the clock ceiling that the previous process persisted.
    */
   readonly promisedBefore: Version;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'onTopology'>;
-  /** What is remembered of collections in cells; the owner keeps it up to date. */
+  /** Derived data about large collections, which the replica keeps up to date. */
   readonly cells?: CellMemory;
-  /** Is told of every row that is written. */
+  /** A listener that is called for every row that is written. */
   readonly feed?: RowListener;
-  /** Large collections that this node lacks; without it they are always sent whole. */
+  /** Fetches the large collections that this node lacks. Without it, collections are always sent whole. */
   readonly copies?: RowCopies;
-  /** Writes of earlier processes may have been forgotten: every slot owned at the start is suspect. */
+  /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
   readonly mayHaveForgotten?: boolean;
-  /** It votes only on slots whose other owners were heard since the start: somebody runs a `RollCall`. */
+  /** The replica votes on a slot only after a `RollCall`, which the caller must run, has confirmed it. */
   readonly awaitsOthers?: boolean;
   readonly limits?: Partial<RoomLimits>;
 }
@@ -113,13 +115,13 @@ export class Owner {
   readonly proposals: OwnProposals;
   readonly remembered: HeldRows;
   readonly ahead: RowsAhead;
-  /** Rows that change together (journal/). */
+  /** The replica's side of leases: the journals that are open for its slots. */
   readonly journals: OwnerJournals;
-  /** Shows large collections to other nodes. */
+  /** Streams large collections to other nodes. */
   readonly source: CopySource;
   private readonly copies: RowCopies | undefined;
   private isClosed = false;
-  /** The answer that `answerNow` is waiting for. */
+  /** The answer that the current call of `answerNow` has received, if any. */
   private reply: Answer | undefined = undefined;
   private readonly noteReply = (reply: Answer): void => {
     this.reply = reply;
@@ -127,7 +129,7 @@ export class Owner {
   private readonly deferred: DeferredRequests;
   private readonly requests: RowRequests;
   private readonly stops: (() => void)[];
-  /** Since the start. */
+  /** Counters since the process started. */
   readonly counts = { prepares: 0, accepts: 0, reads: 0, conflicts: 0, stale: 0, refused: 0, amnesia: 0, fetches: 0 };
 
   constructor(options: OwnerOptions) {
@@ -160,7 +162,7 @@ export class Owner {
       state,
       promises: this.promises,
       rows: this.rows,
-      // Rows of a suspect slot are restored whatever was promised; copies have no vote until they are complete.
+      // Recovery and collection copies write to a slot without raising its promises first.
       isFilling: (slot) => this.recall.isSuspect(slot) || this.copies?.isBehind(slot) === true,
     });
     this.copies = options.copies;
@@ -247,33 +249,33 @@ export class Owner {
     return sequence <= this.store.durableSequence;
   }
 
-  /** Calls `run` once every record up to this sequence is durable, at once if it is. */
+  /** Calls `run` once every record up to this sequence number is durable, which may be immediately. */
   whenDurable(sequence: number, run: () => void): void {
     if (this.isDurable(sequence)) run();
     else this.hold(sequence, ACCEPTED, run);
   }
 
-  /** Calls `run` once everything that was written until now is durable. */
+  /** Calls `run` once everything that has been written so far is durable. */
   whenAllDurable(run: () => void): void {
     this.whenDurable(this.store.lastSequence, run);
   }
 
-  /** Requests that wait for the disk. */
+  /** The number of deferred requests and of answers that wait for durability. */
   get waiting(): number {
     return this.deferred.size + this.answers.size;
   }
 
-  /** Slots whose rows are still to be deleted here, since this node no longer owns them. */
+  /** The number of slots whose rows still have to be deleted here. */
   get slotsToDrop(): number {
     return this.slots.slotsToDrop;
   }
 
-  /** Settles once nothing is left to delete. */
+  /** Resolves when no slot is left to delete. */
   whenIdle(): Promise<void> {
     return this.slots.whenIdle();
   }
 
-  /** Settles when nothing runs in the background any more. Waiting requests are never answered. */
+  /** Resolves when all background work has stopped. Requests that are still waiting are never answered. */
   async close(): Promise<void> {
     this.isClosed = true;
     for (const stop of this.stops) stop();
@@ -285,22 +287,22 @@ export class Owner {
     await this.slots.close();
   }
 
-  /** Whether this node owns the slot, now or at the end of a move, and may answer for it. */
+  /** Whether this node is a current or incoming replica of the slot, and may vote on it. */
   owns(slot: number): boolean {
     return this.isThere(slot) && this.recall.votes(slot);
   }
 
-  /** Whether it is still unknown which slots are suspect. */
+  /** Whether the slots that need recovery have not been marked yet. */
   get isUndecided(): boolean {
     return this.slots.isUndecided;
   }
 
-  /** Whether it is being emptied of rows from an earlier ownership. */
+  /** Whether the slot is still being emptied of rows from an earlier assignment. */
   isBlocked(slot: number): boolean {
     return this.slots.isBlocked(slot);
   }
 
-  /** Whether it is owned and emptied of old rows; this node may not vote on it yet. */
+  /** Whether the slot is owned and has been emptied of old rows. Unlike `owns`, this is true during recovery too. */
   isThere(slot: number): boolean {
     const { topology } = this.view;
     if (topology === undefined) return false;
@@ -309,8 +311,8 @@ export class Owner {
   }
 
   /**
-   * Handles one request under the one rule, made in this epoch of the topology. `answer` is called once, at once or
-   * later. The request's bytes need to be valid only during the call; states in answers are copies.
+   * Serves one PREPARE, ACCEPT or READ that was made in this epoch. `answer` is called once, immediately or later. The
+   * request's bytes need to be valid only during the call. States in answers are copies.
    */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
     const refusal = this.refusalOf(request.row, epoch, request.isAlone);
@@ -326,9 +328,9 @@ export class Owner {
   }
 
   /**
-   * As `ask`, but only if the answer is ready at once; undefined: it would have to wait, and nothing was done. The
-   * answer may reveal what is not durable yet: it must not leave before `group.sequence`, which this raises, is
-   * durable.
+   * Like `ask`, but only if the answer is ready at once. Returns undefined, and does nothing, if the request would have
+   * to wait. The answer may reveal data that is not durable yet, so this raises `group.sequence`, and the caller must
+   * not send the answer before that sequence number is durable.
    */
   answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): Answer | undefined {
     if (isMarkRow(request.row)) return undefined;
@@ -345,8 +347,8 @@ export class Owner {
   }
 
   /**
-   * As `answerNow`, for the request in bytes[start, end), if it is plain (plain-requests.ts): returns the encoded answer.
-   * undefined: it is for `answerNow`, and no row was changed.
+   * Like `answerNow`, for the encoded request in bytes[start, end), if it is one of the common kinds
+   * (plain-requests.ts). Returns the encoded answer. For any other request it changes no row and returns undefined.
    */
   answerPlain(
     bytes: Uint8Array,
@@ -365,12 +367,12 @@ export class Owner {
     return digest ?? ACCEPTED_BYTES;
   }
 
-  /** Whether nothing holds up writes in general. */
+  /** Whether writes can proceed: no flush marker is awaited, and the engine neither refuses nor delays them. */
   private get takesWrites(): boolean {
     return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= 0;
   }
 
-  /** Whether this node may answer a request of this epoch about the slot, as far as the documents say. */
+  /** Whether this node may vote on the slot in this epoch without waiting for a topology or a journal. */
   private mayAnswerAtOnce(slot: number, epoch: number): boolean {
     const { topology } = this.view;
     if (topology === undefined || topology !== this.slots.topology) return false;
@@ -384,12 +386,12 @@ export class Owner {
   }
 
   /**
-   * A copy of this node's state of the row, a large collection as an empty delta (row-delta.ts); undefined: it is not
-   * in memory, or not this node's to tell.
+   * Returns a copy of the row's local state, with a large collection as an empty delta (row-delta.ts). Returns
+   * undefined if the row is not in memory, or if this node does not own the slot or is recovering it.
    */
   held(row: RowName): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
-    // No vote: it counts only beside the version that a quorum has told.
+    // An unconfirmed slot is allowed here: callers only compare the result with the version that a quorum returned.
     if (!this.isThere(slot) || this.recall.isSuspect(slot)) return undefined;
     const { rows } = this;
     try {
@@ -401,7 +403,7 @@ export class Owner {
     return { version: rows.held, value: rows.stateRead };
   }
 
-  /** As `OwnProposals.baseForDirect`, if this node could take the change now. */
+  /** Returns the base for a fast-path write (`OwnProposals.baseForDirect`), if this node could accept the write now. */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
     if (!this.takesWrites || !this.owns(slot)) return undefined;
@@ -419,8 +421,8 @@ export class Owner {
   }
 
   /**
-   * The sequence that must be durable before anybody may learn that this node accepted this version of the row;
-   * undefined: it has another one, or cannot tell.
+   * Returns the sequence number that must be durable before this node may reveal that it has accepted this version.
+   * Returns undefined if it has another version, or cannot check without a disk read.
    */
   acceptedAt(row: RowName, version: Version): number | undefined {
     if (!this.owns(slotOfRow(row))) return undefined;
@@ -434,12 +436,12 @@ export class Owner {
     return equalVersions(rows.held, version) ? rows.sequence : undefined;
   }
 
-  /** The whole state, made from a delta against this node's copy. Throws `Miss`, `EngineError`. */
+  /** Expands a delta against the local row into a whole state. Throws `Miss` or `EngineError`. */
   whole(row: RowName, state: Uint8Array): Uint8Array {
     return wholeState(this.store, row, state);
   }
 
-  /** The highest promise for any row of these slots, for a move. */
+  /** Returns the highest ballot that is promised for any row of these slots. A slot move asks for it. */
   highestPromise(slots: readonly SlotRange[]): Version {
     let highest = ZERO_VERSION;
     for (const { from, end } of slots) {
@@ -448,7 +450,10 @@ export class Owner {
     return highest;
   }
 
-  /** Promises at least this version for every row of these slots. False: it cannot yet; nothing is promised. */
+  /**
+   * Promises at least this version for every row of these slots. Returns false, and promises nothing, if a slot is not
+   * ready or the version is too far ahead of the clock.
+   */
   raisePromises(slots: readonly SlotRange[], version: Version): boolean {
     for (const { from, end } of slots) {
       for (let slot = from; slot < end; slot++) if (!this.isThere(slot)) return false;
@@ -456,7 +461,7 @@ export class Owner {
     return this.refuseUpTo(slots, version);
   }
 
-  /** As `raisePromises`, for slots that this node may not own yet: it may get them later. */
+  /** Like `raisePromises`, but also for slots that this node does not own, since they may be assigned to it later. */
   refuseUpTo(slots: readonly SlotRange[], version: Version): boolean {
     if (!this.hlc.observe(version.stamp)) return false;
     for (const { from, end } of slots) {
@@ -487,14 +492,14 @@ export class Owner {
     return REFUSED;
   }
 
-  /** Whether the request waits for the document of its epoch, by which this node may own the slot. */
+  /** Defers a request from a newer epoch, in which this node may own the slot. Returns false if it was not deferred. */
   private waitsForEpoch(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const { topology } = this.slots;
     if (topology === undefined || epoch <= topology.epoch) return false;
     return !this.slots.isOwned(slotOfRow(request.row)) && this.deferred.forEpoch(request, epoch, answer);
   }
 
-  /** Answers once this sequence is durable; with a group at once, and the group waits. */
+  /** Sends the answer once `sequence` is durable. With a group, it answers at once and makes the group wait instead. */
   private give(sequence: number, reply: Answer, answer: Answered, group?: DurableGroup): void {
     if (group !== undefined) {
       if (sequence > group.sequence) group.sequence = sequence;
@@ -508,13 +513,13 @@ export class Owner {
     this.answers.hold(sequence, reply, answer);
   }
 
-  /** Fetches what is needed to look the row up. */
+  /** Loads the row from disk, so that `held` finds it in memory. */
   async load(row: RowName): Promise<void> {
     const { rows } = this;
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
   }
 
-  /** The answer for an error of the engine, or for a damaged request. Rethrows what is a bug. */
+  /** Returns the answer for an engine error or a malformed request. Rethrows any other error, which is a bug. */
   private unableFor(error: unknown): Answer {
     if (isCorruption(error)) {
       this.counts.amnesia++;

@@ -1,12 +1,16 @@
 /**
- * The most frequent requests to an owner, ACCEPTs of short strings and digests, answered straight from their bytes:
- * the rule of acceptor.ts and the record format of owner-rows.ts on plain numbers, without creating objects.
+ * A shortcut for the two most common requests, which are answered straight from their bytes without allocating objects.
+ * It applies the same rule as acceptor.ts and writes the same records as owner-rows.ts;
+ * test/repl/owner/plain-requests.test.ts compares the two paths.
  *
- * A request is plain if its row is under no flush mark, and it is a READ of a digest that is remembered (held-rows.ts),
- * or an ACCEPT that will be taken of a string that fits into its head, without deadline, lock or siblings, in place of
- * nothing or of a head that stands alone. Any other request is left to the owner's general path; nothing has happened then.
+ * A request is *plain* if its row is not under a flush marker and it is one of these:
+ * - A digest READ of a cached row (held-rows.ts).
+ * - An ACCEPT that will succeed, of a short string without deadline, lock or siblings. The old row must be absent or
+ *   consist only of a head.
  *
- * Requires: the node may answer for the row's slot.
+ * Any other request is left to the general path, and no row is changed.
+ *
+ * Requires: the node may vote on the row's slot.
  */
 
 import { Copier, copyInto, latin1 } from '../../util/bytes.ts';
@@ -39,7 +43,7 @@ import { compareVersions, equalVersions, readVersionInto, type VersionCell } fro
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from '../../keyspace/state/row-state.ts';
 
-/** A row with a longer name is not looked up here. */
+/** An uncached row with a longer name is left to the general path. */
 const MAX_NAME_BYTES = 256;
 
 export class PlainRequests {
@@ -53,17 +57,20 @@ export class PlainRequests {
   private readonly copier = new Copier();
   private readonly places = new AcceptPlaces();
   private readonly head = new Head();
-  /** For rows that are not remembered. */
+  /** Scratch space for looking up rows that are not cached. */
   private readonly name = new Uint8Array(MAX_NAME_BYTES);
   private readonly found = new Found();
   private readonly stored = new Head();
   private readonly isCopying: () => boolean;
-  /** Of the request at hand: its ballot, the next one, when the value was modified, and what a direct one is built on. */
+  /**
+   * The versions in the current request: its ballot, the ballot to promise next, the modification version, and the base
+   * of a fast-path write.
+   */
   private readonly ballot: VersionCell = { stamp: 0, actor: 0 };
   private readonly next: VersionCell = { stamp: 0, actor: 0 };
   private readonly modified: VersionCell = { stamp: 0, actor: 0 };
   private readonly builtOn: VersionCell = { stamp: 0, actor: 0 };
-  /** Sequence that must be durable before the last answer may be told. */
+  /** The sequence number that must be durable before the last answer may be sent. */
   sequence = 0;
 
   constructor(options: {
@@ -87,7 +94,7 @@ export class PlainRequests {
     this.head.type = rowType.STRING;
   }
 
-  /** The encoded answer to the request in bytes[start, end), if it is a plain digest; else undefined. */
+  /** Returns the encoded answer if bytes[start, end) is a plain digest READ, and undefined otherwise. */
   digest(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     if (!isDigestRequest(bytes, start, end)) return undefined;
     if (this.proposals.hidden.hasAnyIn(slotOfRequest(bytes, start))) return undefined;
@@ -99,7 +106,7 @@ export class PlainRequests {
     return encodeDigest(remembered.head.stamp, remembered.head.actor);
   }
 
-  /** Whether it is a user's row, and no flush mark is above its head. */
+  /** Whether the row is outside the system database and not under a flush marker. */
   private isUnmarked(bytes: Uint8Array, nameStart: number, { stamp, actor }: Head): boolean {
     const { flushMarks, slotMarks } = this.state;
     const database = bytes[nameStart + 2] as number;
@@ -109,7 +116,10 @@ export class PlainRequests {
     return !slotMarks.covers(slot, database, stamp, actor);
   }
 
-  /** The row's head in the store, deleted and without a version if it has none; undefined: the row is for the general path. */
+  /**
+   * Reads the row's head from the store; an absent row reads as deleted, with a zero version. Returns undefined if the
+   * row needs the general path.
+   */
   private storedHead(bytes: Uint8Array, nameStart: number, nameEnd: number): Head | undefined {
     const { name, found, stored } = this;
     if (nameEnd - nameStart > MAX_NAME_BYTES || this.isCopying()) return undefined;
@@ -126,8 +136,8 @@ export class PlainRequests {
   }
 
   /**
-   * Takes the request in bytes[start, end) if it is a plain ACCEPT; false: it is not, or the engine refuses the write,
-   * and only the promise was raised.
+   * Accepts the request in bytes[start, end) if it is a plain ACCEPT. Returns false if it is not, or if the engine
+   * refuses the write. In the latter case only the promise has been raised.
    */
   accept(bytes: Uint8Array, start: number, end: number): boolean {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;

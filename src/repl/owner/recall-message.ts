@@ -1,20 +1,22 @@
 /**
- * What an owner that is recovering (slot-recovery.ts) asks the other owners.
+ * The requests that a recovering replica (recovery/slot-recovery.ts) sends to the other replicas.
  *
  * ```
- * RECALL        u8 1 raise | u64 stamp, u32 actor | slots      answer   u8 1 | u8 1: trusted;  or u8 0: not yet
- *               u8 4 raise | likewise                                   the same | u64 floor of each slot in order
- *               u8 2 list | as LIST                                     as LIST
- *               u8 3 read | name of the row                             as OWNER to a read: held, or amnesia
- * RECALL_HELD   u8 5 journals | slots                                   slots: the homes of their open journals
- *               u8 2 list, u8 3 read                                    as above
+ * method        request                                        answer
+ * RECALL        u8 1 raise | u64 stamp, u32 actor | slots      u8 1 | u8 1 if it votes on all the slots; or u8 0: not yet
+ *               u8 4 raise | the same fields                   the same | u64 purge watermark of each slot in order
+ *               u8 2 list | a LIST request                     a LIST answer
+ *               u8 3 read | name of the row                    the answer to an OWNER read: held, or amnesia
+ * RECALL_HELD   u8 5 journals | slots                          slots: the anchor slots of their open journals
+ *               u8 2 list, u8 3 read                           as above
  * ```
  *
- * RECALL lists and reads rows once no entry of a journal is pending for them. RECALL_HELD does not wait for that; the asker
- * reads the journals too (owner/journal-recall.ts).
+ * RECALL lists and reads rows only once no journal entry is pending for them. RECALL_HELD does not wait, because its
+ * sender reads the journals too (journal-recall.ts).
  *
- * `slots` as in slot-list.ts; anything else is a `DamagedError`. Owners of releases that remove no deleted rows do not know
- * 4, and are asked with 1. Owners that do not answer 5 are asked with RECALL.
+ * `slots` is a list of ranges (slot-list.ts). Any other payload causes a `DamagedError`. Releases that do not purge
+ * tombstones do not know request 4, and get request 1 instead. A replica that does not answer request 5 is asked with
+ * RECALL.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -35,7 +37,7 @@ export type RecallRequest =
       readonly kind: 'raise';
       readonly version: Version;
       readonly slots: readonly SlotRange[];
-      /** The floors are wanted too. */
+      /** Whether the answer should include the purge watermarks. */
       readonly floors: boolean;
     }
   | { readonly kind: 'journals'; readonly slots: readonly SlotRange[] }
@@ -87,14 +89,14 @@ export function encodeRaised(isTrusted: boolean, floors: readonly number[] = [])
   return writer.finish();
 }
 
-/** What an owner has said when it promised. */
+/** A replica's answer to a `raise` request. */
 export interface Raised {
   readonly isTrusted: boolean;
-  /** Of each slot in order; none: it removes no deleted rows. */
+  /** The purge watermark of each slot in order. Empty if the replica's release does not purge tombstones. */
   readonly floors: readonly number[];
 }
 
-/** Returns undefined if the owner has not promised. */
+/** Returns undefined if the replica has not made the promise. */
 export function decodeRaised(answer: Uint8Array | undefined): Raised | undefined {
   if (answer?.[0] !== YES || answer.length % 8 !== 2) return undefined;
   const reader = new ByteReader(answer.subarray(2));

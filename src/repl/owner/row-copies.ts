@@ -1,27 +1,26 @@
 /**
- * Large collections that this node lacks, copied from other owners.
+ * Fetches the large collections that this replica lacks from other replicas.
  *
- * A delta (row-delta.ts) needs its base. An owner that has another version cannot apply it, and a large collection is
- * not sent whole. If only a few changes were missed, these are fetched (delta-log.ts), and applied together with the
- * next one. Otherwise the elements of some version are copied part by part (copy-source.ts) under a generation of their
- * own, where nobody sees them, while the deltas that arrive meanwhile are kept. Then the copy can be brought to whatever
- * base the next ACCEPT names:
+ * A delta (row-delta.ts) can only be applied to its base version, and a large collection is never sent in one message.
+ * If this replica has missed only a few deltas, it fetches them (delta-log.ts) and applies them with the next one.
+ * Otherwise it copies the elements of some version in parts (copy-source.ts), into a new generation that readers do not
+ * see, and logs the deltas that arrive meanwhile. The copy can then be advanced to the base of the next ACCEPT:
  *
  * ```
- * ACCEPT(B₁, delta against m₀) ─▶ NEED, kept     this node has an older version: a copy begins, and is of m₁
- * ACCEPT(B₂, delta against B₁) ─▶ NEED, kept
- *                                 copy complete: m₁ + … = B₂
- * ACCEPT(B₃, delta against B₂) ─▶ the copy is B₂: with this delta it becomes the row, in one small batch
+ * ACCEPT(B₁, delta against m₀) ─▶ NEED, logged   this node has an older version, and starts to copy version m₁
+ * ACCEPT(B₂, delta against B₁) ─▶ NEED, logged
+ *                                 the copy is complete, and the logged deltas advance it from m₁ to B₂
+ * ACCEPT(B₃, delta against B₂) ─▶ one small batch applies the delta to the copy and makes the copy the row
  * ```
  *
- * A copy has no vote. It only decompresses: a version determines one state, and whether this owner may take B₃ is
- * decided by the one rule (acceptor.ts), as if B₃ had been sent whole. Deltas whose versions were never chosen do no
- * harm: only the path to the base that is asked for is followed.
+ * A copy is not a vote. A version determines exactly one state, so the copy only reconstructs the state of B₃. The
+ * acceptor rule (acceptor.ts) then decides as if B₃ had been sent whole. Logged deltas that were never chosen do no
+ * harm, because only the path to the requested base is followed.
  *
- * While this node lacks a row it lets others coordinate the row's slot (`isBehind`).
+ * While this node lacks a row, it lets other replicas coordinate the row's slot (`isBehind`).
  *
- * Invariants: what is kept is bounded; a copy that nobody uses is dropped, and its cells are collected (they have a
- * garbage record until they become a row's: cells-ahead.ts).
+ * Invariants: the number of copies is bounded. An unused copy is dropped, and its cells are garbage-collected, since
+ * they have a garbage record until they become part of a row (cells-ahead.ts).
  */
 
 import { assert } from '../../util/assert.ts';
@@ -44,44 +43,44 @@ import type { BaseSource } from './owner-rows.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
-/** Copies that are being filled at a time; others wait for their turn. */
+/** The number of copies that are fetched concurrently. The others wait. */
 const MAX_FILLING = 4;
 
-/** Rows beyond these begin when they are asked for again. */
+/** The limit on tracked copies. A further row is copied only when it is requested again. */
 const MAX_COPIES = 10_000;
 
-/** Changes applied to a copy in one turn. */
+/** The number of deltas that are applied to a copy in one tick. */
 const CHANGES_PER_TICK = 500;
 
-/** A copy that nobody has asked for this long is dropped. */
+/** A copy is dropped if it has not been used for this long. */
 const UNUSED_MS = 30_000;
 
-/** Pause between two parts. */
+/** The pause between two parts of a copy. */
 const PART_PAUSE_MS = 2;
 
 const TIMEOUT_MS = 2_000;
 
-/** Whoever waits for a copy that cannot be made now is told so after this time. */
+/** If a copy cannot be made now, callers are notified after this delay, so that they do not retry in a tight loop. */
 const COPY_RETRY_MS = 50;
 
 export interface CopiesOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly store: Store;
   readonly memory: CellMemory;
-  /** Collections with more bytes are copied; others are sent whole. */
+  /** Returns the size in bytes above which a collection is copied in parts instead of being sent whole. */
   limit(): number;
-  /** The other owners of a row, in the order in which to ask them. */
+  /** Returns the row's other replicas, in the order in which to ask them. */
   sources(row: RowName): readonly MemberId[];
-  /** As `SlotMoveDeps.ask`. */
+  /** Sends a request to a member. `answered` gets undefined on failure; its payload is valid only during the call. */
   ask(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
     answered: (payload: Uint8Array | undefined) => void,
   ): void;
-  /** As `Keyspace.cellsAhead` and `endCellsAhead`. */
+  /** Reserves a generation for cells that no head refers to yet. `endCellsAhead` releases it (keyspace.ts). */
   cellsAhead(row: { readonly head: Uint8Array; readonly headLength: number }, version: Version): CellsAhead;
   endCellsAhead(cells: CellsAhead): void;
-  /** What was missing is there: has the owners agree on the row again, so that this one takes it. */
+  /** Starts a no-op write of the row after the missing data has arrived, so that this replica accepts the row. */
   settle(row: RowName): void;
 }
 
@@ -93,23 +92,23 @@ export interface CopiedRow {
   readonly state: Uint8Array;
 }
 
-/** What is missing of one row. */
+/** The progress of fetching one row. */
 class RowCopy {
   readonly row: RowName;
-  /** At least this version is wanted. */
+  /** The oldest version that is acceptable. */
   readonly wanted: Version;
-  /** If this version and the changes since are enough; zero: all elements are wanted. */
+  /** The local version, from which missed deltas may be enough. Zero means that all elements are needed. */
   readonly have: Version;
-  /** Set once all elements are there. */
+  /** Set once all elements have arrived. */
   copied: CopiedRow | undefined = undefined;
   cells: CellsAhead | undefined = undefined;
   isBegun = false;
   isFilled = false;
   isUsed = true;
   isOver = false;
-  /** Every other owner has lost some of the elements. */
+  /** Whether the row is damaged at every other replica. */
   isLost = false;
-  /** To be called when it is filled, or dropped. */
+  /** The callbacks to run when the copy is complete or dropped. */
   waiting: (() => void)[] = [];
 
   constructor(row: RowName, wanted: Version, have: Version) {
@@ -123,30 +122,30 @@ export class RowCopies {
   readonly deltas = new DeltaLog();
   private readonly options: CopiesOptions;
   private readonly copies = new Map<RowName, RowCopy>();
-  /** How many of them are in a slot. */
+  /** The number of copies in each slot. */
   private readonly inSlot = new Map<number, number>();
   private filling = 0;
   private sweep: Timer | undefined = undefined;
-  /** Since the start. */
+  /** Counters since the process started. */
   readonly counts = { rowsCopied: 0, elementsCopied: 0, changesCopied: 0 };
 
   constructor(options: CopiesOptions) {
     this.options = options;
   }
 
-  /** Collections with more bytes are copied; others are sent whole. */
+  /** The size in bytes above which a collection is copied in parts instead of being sent whole. */
   get limit(): number {
     return this.options.limit();
   }
 
-  /** Large collections that this node lacks at the moment, as far as it knows. */
+  /** The number of large collections that this node knows it lacks. */
   get lacking(): number {
     let count = 0;
     for (const copy of this.copies.values()) if (!copy.isFilled) count++;
     return count;
   }
 
-  /** Whether a collection with this state is copied between nodes, instead of being sent whole. */
+  /** Whether a collection with this state is copied in parts instead of being sent whole. */
   isCopied(state: Uint8Array | undefined): boolean {
     return isDelta(state) && wholeLength(state) > this.limit;
   }
@@ -156,27 +155,27 @@ export class RowCopies {
     return this.copies.size > 0 && this.inSlot.has(slot);
   }
 
-  /** Keeps a delta that this owner was sent, if it may be needed later. */
+  /** Logs a delta that this replica has received, if a copy may need it later. */
   note(row: RowName, version: Version, state: Uint8Array): void {
     if (this.isCopied(state) || this.copies.has(row)) this.deltas.add(row, version, state);
   }
 
-  /** The record that is to be written with a delta which this owner applies; undefined: none is. */
+  /** Returns the delta-log record to write together with this delta, or undefined if none is needed. */
   recordOf(row: RowName, version: Version, state: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
     return this.isCopied(state) ? this.deltas.record(row, version, state) : undefined;
   }
 
-  /** The changes that lead from the version that this owner holds to another one, if they are known and few. */
+  /** Returns the deltas that lead from the local version to `version`, if all are logged and there are few enough. */
   changesTo(row: RowName, held: Version, version: Version): readonly KeptDelta[] | undefined {
     const copy = this.copies.get(row);
-    // Looking for them again with each ACCEPT would take too long.
+    // While elements are being copied, searching the log for every ACCEPT would take too long.
     if (copy !== undefined && (!copy.isFilled || copy.copied !== undefined)) return undefined;
     return this.deltas.path(row, held, version, MAX_CHANGES);
   }
 
   /**
-   * The row's elements at exactly this version, if a copy has them or can be brought there in this turn. Throws
-   * `EngineError`.
+   * Returns the copy at exactly this version, advancing it by logged deltas if necessary. Returns undefined if that is
+   * not possible. Throws `EngineError`.
    */
   at(row: RowName, version: Version): CopiedRow | undefined {
     const copy = this.copies.get(row);
@@ -189,18 +188,18 @@ export class RowCopies {
   }
 
   /**
-   * How to get from what this owner holds to the base of a delta that leads to `version`: by the changes between, or a copy. `held`:
-   * undefined if it is not in cells, which alone can take changes. Throws `EngineError`.
+   * Finds a way to the base of the delta that produces `version`: either logged deltas or a copy. `held` is the local
+   * version, or undefined if the row is not in cells and so cannot take logged deltas. Throws `EngineError`.
    */
   wayTo(row: RowName, held: Version | undefined, base: Version, version: Version): BaseSource | undefined {
     const changes = held === undefined ? undefined : this.changesTo(row, held, base);
     if (changes !== undefined) return { changes };
-    // Whoever the copy is from may have had the new version already: its changes are then made twice, without harm.
+    // The source of the copy may already have had the new version. Applying its delta a second time is harmless.
     const copied = this.at(row, base) ?? this.at(row, version);
     return copied === undefined ? undefined : { generation: copied.generation };
   }
 
-  /** This node has the version `have` of a large collection and needs `wanted`: begins to fetch what is missing. */
+  /** Starts to fetch what is missing between the local version `have` and the version `wanted`. */
   missed(row: RowName, have: Version, wanted: Version): void {
     const copy = this.copies.get(row);
     if (copy !== undefined) {
@@ -211,7 +210,7 @@ export class RowCopies {
     this.begin(new RowCopy(row, wanted, have));
   }
 
-  /** Begins to copy the elements of this version, or of a newer one. `done` is called once: see then if it is there. */
+  /** Starts to copy this version or a newer one. `done` is called once, whether or not the copy has succeeded. */
   want(row: RowName, version: Version, done: () => void): RowCopy {
     let copy = this.copies.get(row);
     if (copy?.isFilled === true && (copy.copied === undefined || !this.leadsTo(copy, version))) {
@@ -225,8 +224,8 @@ export class RowCopies {
   }
 
   /**
-   * The newest version that a copy of the row has, at least this one; undefined: it could not be copied now. `lost`:
-   * nobody else has all elements any more.
+   * Copies this version of the row or a newer one. Returns undefined if that has failed for now, and `lost` if no other
+   * replica has all elements any more.
    */
   async bring(row: RowName, version: Version): Promise<CopiedRow | 'lost' | undefined> {
     const { copied, isLost } = await new Promise<RowCopy>((resolve) => {
@@ -236,7 +235,7 @@ export class RowCopies {
     return copied !== undefined && compareVersions(copied.version, version) >= 0 ? copied : undefined;
   }
 
-  /** This owner has taken a version of the row. */
+  /** Drops the row's copy, if any, because this replica has accepted a version of the row. */
   taken(row: RowName): void {
     const copy = this.copies.size === 0 ? undefined : this.copies.get(row);
     if (copy !== undefined) this.drop(copy);
@@ -246,7 +245,9 @@ export class RowCopies {
     return this.copies.size > 0;
   }
 
-  /** Drops the copies in slots that this node has left, or owns anew: all cells there are deleted (slot-drop.ts). */
+  /**
+   * Drops the copies in slots that have moved away or are newly assigned. All cells there get deleted (slot-drop.ts).
+   */
   leave(isLeft: (slot: number) => boolean): void {
     for (const copy of this.copies.values()) if (isLeft(slotOfRow(copy.row))) this.drop(copy);
   }
@@ -260,13 +261,13 @@ export class RowCopies {
 
   // --- copying -----------------------------------------------------------------------------------------------------
 
-  /** Whether the copy can be brought to this version, or has a newer one, on which the next changes are built. */
+  /** Whether the copy can be advanced to this version, or already has a newer one on which later deltas will build. */
   private leadsTo({ row, copied, have }: RowCopy, version: Version): boolean {
     if (copied !== undefined && compareVersions(copied.version, version) > 0) return true;
     return this.deltas.path(row, copied?.version ?? have, version, MAX_CHANGES) !== undefined;
   }
 
-  /** Brings a copy nearly up to date: many changes may have been made meanwhile. */
+  /** Applies most of the deltas that arrived during the copy, in batches, so that few are left for the ACCEPT. */
   private async follow(copy: RowCopy): Promise<void> {
     while (copy.copied !== undefined && !copy.isOver) {
       const path = this.deltas.path(copy.row, copy.copied.version, this.deltas.newestBase(copy.row));
@@ -345,7 +346,7 @@ export class RowCopies {
     settle(copy.row);
   }
 
-  /** True: everything that was missing is there. */
+  /** Fetches the missing deltas or elements from one replica. Returns false if that has failed. */
   private async copyFrom(from: MemberId, copy: RowCopy): Promise<boolean> {
     const { row, wanted, have } = copy;
     const answer = await this.ask(from, encodeCopyRequest({ kind: 'open', row, version: wanted, have }));
@@ -376,7 +377,7 @@ export class RowCopies {
     }
     const { version } = opened;
     const { generation } = cells;
-    // Others would take the rest for the state of this version.
+    // An incomplete copy must be rejected, or it would spread as the state of this version.
     const { count } = readCollectionHead(decodeRowState(opened.state).value);
     if (cells.count !== count)
       throw new DamagedError('the source replica has lost elements of the collection to a damaged SSTable');
@@ -384,14 +385,14 @@ export class RowCopies {
     return true;
   }
 
-  /** Clients' work comes first, on both nodes; and flush and compaction may be behind. */
+  /** Pauses between parts, to leave time for clients on both nodes and for a flush or compaction that is behind. */
   private async pause(): Promise<void> {
     const { env, store } = this.options;
     const pauseMs = Math.max(PART_PAUSE_MS, store.writeDelayMs);
     await sleep(env.timers, pauseMs);
   }
 
-  /** A copy of the answer; undefined: none. */
+  /** Sends a COPY request. Returns a copy of the answer, or undefined if there is none. */
   private ask(to: MemberId, payload: Uint8Array): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => {
       const request = { method: busMethod.COPY, payload, epoch: 0, timeoutMs: TIMEOUT_MS };
@@ -399,7 +400,7 @@ export class RowCopies {
     });
   }
 
-  // --- the end -----------------------------------------------------------------------------------------------------
+  // --- dropping copies ---------------------------------------------------------------------------------------------
 
   private dropUnused(): void {
     for (const copy of this.copies.values()) {
@@ -440,7 +441,7 @@ export class RowCopies {
   }
 }
 
-/** The state as an empty delta against its own version, whose elements are cells of this generation. */
+/** Encodes the state as an empty delta against its own version, with its elements in the cells of this generation. */
 function copiedState(bytes: Uint8Array, version: Version, generation: number): Uint8Array {
   const state = decodeRowState(bytes);
   const size = state.cells?.size ?? 0;

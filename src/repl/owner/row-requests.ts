@@ -30,11 +30,14 @@ export class RowRequests {
     this.accepts = new AcceptRequests(options);
   }
 
-  /** `group`: as in `answerNow`; without one each answer waits until it is durable. */
+  /**
+   * Serves the request. With a `group` (see `Owner.answerNow`), a request that would have to wait is left unanswered.
+   * Without one, it is deferred, and its answer waits for durability by itself.
+   */
   take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { rows, journals, proposals, deferred } = this.options;
     if (!journals.isFree(slotOfRow(request.row)) && deferred.forJournal(request, epoch, answer, group)) return;
-    // A coordinator has usually just looked at its own copy of what it changes.
+    // A coordinator has usually just looked up its own copy of the row that it writes.
     const isLookedUp = request.kind === 'accept' && rows.isLookedUp(request.row);
     if (!isLookedUp && this.lookUp(request) === lookup.MISS) {
       if (group === undefined) deferred.fetch(request, epoch, answer);
@@ -70,7 +73,7 @@ export class RowRequests {
       if (group === undefined) deferred.fetch(request, epoch, answer);
       return;
     }
-    // A change that could not be written here had better not begin: its outcome would be unknown.
+    // Refuse the PREPARE if this replica could not accept the write. Failing later would make the outcome uncertain.
     const abstains = isJournalRow(request.row) && journals.abstaining.has(slotOfRow(request.row));
     if (store.refusal !== undefined || abstains) {
       counts.refused++;

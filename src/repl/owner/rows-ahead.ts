@@ -1,11 +1,14 @@
-/** Fetches the memory that requests about some rows will need, side by side: one by one each would wait for it several times. */
+/**
+ * Prefetches the promises and memtable entries of a batch of rows into the CPU cache. The cache misses of all rows then
+ * overlap, whereas each request would otherwise stall on several misses of its own.
+ */
 
 import { SLOT_MASK } from '../../cluster/slot.ts';
 import type { Store } from '../../engine/store.ts';
 import { isDigestRequest, nameEndOf, nameStartOf } from '../register/owner-codec.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 
-/** Slots announced at a time; more are looked at as if they had not been. */
+/** The most slots that are prefetched at a time. Further ones are ignored, which only costs speed. */
 const MAX_SLOTS = 512;
 
 export class RowsAhead {
@@ -13,7 +16,7 @@ export class RowsAhead {
   private readonly promises: PromiseTable;
   private readonly slots = new Uint16Array(MAX_SLOTS);
   private count = 0;
-  /** A result of the reads, so that the compiler cannot remove them. */
+  /** Holds a result of the prefetching reads, so that the compiler cannot optimize them away. */
   seen = 0;
 
   constructor(store: Store, promises: PromiseTable) {
@@ -21,16 +24,16 @@ export class RowsAhead {
     this.promises = promises;
   }
 
-  /** Announces the request in bytes[start, end). */
+  /** Adds the row of the encoded request in bytes[start, end) to the next prefetch. */
   expectRequest(bytes: Uint8Array, start: number, end: number): void {
     const nameStart = nameStartOf(start);
     const nameEnd = nameEndOf(bytes, start, end);
-    // Digests are mostly answered from memory.
+    // Digest reads are mostly answered from the row cache (held-rows.ts), so they do not need the memtable.
     if (isDigestRequest(bytes, start, end)) this.promises.rows.expect(bytes, nameStart, nameEnd);
     else this.expect(bytes, nameEnd - nameStart, nameStart);
   }
 
-  /** Announces a request about the row whose name is bytes[start, start + length). */
+  /** Adds the row named bytes[start, start + length) to the next prefetch, which `touchExpected` performs. */
   expect(bytes: Uint8Array, length: number, start = 0): void {
     this.promises.rows.expect(bytes, start, start + length);
     this.store.expect(bytes, length, start);

@@ -1,16 +1,16 @@
 /**
- * Deletes the rows of slots that this node no longer owns, a little at a time.
+ * Deletes the rows of slots that this node no longer owns, in small steps.
  *
- * A slot with few cells loses them one by one, since every look-up compares with a range delete until its memtable is
- * flushed; a run of full slots goes with one range delete. Entries of the expiry index are left to the sweeper, which
- * drops those whose row is gone. The batch also names the dropped slots (`DROPPED_KEY`), so that replay gets the
- * counts right.
+ * A slot with few records loses them by point deletes, because a range delete slows every lookup until its memtable is
+ * flushed. A range of larger slots gets one range delete. Entries in the expiry index are left to the expiry sweep,
+ * which drops those whose row is gone. Each batch also lists the dropped slots (`DROPPED_KEY`), so that WAL replay gets
+ * the key counts right.
  *
  * Invariants:
- * - A slot is pending from the moment it is added until nothing of it is left; nobody writes its rows meanwhile.
- * - Urgent slots, which this node owns again and may not answer for before that, come first.
- * - After a restart the slots that are not owned are added again, so nothing needs to be remembered.
- * - A node that owns no slot keeps no flush marks of its own either: they belong to data that is gone.
+ * - A slot is pending from the moment it is added until it is empty, and its rows are not written meanwhile.
+ * - Urgent slots come first. These are newly assigned slots, which the node may not serve until they are empty.
+ * - No progress is stored, because all slots that are not owned are added again after a restart.
+ * - A node that owns no slot also drops its database-wide flush markers, which belong to data that is gone.
  */
 
 import { copyOf } from '../../util/bytes.ts';
@@ -22,16 +22,16 @@ import { DROPPED_KEY, FLUSH_KEY, type KeyspaceState } from '../../keyspace/rows/
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { slotMarkKey } from '../../keyspace/state/slot-marks.ts';
 
-/** Up to this many cells of a slot are deleted one by one. */
+/** A slot with up to this many records is emptied by point deletes. */
 const FEW_CELLS = 64;
 
-/** Slots whose few cells go in one batch. */
+/** The number of small slots that are emptied in one batch. */
 const SLOTS_IN_BATCH = 64;
 
-/** Slots sought in one turn: about a millisecond. */
+/** The number of seeks in one tick, which takes about a millisecond. */
 const SEEKS_PER_TICK = 256;
 
-/** Wait before trying again when the engine takes no writes. */
+/** The delay before a retry when the engine refuses writes. */
 const RETRY_MS = 500;
 
 export class SlotDrop {
@@ -40,11 +40,11 @@ export class SlotDrop {
   private readonly state: KeyspaceState;
   private readonly waits = new Uint8Array(SLOT_COUNT);
   private count = 0;
-  /** The urgent ones among them. */
+  /** Has a 1 for each pending slot that is urgent. */
   private readonly urgent = new Uint8Array(SLOT_COUNT);
   private urgentCount = 0;
   private onUrgentDone: () => void = () => undefined;
-  /** Everything is dropped, flush marks included. */
+  /** All slots are being dropped, together with the database-wide flush markers. */
   private isWhole = false;
   private running: Promise<void> | undefined = undefined;
   private isClosed = false;
@@ -55,14 +55,14 @@ export class SlotDrop {
     this.state = options.state;
   }
 
-  /** Number of slots of which something may be left. */
+  /** The number of slots that may still have rows. */
   get pending(): number {
     return this.count;
   }
 
   /**
-   * Starts deleting these slots. `done`: nothing is left of any urgent one; called at once if none is urgent, and
-   * never for an earlier call that had to wait.
+   * Starts deleting these slots. `done` is called when all urgent slots are empty, or immediately if there are none. It
+   * replaces the callback of an earlier call that is still waiting.
    */
   add(slots: readonly number[], urgent: readonly number[], done: () => void): void {
     for (const slot of slots) this.mark(slot);
@@ -107,7 +107,7 @@ export class SlotDrop {
     done();
   }
 
-  /** Settles once nothing is pending. */
+  /** Resolves when no slot is pending. */
   async whenIdle(): Promise<void> {
     while (this.running !== undefined) await this.running;
   }
@@ -132,7 +132,7 @@ export class SlotDrop {
     }
   }
 
-  /** One walk over all pending slots; ends after a range delete, so that urgent ones can come first. */
+  /** Deletes one batch of pending slots. It stops after a range delete, so that new urgent slots can come first. */
   private async walk(): Promise<void> {
     const wanted = this.urgentCount > 0 ? this.urgent.slice() : this.waits.slice();
     const first = wanted.indexOf(1);
@@ -165,7 +165,7 @@ export class SlotDrop {
     await turnEnd(this.env.timers);
   }
 
-  /** Nothing of this slot is left, if it was wanted. */
+  /** Records that the slot was found empty, if it is one of the wanted slots. */
   private emptied(wanted: Uint8Array, slot: number): void {
     if (wanted[slot] === 1) this.unmark(slot);
   }
@@ -218,14 +218,14 @@ export class SlotDrop {
   }
 }
 
-/** One range delete for the slot and the wanted ones right after it. */
+/** Adds one range delete for this slot and the wanted slots that directly follow it. */
 function dropRun(batch: Batch, wanted: Uint8Array, slot: number, dropped: number[]): void {
   let end = slot;
   while (end < SLOT_COUNT && wanted[end] === 1) dropped.push(end++);
   batch.deleteRange(databaseStart(slot, 0), databaseStart(end, 0));
 }
 
-/** The slot of the first cell at or after this slot; SLOT_COUNT if there is none. */
+/** Returns the first slot from this one on that has a record, or SLOT_COUNT if there is none. */
 async function seekSlot(cursor: Cursor, slot: number): Promise<number> {
   for (;;) {
     const step = cursor.seek(databaseStart(slot, 0));
@@ -235,7 +235,7 @@ async function seekSlot(cursor: Cursor, slot: number): Promise<number> {
   }
 }
 
-/** The keys of all cells of the slot, the first of which the cursor stands on; undefined: there are many. */
+/** Returns the keys of the slot's records, or undefined if there are too many. The cursor must be on the first one. */
 async function fewCells(cursor: Cursor, slot: number): Promise<Uint8Array[] | undefined> {
   const keys = [copyOf(cursor.key)];
   while (keys.length <= FEW_CELLS) {

@@ -1,20 +1,20 @@
 /**
- * What an owner tells about the rows of whole slots: their names (LIST) and their number (COUNT), and the encoding of
- * both. Big-endian.
+ * The LIST and COUNT messages, in which a replica reports the names or the number of the rows in whole slots. All
+ * numbers are big-endian.
  *
  * ```
- * slots          u16 number of ranges | each: u16 first slot | u16 end, exclusive; ascending, apart from each other
- * LIST request   u8 flags: 1 deleted rows too | u8 physical database, 255 = every one and rows of our own
- *                u16 limit | slots | name of the row after which it goes on; empty: from the start
- * LIST answer    u8 complete | rows to the end, each: u32 length of the name | name | u8 type, 0 deleted
+ * slots          u16 number of ranges | each: u16 first slot | u16 end, exclusive; ascending and not overlapping
+ * LIST request   u8 flags: 1 includes tombstones | u8 physical database, 255 = all, including the system database
+ *                u16 limit | slots | name of the row after which to continue; empty for the first page
+ * LIST answer    u8 complete | rows to the end, each: u32 length of the name | name | u8 type, 0 for a tombstone
  *                version | u64 deadline in ms, 0 = none
- * COUNT request  u8 physical database, 255 = all | u8 1: by slot | slots
- * COUNT answer   u64 live rows; by slot: u32 for each slot in order
+ * COUNT request  u8 physical database, 255 = all | u8 1 for a count per slot | slots
+ * COUNT answer   u64 live rows; or, per slot, a u32 for each slot in order
  * ```
  *
- * Valid if and only if the lengths fit exactly; anything else is a `DamagedError`. Rows are in the order of their
- * names. Rows under a flush mark are left out; the slot's mark, a row of the system database, is listed. A list that
- * is not complete has at least one row.
+ * A message whose lengths do not fit exactly causes a `DamagedError`. Rows are sorted by name. Rows under a flush
+ * marker are left out, but the marker itself is listed, since it is a row of the system database. An incomplete list
+ * has at least one row.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -26,10 +26,10 @@ import type { RowType } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
-/** Rows in one answer. */
+/** The most rows in one answer. */
 export const MAX_LISTED = 4_096;
 
-/** In a request: every database. */
+/** The database number that stands for all databases in a request. */
 export const ANY_DATABASE = 255;
 
 /** Slots [from, end). */
@@ -41,25 +41,25 @@ export interface SlotRange {
 export interface ListRequest {
   readonly slots: readonly SlotRange[];
   readonly database: number;
-  /** Includes deleted rows, as moves need them. */
+  /** Whether to include tombstones, which slot moves and recovery need. */
   readonly deleted: boolean;
-  /** Rows at most; at least 1. */
+  /** The most rows to return. Must be at least 1. */
   readonly limit: number;
   readonly after: RowName | undefined;
 }
 
 export interface ListedRow {
   readonly name: RowName;
-  /** 0: deleted. */
+  /** The type is 0 for a tombstone. */
   readonly type: RowType;
   readonly version: Version;
-  /** 0: never. The deadline may have passed. */
+  /** The deadline, which may have passed already, or 0 if the row has none. */
   readonly expiresAtMs: number;
 }
 
 export interface RowList {
   readonly rows: readonly ListedRow[];
-  /** No rows come after these. */
+  /** Whether this is the last page. */
   readonly complete: boolean;
 }
 
@@ -69,7 +69,7 @@ export interface CountRequest {
   readonly bySlot: boolean;
 }
 
-/** The ranges of these slots, which must ascend. */
+/** Groups slots into ranges. Requires: the slots are in ascending order. */
 export function slotRanges(slots: Iterable<number>): SlotRange[] {
   const ranges: { from: number; end: number }[] = [];
   for (const slot of slots) {
@@ -112,7 +112,7 @@ export function encodeList(list: RowList): Uint8Array {
   return writer.finish();
 }
 
-/** The names are copies. Throws `DamagedError`. */
+/** The returned names do not point into the payload. Throws `DamagedError`. */
 export function decodeList(payload: Uint8Array): RowList {
   const reader = new ByteReader(payload);
   const complete = flag(reader.u8());
@@ -145,7 +145,7 @@ export function decodeCountRequest(payload: Uint8Array): CountRequest {
   return { slots, database, bySlot };
 }
 
-/** `counts`: one for each slot in order, or only their sum. */
+/** Encodes the count of each slot if `bySlot` is set, and otherwise their sum. */
 export function encodeCounts(counts: readonly number[], bySlot: boolean): Uint8Array {
   const writer = new ByteWriter();
   if (bySlot) for (const count of counts) writer.u32(count);
@@ -196,7 +196,9 @@ function flag(byte: number): boolean {
   return byte === 1;
 }
 
-/** The rows in an owner's answer; undefined: there was none, or it is damaged. */
+/**
+ * Decodes a replica's answer to LIST. Returns undefined if there was no answer, or if it is malformed, which is logged.
+ */
 export function listOf(answer: Uint8Array | undefined, from: MemberId, log: Log): RowList | undefined {
   try {
     return answer === undefined ? undefined : decodeList(answer);

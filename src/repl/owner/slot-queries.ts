@@ -27,10 +27,10 @@ import {
 } from './slot-list.ts';
 import { listRows } from './slot-walk.ts';
 
-/** Lists under way at a time; each may hold a cursor, which keeps tables that compaction has replaced. */
+/** Limits concurrent lists, because each may hold a cursor that keeps compacted SSTables from being deleted. */
 const MAX_LISTS = 64;
 
-/** What went wrong with a request, as told to the asker. */
+/** The reason why a request failed, which is sent to the peer. */
 export type Failed = { readonly failed: string };
 
 export interface SlotQueriesOptions {
@@ -57,7 +57,7 @@ export class SlotQueries {
     this.view = options.view;
   }
 
-  /** Why this node does not answer for these slots in this epoch; undefined: it does. */
+  /** Returns the reason why this node cannot answer for these slots in this epoch, or undefined if it can. */
   private refusalOf(slots: readonly SlotRange[], epoch: number, isRecall = false): Failed | undefined {
     const { topology } = this.view;
     if (topology === undefined || topology.epoch < epoch)
@@ -81,7 +81,7 @@ export class SlotQueries {
     return refusal ?? encodeCounts(this.countRows(request), request.bySlot);
   }
 
-  /** `waits`: rows are shown only once no entry of a journal is pending for them. */
+  /** Answers RECALL and RECALL_HELD. With `waits`, rows are read only once no journal entry is pending for them. */
   recall(payload: Uint8Array, epoch: number, waits: boolean): Uint8Array | Failed | Promise<Uint8Array | Failed> {
     const { owner } = this;
     const request = decodeRecall(payload);
@@ -109,10 +109,10 @@ export class SlotQueries {
     return encodeRaised(isTrusted, floors);
   }
 
-  /** The homes of the open journals of these slots, and of all wide ones. */
+  /** Returns the anchor slots of the open journals of these slots, and of all open multi-slot journals. */
   private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
     const { journals } = this.owner;
-    // No entry is older than the stamp -1, so this only finds out which journals are open.
+    // No entry is older than the stamp -1, so this waits for no entry and only loads the journals' states.
     await journals.stillness(slots, -1);
     const isAsked = (home: number): boolean => slots.some(({ from, end }) => from <= home && home < end);
     const homes = journals.opened.map(({ home }) => home);
@@ -137,11 +137,11 @@ export class SlotQueries {
       this.lists--;
     }
     await new Promise<void>((resolve) => this.owner.whenDurable(sequence, resolve));
-    // Rows of a slot that was moved away meanwhile are not listed: they may be gone from here.
+    // Check again: if a slot has moved away during the scan, some of its rows may have been deleted here.
     return this.refusalOf(request.slots, epoch, isRecall) ?? encodeList(list);
   }
 
-  /** Live rows of each slot in these ranges, as this node has them. */
+  /** Returns the number of live local rows in each of the requested slots. */
   private countRows(request: CountRequest): number[] {
     const { counts } = this.state;
     const databases = request.database === ANY_DATABASE ? counts.databases : [request.database];

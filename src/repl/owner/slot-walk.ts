@@ -1,8 +1,8 @@
 /**
- * An owner's walk over the rows of some slots, for LIST: in the order of their names, a bounded number of cells a
- * turn.
+ * Scans the rows of some slots in the order of their names, a bounded number of records per tick. It serves LIST, and
+ * local jobs such as building Merkle trees.
  *
- * Invariant: the walk sees the rows as they were when it began, and is closed when its answer is given.
+ * Invariant: a scan sees a snapshot from the moment it began, and its cursor is closed before it returns.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -21,10 +21,10 @@ import {
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList } from './slot-list.ts';
 
-/** Cells looked at in one turn: about a millisecond. */
+/** The number of records that are examined in one tick, which takes about a millisecond. */
 const CELLS_PER_TICK = 1_000;
 
-/** Cells of one row that are stepped over before the walk seeks past the row. */
+/** After stepping over this many elements of one row, the scan seeks to the next row instead. */
 const CELLS_STEPPED = 2;
 
 export interface WalkDeps {
@@ -33,7 +33,7 @@ export interface WalkDeps {
   readonly timers: Pick<Timers, 'atTurnEnd'>;
 }
 
-/** The rows that the request asks for. Rejects with an `EngineError`. */
+/** Returns the rows that the request asks for. Rejects with an `EngineError`. */
 export async function listRows(deps: WalkDeps, request: ListRequest): Promise<RowList> {
   const walk = new Walk(deps, request);
   try {
@@ -44,8 +44,8 @@ export async function listRows(deps: WalkDeps, request: ListRequest): Promise<Ro
 }
 
 /**
- * Shows the heads of all rows of a slot, deleted and gone ones too, as they are in this turn, from the one behind `after` on, until
- * `visit` returns false. Rejects with an `EngineError`.
+ * Calls `visit` with the head of each row of the slot after `after`, until it returns false. Tombstones are included,
+ * even those below the purge watermark. Rejects with an `EngineError`.
  */
 export async function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor, after?: RowName): Promise<void> {
   const slots = [{ from: slot, end: slot + 1 }];
@@ -58,18 +58,18 @@ export async function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor,
   }
 }
 
-/** Key and head are valid during the call. */
+/** Returns false to stop the scan. The key and the head are valid only during the call. */
 export type RowVisitor = (key: Uint8Array, head: Head) => boolean;
 
 class Walk {
   private readonly deps: WalkDeps;
   private readonly request: ListRequest;
-  /** Without one rows are listed. */
+  /** Without a visitor, the rows are collected in `rows`. */
   private readonly visit: RowVisitor | undefined;
   private readonly cursor: Cursor;
   private readonly head = new Head();
   private readonly rows: ListedRow[] = [];
-  /** The range of slots that the walk is in. */
+  /** The index of the slot range that is being scanned. */
   private range = 0;
   private target: Uint8Array | undefined;
   private stepped = 0;
@@ -107,14 +107,14 @@ class Walk {
         return { rows: this.rows, complete: true };
       }
       if (cells % CELLS_PER_TICK === 0) {
-        // The position is kept by name: the cursor's slices are valid for this turn only.
+        // Yield to the event loop. The cursor's key and value are valid only within a tick, so they are not kept.
         await turnEnd(this.deps.timers);
       }
     }
     return { rows: this.rows, complete: false };
   }
 
-  /** Takes the row that the cursor stands on, or seeks the next one wanted. False: there is none. */
+  /** Handles the record at the cursor, or sets the next seek target. Returns false after the last slot range. */
   private look(key: Uint8Array): boolean {
     const { database, slots } = this.request;
     const slot = slotOfHead(key);
@@ -142,7 +142,7 @@ class Walk {
     return true;
   }
 
-  /** Whether nothing in the slot can be wanted: everything there is deleted, or under a flush mark. */
+  /** Whether the slot can be skipped, because only live rows are wanted and it has none in that database. */
   private isEmpty(slot: number): boolean {
     const { database, deleted } = this.request;
     return !deleted && database !== ANY_DATABASE && this.deps.state.counts.inSlot(database, slot) === 0;

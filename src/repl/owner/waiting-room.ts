@@ -1,16 +1,16 @@
 /**
- * Requests that an owner will handle later, with their copied states: bounded in number and in bytes. When it is
- * full, requests are refused for now.
+ * Limits the number and the total size of the requests that a replica has deferred (deferred-requests.ts). When a limit
+ * is reached, further requests are refused and their senders may retry.
  */
 
 import { assert } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { OwnerRequest } from '../register/owner-message.ts';
 
-/** Requests that wait for the disk, for a document, or for the engine to take writes. */
+/** The most requests that may wait at a time. */
 const MAX_DEFERRED = 20_000;
 
-/** Bytes of their names and states together. */
+/** The limit on the total bytes of their row names and states. */
 const MAX_DEFERRED_BYTES = 64 * 1024 * 1024;
 
 export interface RoomLimits {
@@ -27,12 +27,12 @@ export class WaitingRoom {
     this.limits = { requests: MAX_DEFERRED, bytes: MAX_DEFERRED_BYTES, ...limits };
   }
 
-  /** Number of requests in it. */
+  /** The number of waiting requests. */
   get size(): number {
     return this.count;
   }
 
-  /** The request with its state copied, which is now in the room; undefined: the room is full. */
+  /** Admits a request and returns it with a copy of its state. Returns undefined if a limit is reached. */
   enter<R extends OwnerRequest<Uint8Array>>(request: R): R | undefined {
     const bytes = bytesOf(request);
     if (this.count >= this.limits.requests || this.bytes + bytes > this.limits.bytes) return undefined;
@@ -42,7 +42,7 @@ export class WaitingRoom {
     return { ...request, value: copyOf(request.value) };
   }
 
-  /** A request returned by `enter` is being handled, or was given up. */
+  /** Releases a request that `enter` returned, because it is being served or was abandoned. */
   leave(request: OwnerRequest<Uint8Array>): void {
     this.count--;
     this.bytes -= bytesOf(request);

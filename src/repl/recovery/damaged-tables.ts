@@ -1,19 +1,21 @@
 /**
- * A damaged table of an owner heals from the other owners, while these answer for the rows that it may hold:
+ * Repairs a damaged SSTable from the other replicas while the node runs. Meanwhile the other replicas answer for the
+ * rows that the SSTable may hold.
  *
- * ```
- * damaged table ─▶ what can be read of it, in a new one ─▶ slots of the keys that are lost: suspect, no vote on them
- *               ─▶ the new table takes its place ─▶ the slots are got back (slot-recovery.ts) and counted ─▶ votes again
- * ```
+ * 1. The readable records are copied to a new SSTable.
+ * 2. The slots of the lost key ranges are marked as recovering, so that this node does not vote on them.
+ * 3. The new SSTable replaces the damaged one.
+ * 4. The slots are recovered (slot-recovery.ts) and their rows are counted. The node then votes on them again.
  *
- * That is what `kvorum repair` and the next start do, without the stop, and for the slots that have lost something only.
- * The values by which that start would know it (`RECOUNT`, `LOST_RECORDS`) are durable before the table is replaced, and
- * cleared when everything is back, so a crash in between loses nothing.
+ * `kvorum repair` followed by a start does the same, but needs a stop and recovers all slots. The durable values
+ * `RECOUNT` and `HEALING` are set before the SSTable is replaced, and cleared at the end. After a crash in between,
+ * they make the next start recover all slots.
  *
- * Records that belong to no slot are derived, and made anew: the indexes by deadline, the counts, flush marks. Hints may be
- * lost with them, so then the other owners are compared.
+ * Records that belong to no slot are rebuilt: the expiry indexes, the counts and the flush markers. Hints may be lost
+ * with them, so in that case the other replicas are compared too.
  *
- * Invariant: nothing is replaced unless every slot that the table may hold has another owner, and all its owners are in reach.
+ * Invariant: an SSTable is replaced only if every slot that it may hold has another replica, and all replicas of those
+ * slots are reachable.
  */
 
 import { messageOf, monotonicMs, sleep, type Env } from '../../env/env.ts';
@@ -31,18 +33,20 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { RECOUNT } from '../../keyspace/rows/recount.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 
-/** Named value, not empty while records are missing that a damaged table has lost. */
+/**
+ * The name of the durable value that is non-empty while the records lost with a damaged SSTable are being recovered.
+ */
 export const HEALING = 'healing';
 
 const CHECK_INTERVAL_MS = 1_000;
 const RETRY_MS = 2_000;
 
-/** Entries of the indexes written at a time. */
+/** The number of index entries that are written in one batch. */
 const BATCH_ENTRIES = 1_000;
 
 const NOTHING = new Uint8Array(0);
 
-/** The engine, as far as damaged tables go. */
+/** The parts of the engine that are needed to repair an SSTable. */
 export interface HealedStore extends Store, DurableValues {
   readonly damagedTables: readonly TableMeta[];
   salvage(table: number): Promise<SavedTable | undefined>;
@@ -55,23 +59,23 @@ export interface DamagedTablesOptions {
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'isShared'>;
   readonly owner: Pick<Owner, 'recall' | 'isUndecided'>;
-  /** These slots have lost records, or are about to: they are suspect from now on, and got back from their other owners. */
+  /** Called for slots that are about to lose records. It must mark them as recovering and start their recovery. */
   lost(slots: readonly number[]): void;
-  /** Nothing is missing any more. */
+  /** Called when all lost records have been recovered. */
   regained(): void;
-  /** What this node kept for others may be lost. */
+  /** Called if the hints that this node kept for others may have been lost. */
   lostHints(): void;
 }
 
 export class DamagedTables {
   private readonly options: DamagedTablesOptions;
   private isClosed = false;
-  /** Tables that were replaced, and whose records are not all back yet. */
+  /** The number of SSTables that have been replaced and whose records are not all recovered yet. */
   private open = 0;
-  /** Records are lost that belong to no slot. */
+  /** Whether records that belong to no slot may have been lost. */
   private lacksLocal = false;
   private beganMs = 0;
-  /** Since the start. */
+  /** The number of SSTables that have been repaired since the process started. */
   healed = 0;
 
   constructor(options: DamagedTablesOptions) {
@@ -88,7 +92,7 @@ export class DamagedTables {
       await sleep(env.timers, CHECK_INTERVAL_MS);
       if (this.isClosed || store.refusal !== undefined) continue;
       try {
-        // Another damaged table may be in the way of what is to come back.
+        // Replace all damaged SSTables first, because one of them may block the recovery of another's rows.
         for (const table of store.damagedTables) if (this.mayHeal(table)) await this.replace(table);
         if (this.open > 0) await this.finishIfRecovered();
       } catch (error) {
@@ -109,7 +113,7 @@ export class DamagedTables {
     });
   }
 
-  /** Puts what can be read of the table in its place. */
+  /** Replaces the SSTable with its readable part, and starts to recover the rest. */
   private async replace(table: TableMeta): Promise<void> {
     const { env, store, state, lost } = this.options;
     const saved = await store.salvage(table.number);
@@ -130,7 +134,7 @@ export class DamagedTables {
     await store.endSalvage(saved, true);
     for (const slot of slots) state.upset(slot);
     this.lacksLocal ||= losesMoreThanRows(saved);
-    // Whoever remembers rows notices by this that the store has changed.
+    // This write also invalidates the caches of rows, which watch the store's write count.
     this.writeCounts();
     env.log.warn('replaced a damaged SSTable with its readable part; recovering the lost keys from other replicas', {
       table: table.number,
@@ -138,7 +142,7 @@ export class DamagedTables {
     });
   }
 
-  /** The slots of lost keys that this node owns. */
+  /** Returns the slots in the lost key ranges that this node owns. */
   private ownedOf({ damaged, lost }: SavedTable): number[] {
     const { topology, self } = this.options.view;
     const slots = new Set(
@@ -147,7 +151,10 @@ export class DamagedTables {
     return [...slots].filter((slot) => topology?.slots[slot]?.owners.current.includes(self));
   }
 
-  /** Ends it if everything is back. Rejects with an `EngineError`, also if another table is damaged. */
+  /**
+   * Rebuilds lost local records, and ends the repair if no slot is recovering any more. Rejects with an `EngineError`,
+   * for example if another SSTable is damaged.
+   */
   private async finishIfRecovered(): Promise<void> {
     const { env, store, state, owner, lostHints, regained } = this.options;
     if (this.lacksLocal) {
@@ -178,7 +185,7 @@ export class DamagedTables {
     store.write(batch);
   }
 
-  /** Counts the rows of slots that nobody writes, since this node does not vote on them yet. */
+  /** Recounts the rows of slots. Requires: this node does not vote on them yet, so that they are not written. */
   async count(slots: readonly number[]): Promise<void> {
     const { counts } = this.options.state;
     for (const slot of slots) {
@@ -190,8 +197,8 @@ export class DamagedTables {
   }
 
   /**
-   * Writes the entries that the rows of a slot have in the indexes by deadline, and counts its rows by database. An entry of a
-   * row that has changed meanwhile is dropped when it is due.
+   * Rebuilds the slot's entries in the expiry indexes, and returns its number of live rows by database. If a row
+   * changes meanwhile, its stale entry is dropped when it falls due.
    */
   private async index(slot: number): Promise<ReadonlyMap<number, number>> {
     const { store, state, env } = this.options;
@@ -214,7 +221,7 @@ export class DamagedTables {
   }
 }
 
-/** The slots of the keys in [lower, upper]; none behind the last slot. */
+/** Returns the slots that the keys in [lower, upper] may belong to. Local records after the last slot are ignored. */
 function slotsBetween(lower: Uint8Array, upper: Uint8Array): number[] {
   const from = slotOfHead(lower);
   const end = Math.min(slotOfHead(upper) + 1, SLOT_COUNT);

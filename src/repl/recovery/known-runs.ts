@@ -1,23 +1,24 @@
 /**
- * What this node remembers of the runs of other members, so that one whose data directory was replaced by an older copy
- * is told so before it votes (roll-call.ts).
+ * Remembers the latest *run* (process lifetime) of each other member. If a member's data directory is replaced by an
+ * older copy, this node can then warn it before it votes (roll-call.ts).
  *
- * A run is known by the clock's ceilings that it has persisted. A directory that was left as it was has the newest of
- * them; one that lacks it is an older copy.
+ * A run is recognised by the clock ceilings that it persisted (hlc.ts). An intact data directory has the newest of
+ * them, and a directory that lacks it is an older copy.
  *
  * ```
- * RUN request   u64 the ceiling found in the directory (0: none) | u64 the name of this run | u64 the newest one
- *               | u8 1: the node knows already that it may have forgotten something
- * answer        u8 1: a later run of this node is known here;  u8 0: none is
- *               | u64 that run (0: none) | u8 1: the asker's process ended after its last report
+ * RUN request   u64 the ceiling found in the directory, or 0 | u64 the id of this run | u64 its newest ceiling
+ *               | u8 1 if the sender already knows that it must recover
+ * answer        u8 1 if a later run of the sender is known here, else 0
+ *               | u64 that run, or 0 | u8 1 if the sender's process ended after its last progress report
  *               | that report (write-progress.ts), if there is one
  * ```
  *
  * Earlier releases write and read only the first byte of the answer.
  *
- * Durable value "known-runs": repeated `identity (20 bytes) | u64 name of the run | u64 newest ceiling`.
+ * The durable value "known-runs" repeats `identity (20 bytes) | u64 id of the run | u64 newest ceiling`.
  *
- * Invariant: a run is remembered durably before it is told that nothing later is known.
+ * Invariant: a new run is stored durably before it gets the answer that no later run is known. Only if that write fails
+ * is it just kept in memory.
  */
 
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
@@ -35,20 +36,20 @@ const ENTRY_BYTES = IDENTITY_BYTES + 16;
 
 const REQUEST_BYTES = 25;
 
-/** How far the ceiling that is remembered durably may lag behind the one that was told. */
+/** How far the stored ceiling of a member may lag behind the one that it has reported. */
 const LAG_MS = 60_000;
 
-/** Members that are remembered; beyond, those that were heard of first are forgotten. */
+/** The most members to remember. Beyond that, those whose runs were seen first are forgotten. */
 const MAX_RUNS = 4_096;
 
-/** What a node says of its present run. Stamps, as in hlc.ts. */
+/** What a node reports about its current run. The numbers are HLC timestamps (hlc.ts). */
 export interface Run {
-  /** The ceiling that it found in its directory. */
+  /** The clock ceiling that the node found in its data directory at startup. */
   readonly before: number;
-  /** Names the run: about the first ceiling that it has persisted itself. */
+  /** The id of the run, which is slightly below the first ceiling that the run has persisted. */
   readonly first: number;
   readonly newest: number;
-  /** It votes on nothing until it has got back what it may have forgotten. */
+  /** Whether the node already knows that it may have lost writes, and recovers them before it votes. */
   readonly isRecovering: boolean;
 }
 
@@ -61,7 +62,7 @@ export class KnownRuns {
   private readonly values: DurableValues;
   private readonly log: Log;
   private readonly runs = new Map<NodeName, KnownRun>();
-  /** The newest ceilings that are durable here. */
+  /** The newest ceiling of each member that is durable here. */
   private readonly written = new Map<NodeName, number>();
 
   constructor(options: { values: DurableValues; log: Log }) {
@@ -76,7 +77,7 @@ export class KnownRuns {
     }
   }
 
-  /** A member tells of its run. `answer` gets a later run that its directory lacks, or 0. */
+  /** Handles a member's RUN request. `answer` gets the id of a later run that the member's directory lacks, or 0. */
   take(name: NodeName, run: Run, answer: (laterRun: number) => void): void {
     const known = this.runs.get(name);
     if (known !== undefined && known.first !== run.first && known.newest > run.before && !run.isRecovering) {
@@ -97,7 +98,7 @@ export class KnownRuns {
     this.write().then(
       () => answer(0),
       (error: unknown) => {
-        // It is remembered as long as this process runs.
+        // The run is still remembered in memory until this process ends.
         this.log.warn('failed to store the state of a peer that is used to detect a rollback of its data directory', {
           node: name,
           reason: String(error),
@@ -144,12 +145,12 @@ export function decodeRun(bytes: Uint8Array): Run {
   return { before, first, newest, isRecovering: bytes[24] === 1 };
 }
 
-/** What a member has seen of the asker's earlier runs. */
+/** What a member has seen of this node's earlier runs. */
 export interface Witnessed {
-  /** A run whose clock came further than the asker's directory says; 0: none. */
+  /** A run whose clock ceiling was higher than the one in this node's data directory, or 0 if there is none. */
   readonly laterRun: number;
   readonly progress: Progress | undefined;
-  /** The member saw the asker's process end after that report. */
+  /** Whether the member saw this node's process end after the report `progress`. */
   readonly hasEnded: boolean;
 }
 
@@ -165,7 +166,7 @@ export function encodeRunAnswer(
     .finish();
 }
 
-/** `witnessed` is undefined for a member of an earlier release, and for an answer that is damaged. */
+/** Decodes the answer to RUN. `witnessed` is undefined if it comes from an earlier release, or if it is malformed. */
 export function decodeRunAnswer(bytes: Uint8Array): { readonly isLater: boolean; readonly witnessed?: Witnessed } {
   const isLater = bytes[0] === 1;
   if (bytes.length <= 1) return { isLater };

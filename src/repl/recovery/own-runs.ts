@@ -1,15 +1,15 @@
 /**
- * How far this node's earlier runs wrote, according to its data directory. If another member was told of more
- * (write-progress.ts), the directory is an older copy.
+ * Records how far this node's earlier runs (process lifetimes) wrote, according to its data directory. If another
+ * member has a report of a higher sequence number (write-progress.ts), the directory is an older copy.
  *
- * Durable value "own-runs", big-endian:
+ * The durable value "own-runs" is big-endian:
  * ```
- * u64 the oldest run that counts | u8 runs, each: u64 run | u64 last sequence (0 for the newest run)
- *                                | u32 for each member that the next run's recovery need not wait for
+ * u64 the oldest run that is checked | u8 number of runs, each: u64 run | u64 last sequence (0 for the newest run)
+ *                                    | u32 for each member that the next run's recovery need not wait for
  * ```
  *
- * The end of a run is recorded at the next start, and never changes. So an older copy is still recognised if it was started
- * and stopped before it reached any member.
+ * The end of a run is recorded at the next start and never changes. So an older copy is still recognised if it was
+ * started and stopped again before it reached any member.
  */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
@@ -22,20 +22,20 @@ const MAX_RUNS = 64;
 
 export interface OwnRunsOptions {
   readonly values: DurableValues;
-  /** This run. Later runs have higher numbers. */
+  /** The id of this run. Later runs have higher ids. */
   readonly run: number;
-  /** The last sequence of the engine that this run has found. */
+  /** The engine's last sequence number when this run started. */
   readonly sequence: number;
-  /** This run recovers whatever earlier ones have lost. */
+  /** Whether this run recovers everything that earlier runs may have lost. They then need no further checks. */
   readonly isRecovering: boolean;
 }
 
 export class OwnRuns {
-  /** What the previous run passed to `excuse`. */
+  /** The members that the previous run passed to `excuse`. Recovery need not wait for them. */
   readonly excused: readonly MemberId[];
   private readonly options: OwnRunsOptions;
   private oldest = 0;
-  /** The last sequence of each earlier run. */
+  /** The last sequence number of each earlier run. */
   private readonly ends = new Map<number, number>();
 
   /** Throws `DamagedError`. */
@@ -61,12 +61,12 @@ export class OwnRuns {
     if (options.isRecovering) this.oldest = options.run;
   }
 
-  /** Records this run. To be called before any member is told of it. */
+  /** Records this run. Must be called before any member learns of the run. */
   begin(): Promise<void> {
     return this.excuse([]);
   }
 
-  /** The last sequence that the directory has of an earlier run; undefined: it does not know the run. */
+  /** Returns the last sequence number that the directory has from an earlier run, or undefined for an unknown run. */
   endOf(run: number): number | undefined {
     return this.ends.get(run);
   }

@@ -1,9 +1,9 @@
 /**
- * The newest report of each other member on how far it has written (write-progress.ts).
+ * Keeps the newest progress report of each other member (write-progress.ts).
  *
- * Reports are stored in the local rows `progress:<name of the member>`, as they arrived. They go into the same group of the log
- * as rows that are written in that tick, which costs next to nothing. Without such rows they are written at most every
- * `PAUSE_MS`, since that may cost an fsync.
+ * Each report is stored unchanged in the local row `progress:<name of the member>`. If rows are written in the same
+ * tick, the report joins their WAL group and costs almost nothing. Otherwise reports are written at most once per
+ * `PAUSE_MS`, because such a write may cost an fsync.
  */
 
 import { copyOf, EMPTY } from '../../util/bytes.ts';
@@ -18,17 +18,20 @@ const PAUSE_MS = 10;
 
 interface Peer {
   readonly key: Uint8Array;
-  /** Empty: there is none. */
+  /** Empty if the member has not reported anything. */
   report: Uint8Array;
   isStored: boolean;
-  /** `running`: it came by the present connection. `ended`: and the member's process then closed that connection. */
+  /**
+   * `running` if the report came over the current connection, and `ended` if the member's process then closed that
+   * connection.
+   */
   state: 'running' | 'ended' | 'unknown';
 }
 
 export interface PeerProgressOptions {
   readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
   readonly store: Store;
-  /** Writes records that belong to no row. Throws `EngineError`. */
+  /** Writes records that belong to no slot. Throws `EngineError`. */
   write(batch: Batch): void;
 }
 
@@ -37,7 +40,7 @@ export class PeerProgress {
   private readonly peers = new Map<NodeName, Peer>();
   private readonly batch: Batch;
   private pause: Timer | undefined = undefined;
-  /** The store's write count when the first report of this tick arrived; undefined: none has. */
+  /** The store's write count when the first report of this tick arrived, or undefined if none has arrived. */
   private writesBefore: number | undefined = undefined;
   private isClosed = false;
   private readonly endTick = (): void => {
@@ -52,7 +55,7 @@ export class PeerProgress {
     this.batch = options.store.newBatch();
   }
 
-  /** Reads what earlier runs were told by these members. Rejects with an `EngineError`. */
+  /** Loads the stored reports of these members. Rejects with an `EngineError`. */
   async load(names: readonly NodeName[]): Promise<void> {
     for (const name of names) {
       const peer = this.peerOf(name);
@@ -66,7 +69,7 @@ export class PeerProgress {
     this.pause?.cancel();
   }
 
-  /** `hasEnded`: this node saw the member's process end after that report. */
+  /** Returns the member's newest report, and whether this node saw the member's process end after it. */
   of(name: NodeName): { readonly report: Uint8Array; readonly hasEnded: boolean } {
     const { report, state } = this.peerOf(name);
     return { report, hasEnded: state === 'ended' };
@@ -85,7 +88,7 @@ export class PeerProgress {
     this.options.timers.atTurnEnd(this.endTick);
   }
 
-  /** The member is no longer healthy. `hasClosed`: it has just closed its connection, and did not fall silent. */
+  /** Records that the member is down. `hasClosed` is true if it closed its connection, and false if it fell silent. */
   lost(name: NodeName, hasClosed: boolean): void {
     const peer = this.peers.get(name);
     if (peer?.state === 'running') peer.state = hasClosed ? 'ended' : 'unknown';

@@ -1,24 +1,27 @@
 /**
- * A node that starts votes on a slot only once enough of its other owners have said that they know of nothing later than its
- * data directory has. The directory might be an older copy, as from a snapshot, and have forgotten votes.
+ * Detects at startup that the data directory was rolled back, for example to a snapshot of the machine. Such a
+ * directory has lost votes. So a starting node votes on a slot only after enough of the slot's other replicas have
+ * confirmed that they know of nothing later than what the directory has.
  *
  * ```
- * start ─▶ RUN to all members ─▶ "something later is known"  ─▶ this process ends; the next one recovers what is missing
- *                             └▶ "nothing is"                ─▶ the slots of which enough owners have said so are voted on
- * then again every TELL_MS, and whenever a member is reachable again
+ * start ─▶ RUN to all members ─▶ "something later is known"  ─▶ this process exits; the next one recovers what is missing
+ *                             └▶ "nothing later is known"    ─▶ the node votes on the slots with enough such answers
+ * RUN is repeated every REPORT_INTERVAL_MS, and whenever a member becomes reachable again
  * ```
  *
- * Members know how far this node had written (write-progress.ts), which reveals a copy of any age. They also know how far its
- * clock had come (known-runs.ts), which reveals an older copy to members that missed its writes, and to earlier releases.
+ * Members know how far this node had written (write-progress.ts), which reveals a copy of any age. They also know how
+ * far its clock had advanced (known-runs.ts). That reveals an older copy to members that missed its writes, and to
+ * earlier releases.
  *
- * Enough are so many that they and this node are a quorum; and whoever can be reached is waited for, for one request at
- * most, since only one of them may know better. Answering needs no vote, so nodes that start together hear each other,
- * and a cluster that was shut down as a whole starts once a majority is there. A node that reaches nobody has no quorum
- * anyway; what needs this owner alone (levels `one`, `available`) goes on.
+ * There are enough answers when the replicas that gave them form a quorum with this node. In addition, the node waits
+ * for the first request to every replica to end, because only one of them may have seen the lost writes. Answering
+ * needs no vote, so nodes that start together confirm each other, and a cluster that was shut down completely starts as
+ * soon as a majority is up. A node that reaches no other has no quorum anyway; it still serves the levels that need
+ * only one replica (`one`, `available`).
  *
  * A rollback goes undetected while every member that saw the lost part of the run is unreachable.
  *
- * Members of releases that do not know RUN tell of later runs in their first message of membership, and count as having
+ * Members of releases that do not know RUN report later runs in their first membership message, and count as having
  * answered.
  */
 
@@ -28,16 +31,18 @@ import type { Owners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Env, Timer } from '../../env/env.ts';
 
-/** Between two requests to members that have not answered. */
+/** The interval between requests to members that have not answered. */
 const RETRY_MS = 50;
 
-/** Between two reports to members that have. */
+/** The interval between requests once the roll call is over. They keep the members' knowledge of this run current. */
 const REPORT_INTERVAL_MS = 10_000;
 
-/** After so many rounds without an answer the operator is told. */
+/** A warning is logged if slots are still unconfirmed after this many rounds. */
 const WARN_AFTER_ROUNDS = 40;
 
-/** `later`: the member knows of something that the directory lacks; `missed`: no answer. */
+/**
+ * `later`: the member knows of something that the directory lacks. `none`: it does not. `missed`: it did not answer.
+ */
 export type RunAnswer = 'later' | 'none' | 'missed';
 
 export interface RollCallOptions {
@@ -48,11 +53,11 @@ export interface RollCallOptions {
     isUnconfirmed(slot: number): boolean;
     heard(slots: readonly number[]): void;
   };
-  /** Tells a member of this run. */
+  /** Sends RUN to a member. */
   ask(member: MemberId, answered: (answer: RunAnswer) => void): void;
 }
 
-/** What came of the last request to a member. */
+/** The result of the RUN requests to one member. */
 interface Called {
   state: 'asked' | RunAnswer;
   isUnderway: boolean;
@@ -70,7 +75,7 @@ export class RollCall {
     this.options = options;
   }
 
-  /** To be called when the bus listens. */
+  /** Starts the roll call. Must be called after the bus has started listening. */
   start(): void {
     this.stopListening = this.options.view.onTopology(() => this.callNewMembers());
     this.round();
@@ -89,7 +94,7 @@ export class RollCall {
     if (id !== undefined && called?.isUnderway === false && !this.isClosed) this.call(id, called);
   }
 
-  /** Whether this node may vote where these are the owners; without any there is no vote. */
+  /** Whether this node may vote in a register with these replicas. True if there are none, or it is not one of them. */
   mayVote(owners: Owners | undefined): boolean {
     const { self } = this.options.view;
     if (owners === undefined) return true;
@@ -107,7 +112,7 @@ export class RollCall {
     return answered >= Math.floor(set.length / 2);
   }
 
-  /** A new member may be needed for a vote at once. */
+  /** Asks new members immediately, because their answers may be needed before this node can vote. */
   private callNewMembers(): void {
     const { topology, self } = this.options.view;
     if (topology?.members.every(({ id }) => id === self || this.called.has(id)) !== false) return;
@@ -115,7 +120,7 @@ export class RollCall {
     this.round();
   }
 
-  /** Asks whoever has not answered yet; once nobody is awaited any more, everybody. */
+  /** Asks the members that have not confirmed yet. Once the roll call is over, it asks all members. */
   private round(): void {
     const { env, recall, view } = this.options;
     if (this.isClosed) return;
@@ -138,7 +143,7 @@ export class RollCall {
     this.timer = env.timers.after(this.isWaiting ? RETRY_MS : REPORT_INTERVAL_MS, () => this.round());
   }
 
-  /** Whether this node may not vote yet on something that it should. */
+  /** Whether this node still lacks confirmations for one of its slots, or for its vote on the topology. */
   private get isWaiting(): boolean {
     const { recall, view } = this.options;
     return recall.unconfirmedSlots > 0 || !this.mayVote(view.topology?.voters);

@@ -1,39 +1,42 @@
 /**
- * An owner that may have forgotten writes (the machine stopped before everything was on disk, or a repair has lost
- * records: node/boot.ts) votes on none of its slots until it has got them back from the other owners.
+ * Recovers the slots of a replica that may have lost writes, after a power failure, a rollback of its data directory or
+ * a loss of records (node/boot.ts). The replica votes on none of these slots until it has fetched their rows from the
+ * other replicas. For each batch of slots with the same replicas:
  *
- * ```
- * suspect ─▶ raise:     the others promise at least what this owner ever promised, and take nothing older any more
- *         ─▶ journals:  those that are open, with their pending entries (owner/journal-recall.ts)
- *         ─▶ list:      the rows that they hold
- *         ─▶ read:      where theirs is newer ─▶ written here ─▶ trusted again
- * ```
+ * 1. Raise: the others promise at least what this replica ever promised, and so refuse all older ballots.
+ * 2. Journals: it fetches the open journals with their pending entries (owner/journal-recall.ts).
+ * 3. List: the others list their rows.
+ * 4. Read: it fetches each row of which another replica has a newer version. It then votes again.
  *
- * No step needs a vote, so owners that are all recovering do not wait for each other.
+ * No step needs a vote, so replicas that are all recovering do not wait for each other.
  *
- * Who is asked, in each set of owners that this one belongs to (the current ones and, during a move, the incoming
- * ones): all others; or enough that are not suspect themselves that every quorum this one was part of has one of
- * them: of n owners with quorums of q, that is n − q + 1. With three owners both are the same. An older copy of a data directory
- * need not wait for an unreachable owner that had no part in any write since the copy was made (node/run-check.ts).
+ * Who must answer, among the current replicas and, during a move, among the incoming ones: either all others, or so
+ * many that are not recovering themselves that every quorum which included this replica includes one of them. For n
+ * replicas and quorums of q, that is n − q + 1. With three replicas both rules mean both others. A rolled-back node
+ * need not wait for an unreachable replica that took part in no write since the copy was made (node/run-check.ts).
  *
- * Why nothing chosen is lost: take a version chosen with this owner's vote. Either another owner that is asked took
- * it before it promised, and so lists it; or it will never take it, since its ballot is below the promise (every
- * ballot that this owner took is below its clock ceiling, which is durable). Versions not known to be chosen may be
- * copied too: no ballot is left that could decide otherwise without having seen them. If all owners have lost their
- * memory, what none of them remembers is lost, as `appendfsync everysec` allows.
+ * Why no chosen version is lost: take a version that was chosen with this replica's vote. Another member of that quorum
+ * is asked. Either it accepted the version before it promised, and so lists it. Or it never will, because the ballot is
+ * below the promise: every ballot that this replica accepted is below its durable clock ceiling. Versions that are not
+ * known to be chosen may be copied too, because no ballot is left that could choose another value without having seen
+ * them. If all replicas have lost a write, it stays lost, as `appendfsync everysec` allows.
  *
- * Deleted rows are removed at last (purge/purge.ts), so what no other owner has may be a row whose deletion this one
- * has forgotten. It is, if it is up to the *floor* that another owner tells: all owners had the same rows up to there.
+ * Tombstones are eventually purged (purge/purge.ts), so a row that no other replica has may be one whose deletion this
+ * replica has lost. That is the case if its version is at or below the purge watermark (`floor`) that another replica
+ * reports, since all replicas had the same rows up to there. Such a row is deleted.
  *
- * After a repair that has lost records, or where a damaged table has lost some (recovery/damaged-tables.ts), what stands apart from a row's head (elements, a long string, the record
- * behind a flush mark) may be gone, or older than the head says, without a sign. So it is fetched again even where
- * the versions are the same. A version that nobody else has is left as it is, unless a part of it is seen to be gone: then it is
- * forgotten, as if its head were too. Else every change would build on it, and no other owner could ever get it.
+ * After `kvorum repair` or a damaged SSTable (damaged-tables.ts) has lost records, the records beside a row's head may
+ * be missing or outdated without any sign: elements, a long string, or the record derived from a flush marker. Such
+ * rows are fetched again even if the versions are equal. A version that no other replica has is kept, unless a part of
+ * it is found to be missing. It is then discarded, because every later write would build on it and no other replica
+ * could ever copy it.
  *
- * The messages are in recall-message.ts.
+ * The messages are defined in owner/recall-message.ts.
  *
- * Invariants: a slot is trusted only under the document in which its owners were asked, and only once everything
- * found is durable here. What is not finished starts over after a restart: the durable value `boot` stays.
+ * Invariants:
+ * - A slot's recovery ends only if its replicas have not changed since they were asked, and only once everything that
+ *   was fetched is durable here.
+ * - An unfinished recovery starts over after a restart, because the durable value `boot` stays set.
  */
 
 import { maxOf } from '../../util/arrays.ts';
@@ -62,45 +65,47 @@ import { deletedRowState } from '../../keyspace/state/row-state.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
 
 /**
- * Name of the durable value that says why slots are suspect (node/boot.ts), and its value after a repair that has
- * lost records.
+ * `BOOT` names the durable value that says why slots must be recovered (node/boot.ts). `LOST_RECORDS` is its value
+ * after `kvorum repair` has lost records.
  */
 export const BOOT = 'boot';
 export const LOST_RECORDS = 'lost records';
 
-/** Slots recovered together. */
+/** The number of slots that are recovered together. */
 const BATCH_SLOTS = 1_024;
 
 const LIST_ROWS = 1_024;
 
-/** Rows read at a time. */
+/** The number of rows that are fetched concurrently. */
 const READ_WINDOW = 32;
 
 const TIMEOUT_MS = 2_000;
 
-/** Wait before starting over after a failure. */
+/** The delay before starting over after a failure. */
 const RECOVERY_RETRY_MS = 100;
 
 export interface RecoveryOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners'>;
   readonly owner: Pick<Owner, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
-  /** At least every promise of earlier processes. */
+  /** A ballot that is at least as high as every promise of earlier processes. */
   readonly promisedBefore: Version;
-  /** A repair has lost records on this node. */
+  /** Whether `kvorum repair` has lost records on this node. */
   readonly hasLostRecords: boolean;
-  /** Whether the member is unreachable, and is known to have had no part in any write that this node has lost. */
+  /** Whether the member is unreachable and is known to have taken part in no write that this node has lost. */
   isExcused?(member: MemberId): boolean;
-  /** Shows this node's own rows of a slot. Rejects with an `EngineError`. */
+  /** Calls `see` for each local row of a slot. Rejects with an `EngineError`. */
   visit?(slot: number, see: (row: RowName, version: Version) => void): Promise<void>;
-  /** The other owners have told these floors, by slot. */
+  /** Stores the purge watermarks that the other replicas have reported, by slot. */
   adoptFloors?(floors: ReadonlyMap<number, number>): Promise<void>;
   /**
-   * Called for slots that had lost records while the node ran, once they have everything again and before this node votes on
-   * them. Rejects with an `EngineError`.
+   * Called for slots that lost records while the node ran, after they are recovered and before this node votes on them
+   * again. Rejects with an `EngineError`.
    */
   complete?(slots: readonly number[]): Promise<void>;
-  /** As `SlotMoveDeps.ask`, for members other than this node. */
+  /**
+   * Sends a request to another member. `answered` gets undefined on failure; its payload is valid only during the call.
+   */
   ask(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
@@ -109,23 +114,23 @@ export interface RecoveryOptions {
 }
 
 interface Batch {
-  /** The same for all batches with these owners. */
+  /** Identifies the set of replicas. All batches with the same replicas have the same name. */
   readonly name: string;
   readonly owners: Owners;
   readonly slots: number[];
 }
 
-/** Another owner, and the method of the bus with which it is asked for rows. */
+/** Another replica, and the bus method with which it is asked for rows (RECALL or RECALL_HELD). */
 interface Source {
   readonly id: MemberId;
   readonly method: number;
 }
 
-/** One try to recover a batch. */
+/** One attempt to recover a batch. */
 interface Attempt {
   readonly epoch: number;
   readonly sources: readonly Source[];
-  /** By home: the journals that were recalled, or are being recalled. */
+  /** The journals that have been fetched or are being fetched, by anchor slot. */
   readonly journals: Map<number, Promise<boolean>>;
 }
 
@@ -134,13 +139,13 @@ export class SlotRecovery {
   private isClosed = false;
   private running: Promise<void> | undefined = undefined;
   private promisedBefore: Version;
-  /** Slots that have lost records since the start. */
+  /** Has a 1 for each slot that has lost records while this process ran, until it is recovered. */
   private readonly losing = new Uint8Array(SLOT_COUNT);
-  /** How often some have. */
+  /** The number of calls of `lost`. An attempt during which it changes must start over. */
   private losses = 0;
-  /** Rows that were fetched whole, since records were lost. */
+  /** The rows that have been fetched again completely since records were last lost. */
   private readonly renewed = new Set<RowName>();
-  /** Rows written here since the start. */
+  /** The number of rows that recovery has written since the process started. */
   restored = 0;
 
   constructor(options: RecoveryOptions) {
@@ -148,7 +153,7 @@ export class SlotRecovery {
     this.promisedBefore = options.promisedBefore;
   }
 
-  /** These slots have lost records, and are suspect now. `promised`: at least every promise made for them. */
+  /** Records that these slots have lost records. `promised` must be at least every promise that was made for them. */
   lost(slots: readonly number[], promised: Version): void {
     this.promisedBefore = maxVersion(this.promisedBefore, promised);
     for (const slot of slots) this.losing[slot] = 1;
@@ -156,7 +161,7 @@ export class SlotRecovery {
     this.renewed.clear();
   }
 
-  /** Fulfilled once no slot is suspect; never after `close`. */
+  /** Recovers all slots that need it. Resolves when none is left, and never after `close`. */
   run(): Promise<void> {
     this.running ??= this.recoverAll().finally(() => {
       this.running = undefined;
@@ -169,7 +174,7 @@ export class SlotRecovery {
     while (!this.isClosed && (owner.isUndecided || owner.recall.suspectSlots > 0)) {
       if (!(await this.recoverSome()) && !this.isClosed) await sleep(env.timers, RECOVERY_RETRY_MS);
     }
-    // A recovery that was stopped is not finished.
+    // An interrupted recovery must not resolve, or the caller would record it as complete.
     if (this.isClosed) await new Promise<void>(() => undefined);
   }
 
@@ -181,7 +186,8 @@ export class SlotRecovery {
       if (this.isClosed) break;
       if (postponed.has(batch.name)) continue;
       if (await this.recover(batch)) isAnyDone = true;
-      // The promise for the home of a wide journal stops its entries, which may change any slot with these owners.
+      // Promising for the anchor slot of a multi-slot journal stops its entries. Until that has worked, they may change
+      // any slot with the same replicas, so the other batches of these replicas must wait.
       else if (batch.slots.some((slot) => slot < HOMES)) postponed.add(batch.name);
     }
     return isAnyDone;
@@ -191,7 +197,7 @@ export class SlotRecovery {
     this.isClosed = true;
   }
 
-  /** The slots that can be recovered now, by their owners. */
+  /** Returns the slots that can be recovered now, in batches with the same replicas. */
   private batches(): Batch[] {
     const { view, owner } = this.options;
     const { topology } = view;
@@ -212,7 +218,7 @@ export class SlotRecovery {
     return batches;
   }
 
-  /** False: it has to start over. */
+  /** Makes one attempt to recover a batch. Returns false if it has to start over. */
   private async recover({ owners, slots }: Batch): Promise<boolean> {
     const { view, owner } = this.options;
     const { topology, self } = view;
@@ -226,7 +232,7 @@ export class SlotRecovery {
     const raised = await Promise.all(others.map((id) => this.raise(id, ranges, epoch)));
     const answered = new Map(others.map((id, at) => [id, raised[at]]));
     const trusted = (id: MemberId): boolean | undefined => answered.get(id)?.isTrusted;
-    // Records that were lost while the node ran are not among those that a member is excused for.
+    // A member is excused only for a rollback, and not for records that were lost while this process ran.
     const isExcused = (id: MemberId): boolean => losses === 0 && this.options.isExcused?.(id) === true;
     if (!sets.every((set) => isEnough(set, self, trusted) || isEnoughWithout(set, self, trusted, isExcused)))
       return false;
@@ -266,7 +272,7 @@ export class SlotRecovery {
     }
   }
 
-  /** undefined: it has not promised. */
+  /** Asks a replica for its promise. Returns undefined if it has not promised. */
   private async raise(to: MemberId, slots: readonly SlotRange[], epoch: number): Promise<Raised | undefined> {
     const { promisedBefore: version } = this;
     const ask = (floors: boolean): Promise<Uint8Array | undefined> =>
@@ -274,15 +280,15 @@ export class SlotRecovery {
     let answer = await ask(true);
     if (answer === undefined) {
       const plain = await ask(false);
-      // It may just have been late.
+      // The first request may have failed only by timing out, so ask for the watermarks once more.
       answer = plain === undefined ? undefined : ((await ask(true)) ?? plain);
     }
     return decodeRaised(answer);
   }
 
   /**
-   * Recalls the journals that are open for these slots at the members. This comes before the lists, which then have
-   * each entry that is no longer pending. Returns undefined if the batch has to start over.
+   * Fetches the journals that the members have open for these slots. This must come before the lists, so that the lists
+   * include every entry that is no longer pending. Returns undefined if the batch has to start over.
    */
   private async recallJournals(
     members: readonly MemberId[],
@@ -301,7 +307,7 @@ export class SlotRecovery {
     const attempt: Attempt = { epoch, sources, journals: new Map() };
     for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
       if (!slots.includes(home)) {
-        // It is a wide journal, which covers the slots with the same owners.
+        // This is a multi-slot journal, which covers all slots with the same replicas as its anchor slot.
         if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
         if (owner.recall.isSuspect(home) && !slots.some((slot) => slot < HOMES)) return undefined;
       }
@@ -347,7 +353,7 @@ export class SlotRecovery {
     return this.options.hasLostRecords || this.losing[slotOfRow(row)] === 1;
   }
 
-  /** Deletes rows up to these floors that no other owner has listed. */
+  /** Deletes the rows at or below these purge watermarks that no other replica has listed. */
   private async dropGone(floors: ReadonlyMap<number, number>, listed: ReadonlySet<RowName>): Promise<boolean> {
     const { owner, visit, adoptFloors, env } = this.options;
     if (floors.size === 0 || visit === undefined) return true;
@@ -395,7 +401,7 @@ export class SlotRecovery {
     }
   }
 
-  /** `version`: what the source has listed; without it the row is read in any case. */
+  /** Fetches the row if the source's `version` is newer than the local one. Without a version, it always fetches it. */
   private async copyRow(from: Source, row: RowName, version: Version | undefined, attempt: Attempt): Promise<boolean> {
     const { owner, env } = this.options;
     const hasLostRecords = this.hasLostRecords(row);
@@ -430,7 +436,7 @@ export class SlotRecovery {
     return answer === undefined || this.isClosed ? undefined : decodeAnswer(answer);
   }
 
-  /** A copy of the answer; undefined: none. */
+  /** Sends a request. Returns a copy of the answer, or undefined if there is none. */
   private ask({ id, method }: Source, request: RecallRequest, epoch: number): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => {
       this.options.ask(id, { method, payload: encodeRecall(request), epoch, timeoutMs: TIMEOUT_MS }, (answered) =>
@@ -449,8 +455,8 @@ async function inWindows<T>(items: readonly T[], step: (item: T) => Promise<bool
 }
 
 /**
- * Whether every quorum of `set` that `self` was part of includes somebody who answered. `trusted`: what a member said
- * of itself; undefined: it did not answer.
+ * Whether every quorum of `set` that included `self` also includes a replica that has answered. `trusted` returns true
+ * for a member that votes, false for one that is recovering itself, and undefined for one that did not answer.
  */
 export function isEnough(
   set: readonly MemberId[],
@@ -463,7 +469,7 @@ export function isEnough(
   return others.filter((id) => trusted(id) === true).length >= set.length - quorum + 1;
 }
 
-/** Whether each other owner is trusted or excused, and the trusted ones are a quorum with `self`. */
+/** Whether each other replica either votes or is excused, and those that vote form a quorum with `self`. */
 function isEnoughWithout(
   set: readonly MemberId[],
   self: MemberId,

@@ -1,22 +1,22 @@
 /**
- * A node tells the other members how far it has written, so that they can recognise a copy of its data directory that lacks
- * any of these writes (roll-call.ts). They keep the newest report (peer-progress.ts).
+ * Reports to the other members how far this node has written. They keep the newest report (peer-progress.ts), and can
+ * then recognise a copy of this node's data directory that lacks any of these writes (roll-call.ts).
  *
  * ```
  * a row is written ─▶ it is as durable as appendfsync asks ─▶ report to its proposer, in the frame of the answer
  *                                                          └▶ report to all members, unless they have just had one
  * ```
  *
- * A proposer logs its own vote after its request has left, so its report needs a frame of its own. While all members are
- * healthy these reports are limited to about a thousand a second, since all owners get the write anyway. Otherwise the
- * other owners of the row are told at once.
+ * A proposer logs its own vote after it has sent its request, so its report needs a frame of its own. While all members
+ * are healthy, these reports are limited to about a thousand per second, since all replicas get the write anyway. While
+ * a member is down, the row's other replicas get the report immediately.
  *
  * ```
- * PROGRESS notice   u64 run | u64 sequence of the engine
- *                   | for each member that is not healthy: u32 member | u64 sequence of the last write that it had a part in
+ * PROGRESS notice   u64 run | u64 sequence number of the engine
+ *                   | for each member that is down: u32 member | u64 sequence of the last write that it took part in
  * ```
  *
- * Invariant: a sequence is reported only once a restart of the process would find it.
+ * Invariant: a sequence number is reported only once it would survive a restart of the process.
  */
 
 import type { Bytes } from '../../util/bytes.ts';
@@ -30,13 +30,13 @@ import { memberWithActor } from '../../keyspace/versions/version.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 
-/** The pause between two reports to all members is this, times their number. */
+/** The pause between two reports to all members is this value times the number of members. */
 const PAUSE_MS_PER_MEMBER = 1;
 
 export interface Progress {
   readonly run: number;
   readonly sequence: number;
-  /** For each member that was not healthy: the sequence after which no write was proposed by it or sent to it. */
+  /** For each member that was down: the sequence number after which no write was proposed by it or sent to it. */
   readonly absent: ReadonlyMap<MemberId, number>;
 }
 
@@ -65,15 +65,15 @@ export interface WriteProgressOptions {
 
 export class WriteProgress implements RowListener {
   private readonly options: WriteProgressOptions;
-  /** Members that take reports. */
+  /** The members whose release understands progress reports. */
   private readonly listeners = new Set<MemberId>();
-  /** By member: the sequence of the last write that it had a part in. */
+  /** For each member, the sequence number of the last write that it took part in. */
   private readonly shared = new Map<MemberId, number>();
-  /** By member: the sequence that it is told of as soon as that is durable. */
+  /** For each member, a sequence number that must be reported to it as soon as it is durable. */
   private readonly owed = new Map<MemberId, number>();
-  /** By member: the sequence that it was told last. */
+  /** For each member, the sequence number that was last reported to it. */
   private readonly reported = new Map<MemberId, number>();
-  /** Proposers of the rows that were written since the store was last durable, and the slots of this node's own proposals. */
+  /** The proposers of the rows written since the last report. `slots` has the slots of this node's own proposals. */
   private actors: number[] = [];
   private slots: number[] = [];
   /** The sequence of the last row that was written. */
@@ -109,7 +109,7 @@ export class WriteProgress implements RowListener {
     }
   }
 
-  /** Says whether the member takes reports. It may have missed some, and gets one now. */
+  /** Sets whether the member understands reports. If so, it gets one now, because it may have missed earlier ones. */
   setListening(member: MemberId, isListening: boolean): void {
     if (isListening) this.listeners.add(member);
     else this.listeners.delete(member);
@@ -117,10 +117,10 @@ export class WriteProgress implements RowListener {
     this.membersChanged();
   }
 
-  /** To be called when the members change, or the health of one. */
+  /** Must be called when the membership or the health of a member changes. */
   membersChanged(): void {
     const { view } = this.options;
-    // Rows that were written until now were sent to the members that were healthy until now.
+    // Account for earlier writes first, because they were sent to the members that were healthy until now.
     this.noteProposers();
     this.absent = this.others().filter((member) => !view.isHealthy(member));
     this.report();
@@ -170,7 +170,7 @@ export class WriteProgress implements RowListener {
     });
   }
 
-  /** Returns false if the member knows this already, or cannot be told. */
+  /** Sends a report. Returns false if the member already has this one, does not understand reports, or is down. */
   private tell(member: MemberId, sequence: number): boolean {
     const { run, view } = this.options;
     if (sequence <= (this.reported.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
