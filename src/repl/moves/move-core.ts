@@ -114,7 +114,7 @@ interface Source {
   readonly member: MemberId;
   readonly bit: number;
   state: 'unknown' | 'fenced' | 'listed';
-  /** The last row it has listed. */
+  /** The last row that the replica has listed. */
   after: RowName | undefined;
   /** The id of the request that it has not answered yet, or 0 if there is none. */
   asked: number;

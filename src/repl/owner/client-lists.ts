@@ -28,14 +28,14 @@ export interface ClientListDeps {
   readonly owner: Pick<Owner, 'journals' | 'isThere'>;
   readonly locked: LockedRows;
   readonly trees: Pick<HashTrees, 'isKnown' | 'digest'>;
-  /** Answers a plain LIST or COUNT. */
+  /** Answers an ordinary LIST or COUNT (slot-queries.ts). */
   answer(method: number, payload: Uint8Array): Promise<Reply>;
 }
 
 export interface ClientList {
   readonly locks: Locks;
   readonly digests: readonly number[];
-  /** The answer to the plain LIST or COUNT. */
+  /** The answer to the ordinary LIST or COUNT. */
   readonly payload: Uint8Array;
 }
 

@@ -64,7 +64,7 @@ const MAX_SIZES = 64;
 /** The key in `RangeSizes` for the size of all elements, whatever their tags. */
 const EVERYTHING = { tag: 0, lower: NOTHING, upper: NOTHING } as const;
 
-/** Size of the field in the head of a collection in cells that holds its packed size. */
+/** The size in bytes of the field in a large collection's head that holds the packed size of its elements. */
 const SIZE_BYTES = 8;
 
 /** How to reach a delta's base if it is not the local version: by earlier deltas, or from a copy's generation. */

@@ -470,7 +470,6 @@ export class Owner {
     return true;
   }
 
-  // --- requests ----------------------------------------------------------------------------------------------------
 
   private refusalOf(row: RowName, epoch: number, isAlone = false): Answer | undefined {
     const { topology } = this.view;

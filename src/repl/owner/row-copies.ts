@@ -88,7 +88,7 @@ export interface CopiesOptions {
 export interface CopiedRow {
   readonly version: Version;
   readonly generation: number;
-  /** An empty delta against `version`. */
+  /** The collection's header without its elements, encoded as an empty delta against `version`. */
   readonly state: Uint8Array;
 }
 

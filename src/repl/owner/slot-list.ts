@@ -32,7 +32,7 @@ export const MAX_LISTED = 4_096;
 /** The database number that stands for all databases in a request. */
 export const ANY_DATABASE = 255;
 
-/** Slots [from, end). */
+/** The slots from `from` up to, but not including, `end`. */
 export interface SlotRange {
   readonly from: number;
   readonly end: number;
@@ -166,7 +166,6 @@ export function decodeCounts(payload: Uint8Array, bySlot: boolean): number[] {
   return counts;
 }
 
-/** Number of slots in these ranges. */
 export function slotCount(ranges: readonly SlotRange[]): number {
   return ranges.reduce((sum, { from, end }) => sum + end - from, 0);
 }

@@ -87,7 +87,7 @@ export class RollCall {
     this.timer?.cancel();
   }
 
-  /** Asks a member that is reachable again: it may be the only one that knows of something later. */
+  /** Asks a member that is reachable again, because it may be the only one that has seen the lost writes. */
   reached(name: string): void {
     const id = this.options.view.topology?.members.find(({ identity }) => identity === name)?.id;
     const called = id === undefined ? undefined : this.called.get(id);
