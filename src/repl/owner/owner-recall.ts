@@ -91,7 +91,7 @@ export class OwnerRecall {
   }
 
   /** Marks slots as recovering at startup. `owned` has a 1 for each such slot. */
-  suspectAll(owned: Uint8Array): void {
+  markAllRecovering(owned: Uint8Array): void {
     this.suspect.set(owned);
     this.count = owned.reduce((sum, one) => sum + one, 0);
   }
@@ -105,7 +105,7 @@ export class OwnerRecall {
   }
 
   /** Ends the recovering state of slots, because they are recovered or this node no longer owns them. */
-  trust(slots: readonly number[]): void {
+  markRecovered(slots: readonly number[]): void {
     for (const slot of slots) {
       this.count -= this.suspect[slot] as number;
       this.suspect[slot] = 0;

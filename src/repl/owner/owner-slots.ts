@@ -32,7 +32,7 @@ export interface OwnerSlotsOptions {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared'>;
   readonly recall: Pick<
     OwnerRecall,
-    'isSuspect' | 'suspectAll' | 'trust' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
+    'isSuspect' | 'markAllRecovering' | 'markRecovered' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
   >;
   /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
   readonly mayHaveForgotten: boolean;
@@ -137,10 +137,10 @@ export class OwnerSlots {
         fresh.push(slot);
       }
       this.owned[slot] = Number(isOwner);
-      if (!isOwner && recall.isSuspect(slot)) recall.trust([slot]);
+      if (!isOwner && recall.isSuspect(slot)) recall.markRecovered([slot]);
       if (!isOwner && recall.isUnconfirmed(slot)) recall.heard([slot]);
     }
-    if (this.mayHaveForgotten) recall.suspectAll(this.owned);
+    if (this.mayHaveForgotten) recall.markAllRecovering(this.owned);
     this.mayHaveForgotten = false;
     if (this.awaitsOthers) recall.awaitRollCall(this.owned);
     this.awaitsOthers = false;

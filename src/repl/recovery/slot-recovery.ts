@@ -255,7 +255,7 @@ export class SlotRecovery {
     const isSame = slots.every((slot, at) => now?.slots[slot]?.since === since[at]);
     if (!isSame || this.isClosed || losses !== this.losses) return false;
     for (const slot of slots) this.losing[slot] = 0;
-    owner.recall.trust(slots);
+    owner.recall.markRecovered(slots);
     return true;
   }
 

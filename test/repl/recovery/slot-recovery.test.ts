@@ -90,7 +90,7 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   assert.ok(await owner.recall.restore(row, ballot(7), state));
   assert.ok(await owner.recall.restore(row, ballot(3), stringState('older', ballot(3))));
   assert.deepEqual((await owner.recall.held(row))?.version, ballot(7));
-  owner.recall.trust(Array.from({ length: 16_384 }, (_, slot) => slot));
+  owner.recall.markRecovered(Array.from({ length: 16_384 }, (_, slot) => slot));
   assert.equal(owner.recall.suspectSlots, 0);
   const held = askNow(owner, { kind: 'read', row, digest: false });
   assert.ok(held.kind === 'held');
