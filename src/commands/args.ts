@@ -3,14 +3,20 @@ import { type Bytes, Copier, EMPTY, latin1, textOf, Viewer } from '../util/bytes
 const viewer = new Viewer();
 const copier = new Copier();
 
-/** Copies of short commands lie one behind the other in chunks. No part is used twice, but whoever keeps a copy keeps its chunk. */
+/**
+ * Copies of short commands are packed into chunks. No part is used twice, but a retained copy keeps its whole chunk
+ * alive.
+ */
 const CHUNK_BYTES = 16 * 1024;
 let chunk: Uint8Array = EMPTY;
 let chunkEnd = 0;
 
 type Offsets = number[] | Uint32Array;
 
-/** A typed array takes ten times as long to make; but a request may have more words than a plain one, or the heap, has room for. */
+/**
+ * A typed array takes ten times as long to make; but a request may have more arguments than a plain one, or the heap,
+ * has room for.
+ */
 const MAX_PLAIN_OFFSETS = 1 << 20;
 
 function newOffsets(capacity: number): Offsets {
@@ -18,16 +24,16 @@ function newOffsets(capacity: number): Offsets {
 }
 
 /**
- * The words of one command: ranges of one buffer, so that reading a request allocates nothing.
- * Word 0 is the command's name.
+ * The arguments of one command: ranges of one buffer, so that reading a request allocates nothing. Argument 0 is the
+ * command's name.
  *
- * The buffer belongs to the connection until the command has been answered; whoever keeps words longer (MULTI, a
- * command that waits) keeps a `copy()`.
+ * The buffer belongs to the connection until the command has been answered; code that needs the arguments longer
+ * (MULTI, a command that waits) keeps a `copy()`.
  */
 export class Args {
   bytes: Bytes;
   count = 0;
-  /** Word i is bytes[starts[i], ends[i]). */
+  /** Argument i is bytes[starts[i], ends[i]). */
   starts: Offsets;
   ends: Offsets;
 
@@ -49,12 +55,12 @@ export class Args {
     return args;
   }
 
-  /** Number of words that there is room for. */
+  /** Number of arguments that there is room for. */
   get capacity(): number {
     return this.starts.length;
   }
 
-  /** Adds the word bytes[start, end). */
+  /** Adds the argument bytes[start, end). */
   push(start: number, end: number): void {
     if (this.count === this.starts.length) this.grow();
     this.starts[this.count] = start;
@@ -62,22 +68,22 @@ export class Args {
     this.count++;
   }
 
-  /** Word i as a view of the buffer. Requires: i < count. */
+  /** Argument i as a view of the buffer. Requires: i < count. */
   at(i: number): Bytes {
     return viewer.view(this.bytes, this.starts[i] as number, this.ends[i] as number);
   }
 
-  /** Word i as latin1 text: for option names, numbers and quotes in errors. */
+  /** Argument i as latin1 text: for option names, numbers and quotes in errors. */
   text(i: number): string {
     return latin1(this.bytes, this.starts[i], this.ends[i]);
   }
 
-  /** Word i as UTF-8 text: for names that people read, and for the log. */
+  /** Argument i as UTF-8 text: for names that people read, and for the log. */
   utf8(i: number): string {
     return textOf(this.at(i));
   }
 
-  /** Word i in upper case: for options and subcommands. */
+  /** Argument i in upper case: for options and subcommands. */
   upper(i: number): string {
     return this.text(i).toUpperCase();
   }
@@ -86,26 +92,26 @@ export class Args {
     return (this.ends[i] as number) - (this.starts[i] as number);
   }
 
-  /** Of all words together. */
+  /** The total length of all arguments. */
   get byteLength(): number {
     let length = 0;
     for (let i = 0; i < this.count; i++) length += this.length(i);
     return length;
   }
 
-  /** The words from `first` on, sharing the buffer. */
+  /** The arguments from `first` on, sharing the buffer. */
   from(first: number): Args {
     const rest = new Args(this.bytes, Math.max(this.count - first, 1));
     for (let i = first; i < this.count; i++) rest.push(this.starts[i] as number, this.ends[i] as number);
     return rest;
   }
 
-  /** The words as views of the buffer. */
+  /** The arguments as views of the buffer. */
   words(): Uint8Array[] {
     return Array.from({ length: this.count }, (_, i) => this.at(i));
   }
 
-  /** A copy of the words, which nobody writes to. */
+  /** An immutable copy of the arguments. */
   copy(): Args {
     const { bytes, starts, ends, count, byteLength } = this;
     const isShort = byteLength <= CHUNK_BYTES / 4;

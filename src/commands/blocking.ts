@@ -1,5 +1,5 @@
 /**
- * What blocking commands share: their timeout, and the layout of their words. The commands themselves stand with
+ * What blocking commands share: their timeout, and the layout of their arguments. The commands themselves are with
  * their types: blocking-list.ts, blocking-sorted-set.ts.
  */
 
@@ -14,7 +14,7 @@ import { parseLongDouble } from './strings/string-long-double.ts';
 /** Milliseconds are 64 bits in Redis; beyond that they count as negative. */
 const TIMEOUT_CEILING_MS = 2 ** 63;
 
-/** Word i, seconds with a fraction, in ms; 0 seconds: Infinity. Throws `CommandError`. */
+/** Argument i, seconds with a fraction, in ms; 0 seconds: Infinity. Throws `CommandError`. */
 export function timeoutAt(args: Args, i: number): number {
   const parsed = parseLongDouble(args.text(i));
   if (parsed === undefined) throw new CommandError('ERR timeout is not a float or out of range');
@@ -26,7 +26,7 @@ export function timeoutAt(args: Args, i: number): number {
   return ms;
 }
 
-/** For commands with the words `name key … timeout`. */
+/** For commands with the arguments `name key … timeout`. */
 export function blocksOnKeys(type: RowType, undo: NonNullable<Blocking['undo']>): Blocking {
   return {
     type,
@@ -36,7 +36,7 @@ export function blocksOnKeys(type: RowType, undo: NonNullable<Blocking['undo']>)
   };
 }
 
-/** For commands with the words `name timeout numkeys key … where [COUNT count]`. */
+/** For commands with the arguments `name timeout numkeys key … where [COUNT count]`. */
 export function blocksOnNumberedKeys(type: RowType, undo: NonNullable<Blocking['undo']>): Blocking {
   return {
     type,

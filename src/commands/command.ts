@@ -1,6 +1,6 @@
 /**
  * A command is a row of the table: name, arity, flags, the position of its keys, its access to the data, and a pure
- * handler. Rows stand in the file of their group (`string.ts`, `key.ts`, …); `table.ts` looks them up.
+ * handler. Rows are in the file of their group (`string.ts`, `key.ts`, …); `table.ts` looks them up.
  */
 
 import type { Config } from '../config/config.ts';
@@ -46,18 +46,20 @@ export type CommandTip =
 
 /**
  * How a command accesses the data, which decides its path in a cluster: `none` touches no row; `read`; `overwrite`
- * ignores old values; `update` reads before it writes; `transaction` changes rows that may have different owners.
+ * ignores old values; `update` reads before it writes; `transaction` changes rows that may have different replicas.
  */
 export type Access = 'none' | 'read' | 'overwrite' | 'update' | 'transaction';
 
-/** Positions of the keys among the words; `last` < 0 counts from the end; `step` words from one key to the next. */
+/**
+ * Positions of the keys among the arguments; `last` < 0 counts from the end; `step` arguments from one key to the next.
+ */
 export interface KeyRange {
   readonly first: number;
   readonly last: number;
   readonly step: number;
 }
 
-/** For commands whose key positions depend on their words: returns the indexes of the keys. */
+/** For commands whose key positions depend on their arguments: returns the indexes of the keys. */
 export interface KeyFinder {
   /** What COMMAND INFO shows. */
   readonly range: KeyRange;
@@ -72,7 +74,7 @@ export interface CommandDoc {
   readonly complexity: string;
 }
 
-/** What a handler of data may use besides its view and words. */
+/** What a handler of data may use besides its view and arguments. */
 export interface Context {
   /** Which version of RESP the client speaks. */
   readonly protocol: 2 | 3;
@@ -98,7 +100,7 @@ export interface Context {
 }
 
 export interface KeyFrequencies {
-  /** 0 to 255; undefined: it is not counted. */
+  /** 0 to 255. Returns undefined if it is not counted. */
   frequencyOf(database: number, key: Uint8Array): number | undefined;
 }
 
@@ -120,27 +122,33 @@ export type RunSliced<C = Context> = (view: View, args: Args, context: C) => Sli
  * if there is nothing. After the timeout the reply is `NULL_ARRAY`.
  */
 export interface Blocking {
-  /** The timeout in these words, in ms; Infinity: none; undefined: they do not wait. Throws `CommandError`. */
+  /**
+   * The timeout in these arguments, in ms; Infinity: none. Returns undefined if they do not wait. Throws
+   * `CommandError`.
+   */
   timeoutMs(args: Args): number | undefined;
   /** The type of the rows that it waits for; a row of another type is ignored. */
   readonly type: RowType;
-  /** Indexes of the words that name these rows; default: all its keys. */
+  /** Indexes of the arguments that name these rows; default: all its keys. */
   rows?(args: Args): readonly number[];
-  /** The words for `run` to try only the key at word i. */
+  /** The arguments for `run` to try only the key at argument i. */
   only(args: Args, i: number): Args;
-  /** Index of the word with the key that an element is moved to, which must be of the same type or not exist. */
+  /** Index of the argument with the key that an element is moved to, which must be of the same type or not exist. */
   readonly target?: number;
-  /** The reply when a row is deleted (DELETED) or has another type; default: go on waiting. */
+  /** The reply when a row is deleted (DELETED) or has another type; default: continue waiting. */
   gone?(type: RowType): Reply;
   /** Translates an error of a try for the waiting client. */
   failed?(error: ErrorReply): ErrorReply;
-  /** The words to wait with, if they depend on the present moment (`$`). Called right after `run` found nothing. */
+  /** The arguments to wait with, if they depend on the present moment (`$`). Called right after `run` found nothing. */
   waitWords?(view: View, args: Args): Args;
-  /** As `waitWords`, in a cluster, before the first try: `ask` runs a command on the row that its words name. */
+  /** Like `waitWords`, in a cluster, before the first try: `ask` runs a command on the row that its arguments name. */
   waitWordsInCluster?(args: Args, ask: (words: Args) => Promise<Reply>): Promise<Args>;
-  /** The time until `run`, which has just found nothing, may find something without a write; undefined: never. */
+  /**
+   * Returns the time until `run`, which has just found nothing, may find something without a write, or undefined for
+   * never.
+   */
   readyInMs?(view: View, args: Args): number | undefined;
-  /** The command that puts back what this reply took from the key at word i, for a client that is gone. */
+  /** The command that puts back what this reply took from the key at argument i, for a client that is gone. */
   undo?(args: Args, i: number, reply: Reply): Args | undefined;
 }
 
@@ -148,7 +156,7 @@ export interface Blocking {
 export interface CommandRow {
   /** Lower case. */
   readonly name: string;
-  /** Number of words including the name; negative: at least that many. */
+  /** Number of arguments including the name; negative: at least that many. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
   readonly keys?: KeyRange | KeyFinder;
@@ -157,40 +165,44 @@ export interface CommandRow {
   readonly systemRow?: Uint8Array;
   /**
    * It runs other commands, which have events, keys and statistics of their own: those that MULTI has queued, or the
-   * script or function in word 1 (`digest`: a script that is known by its SHA1).
+   * script or function in argument 1 (`digest`: a script that is known by its SHA1).
    */
   readonly runs?: 'queue' | 'script' | 'digest' | 'function';
   /** It runs at once after MULTI, instead of being queued. */
   readonly isNeverQueued?: boolean;
-  /** A subscriber may send it in RESP2, where replies look like messages: its reply can be told apart. */
+  /**
+   * A subscriber may send it in RESP2, where replies look like messages: its reply can be distinguished from messages.
+   */
   readonly isForSubscribers?: boolean;
-  /** The commands after it in EXEC run in the database of word 1 (SELECT). */
+  /** The commands after it in EXEC run in the database of argument 1 (SELECT). */
   readonly selectsDatabase?: boolean;
   /** It leaves a mark at the client's connection, so it always runs at the client's node (WATCH). */
   readonly marksClient?: boolean;
-  /** It reads only the slot whose number is this word (CLUSTER COUNTKEYSINSLOT). */
+  /** It reads only the slot whose number is this argument (CLUSTER COUNTKEYSINSLOT). */
   readonly slotAt?: number;
   /** It runs only at a node that shares its rows with no other (SWAPDB). */
   readonly needsUnsharedRows?: boolean;
-  /** It reads rows that its words do not name: always (MOVE), perhaps (scripts), or if they say so (SORT_RO). */
+  /** It reads rows that its arguments do not name: always (MOVE), perhaps (scripts), or if they say so (SORT_RO). */
   readonly meetsOtherRows?: 'always' | 'perhaps' | ((args: Args) => boolean);
-  /** For access `overwrite`: whether these words make it look at the old value after all (SET with NX or GET). */
+  /** For access `overwrite`: whether these arguments make it look at the old value after all (SET with NX or GET). */
   readonly looksAtOldValue?: (args: Args) => boolean;
-  /** With no words but a key and a value it sets the key to this string, whatever it was, and answers OK (SET). */
+  /** With no arguments but a key and a value it sets the key to this string, whatever it was, and answers OK (SET). */
   readonly isPlainWithTwo?: true;
-  /** The command that does the same with these words, and only reads (SORT: SORT_RO); undefined: there is none. */
+  /**
+   * The command that does the same with these arguments, and only reads (SORT: SORT_RO). Undefined if there is none.
+   */
   readonly readOnlyForm?: (args: Args) => string | undefined;
   /** Where no majority is asked for, this command may run for each key and value instead (MSET: SET). */
   readonly eachPairAs?: string;
   /**
-   * For a command that may show values of keys it does not name: the error for a user who may not read every key;
-   * undefined: these words show none.
+   * For a command that may show values of keys it does not name: the error for a user who may not read every key.
+   * Undefined if these arguments show none.
    */
   readonly needsAllKeys?: (args: Args) => string | undefined;
   /** ACL categories without the `@`; `slow` or `fast` and `read` or `write` follow from the flags. */
   readonly categories: readonly string[];
   readonly doc: CommandDoc;
-  /** The words after its name, for COMMAND DOCS, in the notation of syntax.ts. Required if there may be any. */
+  /** The arguments after its name, for COMMAND DOCS, in the notation of syntax.ts. Required if there may be any. */
   readonly syntax?: string;
   /**
    * What it does with its first key, and with the others if that differs, in the terms of key-flags.ts; default: it
@@ -221,7 +233,7 @@ export interface Command<C = Context> extends CommandRow {
   /** For a blocking command. */
   readonly blocks?: Blocking;
   /**
-   * For a command that wraps another one: returns the inner command's words, and sets its own effect at the client.
+   * For a command that wraps another one: returns the inner command's arguments, and sets its own effect at the client.
    * Throws `CommandError`.
    */
   readonly unwrap?: (args: Args, context: C) => Args;

@@ -70,7 +70,7 @@ export function tooManyOwners(level: string, owners: number): string {
   return `ERR level '${level}' asks for more replicas than the ${owners} that the key has; nothing was done`;
 }
 
-/** The change was made, but is not known to have reached as many owners as the level asks for. */
+/** The change was made, but is not known to have reached as many replicas as the level asks for. */
 export function notEverywhere(level: string): string {
   return (
     'NOQUORUM the write was applied on a majority, ' +

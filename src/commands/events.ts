@@ -1,6 +1,6 @@
 /**
- * Keyspace events: what those who subscribed to them are told of a command, by its row of the table (`events`) and by
- * what it did to its rows. Handlers know nothing of events.
+ * Keyspace events: what subscribers learn of a command. They follow from its row of the table (`events`) and from what
+ * it did to its rows. Handlers know nothing of events.
  *
  * Names and classes are Redis's. Further events follow from the rows themselves: `new` for a row that did not exist,
  * `expired` for one that was past its deadline, `hexpired` for a hash with such fields.

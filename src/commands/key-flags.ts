@@ -13,12 +13,12 @@ export function keyFlags({ keyFlags: known, flags }: CommandRow, position: numbe
   return (position === 0 ? first : others).split(' ');
 }
 
-/** As `keyFlags`, for one call. */
+/** Like `keyFlags`, for one call. */
 export function keyFlagsOfCall(command: CommandRow, words: Args, position: number): readonly string[] {
   return command.keyFlagsOf?.(words).split(' ') ?? keyFlags(command, position);
 }
 
-/** Whether one of these options is among the words from `from` on. */
+/** Whether one of these options is among the arguments from `from` on. */
 export function hasWord(words: Args, from: number, ...names: readonly string[]): boolean {
   for (let i = from; i < words.count; i++) if (names.includes(words.upper(i))) return true;
   return false;

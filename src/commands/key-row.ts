@@ -24,18 +24,18 @@ export function keyCommand<C = Context>(
   return { categories: ['keyspace'], ...row };
 }
 
-/** The row of the key in word i, in the client's database or another. Throws `Miss`. */
+/** The row of the key in argument i, in the client's database or another. Throws `Miss`. */
 export function rowAt(view: View, args: Args, i: number, database = view.database): Row {
   return view.rowIn(args.bytes, args.starts[i] as number, args.ends[i] as number, database);
 }
 
-/** Word i as a C int; undefined: it is none. */
+/** Argument i as a C int. Returns undefined if it is not one. */
 export function int32Of(args: Args, i: number): number | undefined {
   const value = parseSafeInteger(args.bytes, args.starts[i] as number, args.ends[i] as number);
   return value >= -INT32_MAX - 1 && value <= INT32_MAX ? value : undefined;
 }
 
-/** Word i as a database index. Throws `CommandError`. */
+/** Argument i as a database index. Throws `CommandError`. */
 export function databaseAt(args: Args, i: number, databases: number): number {
   const index = parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number);
   if (index === undefined) throw new CommandError(NOT_AN_INTEGER);

@@ -1,4 +1,4 @@
-/** Integers in the words of commands, and sums of them: see integer-text.ts. */
+/** Integers in the arguments of commands, and sums of them: see integer-text.ts. */
 
 import { pooledBytes, writeLatin1 } from '../util/bytes.ts';
 import { CommandError, NOT_AN_INTEGER } from './errors.ts';
@@ -15,19 +15,19 @@ import {
 
 export { clampToSafe, INT64_MAX, INT64_MIN, parseInt64, parseSafeInteger };
 
-/** Word i as a 64-bit integer. Throws `CommandError`. */
+/** Argument i as a 64-bit integer. Throws `CommandError`. */
 export function int64Of(args: Args, i: number): number | bigint {
   const value = parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number);
   if (value === undefined) throw new CommandError(NOT_AN_INTEGER);
   return value;
 }
 
-/** Word i as a 64-bit integer, clamped to the safe range: for offsets, counts and limits. Throws `CommandError`. */
+/** Argument i as a 64-bit integer, clamped to the safe range: for offsets, counts and limits. Throws `CommandError`. */
 export function clampedIntegerOf(args: Args, i: number): number {
   return clampToSafe(int64Of(args, i));
 }
 
-/** a + b; undefined: it does not fit into 64 bits. */
+/** a + b. Returns undefined if it does not fit into 64 bits. */
 export function addInt64(a: number | bigint, b: number | bigint): number | bigint | undefined {
   if (typeof a === 'number' && typeof b === 'number') {
     const sum = a + b;
@@ -38,7 +38,7 @@ export function addInt64(a: number | bigint, b: number | bigint): number | bigin
   return narrow(sum);
 }
 
-/** −a; undefined: it does not fit into 64 bits. */
+/** −a. Returns undefined if it does not fit into 64 bits. */
 export function negateInt64(a: number | bigint): number | bigint | undefined {
   if (typeof a === 'number') return a === 0 ? 0 : -a;
   return a === INT64_MIN ? undefined : -a;

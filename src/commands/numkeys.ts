@@ -8,7 +8,7 @@ import { optionName, syntaxError } from './options.ts';
 
 const NOWHERE: KeyRange = { first: 0, last: 0, step: 0 };
 
-/** Finds the keys after the number at word `at`; with `destination` also the key in word 1. */
+/** Finds the keys after the number at argument `at`; with `destination` also the key in argument 1. */
 export function numberedKeys(at: number, destination = false): KeyFinder {
   return {
     range: destination ? { first: 1, last: 1, step: 1 } : NOWHERE,
@@ -21,13 +21,13 @@ export function numberedKeys(at: number, destination = false): KeyFinder {
   };
 }
 
-/** The number of keys at word `at`; 0 if that is invalid. */
+/** The number of keys at argument `at`; 0 if that is invalid. */
 function numberAt(args: Args, at: number): number {
   const count = parseSafeInteger(args.bytes, args.starts[at] as number, args.ends[at] as number);
   return count >= 1 ? count : 0;
 }
 
-/** The arguments of LMPOP, ZMPOP and their blocking forms: words [first, end) are the keys. */
+/** The arguments of LMPOP, ZMPOP and their blocking forms: arguments [first, end) are the keys. */
 export interface PopRequest<End> {
   readonly args: Args;
   readonly first: number;
@@ -36,7 +36,7 @@ export interface PopRequest<End> {
   readonly most: number;
 }
 
-/** Parses `numkeys key … end [COUNT count]` from word `at` on; `endOf` parses the end. Throws `CommandError`. */
+/** Parses `numkeys key … end [COUNT count]` from argument `at` on; `endOf` parses the end. Throws `CommandError`. */
 export function popRequest<End>(args: Args, at: number, endOf: (args: Args, i: number) => End): PopRequest<End> {
   const first = at + 1;
   const end = first + positiveAt(args, at, 'ERR numkeys should be greater than 0');
@@ -50,7 +50,7 @@ export function popRequest<End>(args: Args, at: number, endOf: (args: Args, i: n
   return { args, first, end, from, most: most ?? 1 };
 }
 
-/** Word i as a number of at least 1; else throws a `CommandError` with `message`. */
+/** Argument i as a number of at least 1; else throws a `CommandError` with `message`. */
 function positiveAt(args: Args, i: number, message: string): number {
   const value = parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number);
   if (value === undefined || value < 1) throw new CommandError(message);

@@ -33,8 +33,8 @@ export function expiryUnit(name: string): ExpiryUnit | undefined {
 }
 
 /**
- * The deadline in word `at`, in ms since 1970, clamped to safe integers (the year 287,396). Throws `CommandError` if
- * the word is no integer or the deadline does not fit into 64 bits.
+ * The deadline in argument `at`, in ms since 1970, clamped to safe integers (the year 287,396). Throws `CommandError`
+ * if the argument is not an integer or the deadline does not fit into 64 bits.
  */
 export function deadlineOf(args: Args, at: number, unit: ExpiryUnit, nowMs: number, command: string): number {
   const time = int64Of(args, at);
@@ -51,7 +51,7 @@ export function deadlineOf(args: Args, at: number, unit: ExpiryUnit, nowMs: numb
   return Number.isSafeInteger(safe) ? safe : clampToSafe(deadline);
 }
 
-/** As `deadlineOf`, for commands that accept only positive times (SET, GETEX, SETEX, …). */
+/** Like `deadlineOf`, for commands that accept only positive times (SET, GETEX, SETEX, …). */
 export function positiveDeadlineOf(args: Args, at: number, unit: ExpiryUnit, nowMs: number, command: string): number {
   if (int64Of(args, at) <= 0) throw new CommandError(invalidExpire(command));
   return deadlineOf(args, at, unit, nowMs, command);
@@ -72,7 +72,7 @@ interface RecentName {
   readonly upper: string;
 }
 
-/** Word i in upper case if it can be an option name, else the empty string. */
+/** Argument i in upper case if it can be an option name, else the empty string. */
 export function optionName(args: Args, i: number): string {
   const { bytes } = args;
   const start = args.starts[i] as number;

@@ -176,8 +176,8 @@ export const NULL_ARRAY = new NullArray();
 export const NO_REPLY = new NoReply();
 
 /**
- * A copy of the reply. The bytes in a handler's reply may belong to the engine and are valid only until the turn
- * ends: a reply that has to wait is kept as a copy.
+ * A copy of the reply. The bytes in a handler's reply may belong to the engine and are valid only until the tick ends:
+ * a reply that has to wait is kept as a copy.
  */
 export function ownBytes(reply: Reply): Reply {
   if (reply instanceof Uint8Array) return copyOf(reply);

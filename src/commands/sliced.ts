@@ -10,21 +10,24 @@ export type Sliced<T> = Generator<Promise<void> | undefined, T>;
 /** Slices between two measurements of the heap. */
 const CHECK_SLICES = 16;
 
-/** Runs all slices within this turn, as EXEC and scripts must. Throws `Miss` where one would wait. */
+/** Runs all slices within this tick, as EXEC and scripts must. Throws `Miss` where one would wait. */
 export function inOneGo<T>(slices: Sliced<T>): T {
   for (;;) {
     const step = slices.next();
     if (step.done === true) return step.value;
     const wait = step.value;
     if (wait === undefined) continue;
-    // Nobody may ever call `load`: if rows were given to the handler, it gets more of them instead.
+    // `load` may never be called: if rows were given to the handler, it gets more of them instead.
     wait.catch(() => undefined);
     // The handler starts over: what this run has opened is closed once the data is loaded.
     throw new Miss(() => wait.finally(() => slices.return(undefined as T)));
   }
 }
 
-/** Runs the slices that follow one which has yielded `wait`, with turns of others in between. May reject with `OutOfMemory`. */
+/**
+ * Runs the slices that follow one which has yielded `wait`, letting other commands run in between. May reject with
+ * `OutOfMemory`.
+ */
 export async function overTurns<T>(
   slices: Sliced<T>,
   wait: Promise<void> | undefined,

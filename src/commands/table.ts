@@ -85,14 +85,14 @@ export class CommandTable<C> {
     }
   }
 
-  /** The command in these words, or its subcommand if it is a container. `undefined`: there is none. */
+  /** The command in these arguments, or its subcommand if it is a container. `undefined`: there is none. */
   resolve(args: Args): Command<C> | undefined {
     const row = this.find(args.bytes, args.starts[0] as number, args.ends[0] as number);
     if (row === undefined || row.subcommands === undefined || args.count < 2) return row;
     return this.subcommand(row, args);
   }
 
-  /** The subcommand in word 1. Requires: a container, and at least two words. */
+  /** The subcommand in argument 1. Requires: a container, and at least two arguments. */
   subcommand(container: Command<C>, args: Args): Command<C> | undefined {
     return this.subcommands.get(container)?.find(args.bytes, args.starts[1] as number, args.ends[1] as number);
   }
@@ -125,7 +125,7 @@ function checkRow(row: CommandRow & { readonly subcommands?: unknown }, containe
   assert(!takesWords || syntax !== undefined, `${name} takes arguments, so it must declare their syntax`);
 }
 
-/** Indexes of the words that are keys. */
+/** Indexes of the arguments that are keys. */
 export function keyIndexes(command: CommandRow, args: Args): readonly number[] {
   const keys = command.keys;
   if (keys === undefined) return [];

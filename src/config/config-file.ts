@@ -107,8 +107,8 @@ export interface ConfigLine {
 }
 
 /**
- * The words of a line whose quotes are unbalanced only in a comment behind them, and the # of that comment; undefined: there
- * is none.
+ * Splits a line whose quotes are unbalanced only in a trailing comment. Returns the words before the comment and its #,
+ * or undefined if there is no such comment.
  */
 function splitCommented(line: string): string[] | undefined {
   for (const { index } of line.matchAll(/[ \t-\r]#/g)) {
@@ -118,7 +118,7 @@ function splitCommented(line: string): string[] | undefined {
   return undefined;
 }
 
-/** Parses a line, whose characters are bytes; undefined: its quotes are unbalanced. */
+/** Parses a line, whose characters are bytes. Returns undefined if its quotes are unbalanced. */
 export function parseLine(line: string): ConfigLine | undefined {
   const bare = line.replace(/^[ \t-\r]+/, '');
   if (bare.startsWith('#')) return { words: [] };
@@ -136,7 +136,7 @@ export function quoteWord(word: string): string {
     if (character === '"' || character === '\\') return `\\${character}`;
     const bytes = bytesOfText(character);
     const [first = 0] = bytes;
-    // A control character, or a byte that is no text.
+    // A control character, or a byte that is not text.
     const isPlain = bytes.length > 1 || (first >= 0x20 && first < 0x7f);
     return isPlain ? character : `\\x${first.toString(16).padStart(2, '0')}`;
   });
@@ -181,7 +181,7 @@ export interface ConfigText {
   readonly separator: '\n' | '\r';
 }
 
-/** Throws `ConfigError` if it cannot be read or is no text. */
+/** Throws `ConfigError` if it cannot be read or is not text. */
 export function readLines(disk: Disk, path: string, place: string): ConfigText {
   const text = readBytes(disk, path, place).toString('latin1');
   if (text.includes('\0')) {

@@ -1,8 +1,8 @@
 /**
  * The configuration of a node: the values of all options, where they came from, and how they change while it runs.
  *
- * Invariants: every value was accepted by its option's `parse`; a CONFIG SET changes all of its options or none;
- * whoever keeps a copy of a value is informed of changes by `onChange`.
+ * Invariants: every value was accepted by its option's `parse`; a CONFIG SET changes all of its options or none; code
+ * that keeps a copy of a value learns of changes through `onChange`.
  */
 
 import type { Disk } from '../env/env.ts';
@@ -61,7 +61,7 @@ export class Config {
   readonly path: string | undefined;
   /** Warnings about accepted directives, for the log. */
   readonly warnings: readonly string[];
-  /** `rename-command`: command → its new name; empty: nobody may use it. Lower case. */
+  /** `rename-command`: maps a command to its new name, in lower case. An empty name disables the command. */
   readonly renamedCommands: ReadonlyMap<string, string>;
   /** The `user` lines. */
   readonly userLines: readonly UserLine[];
@@ -252,7 +252,7 @@ export class Config {
         const initial = option.format(option.initial);
         throw new OptionError(initial === '' ? error.message : `${error.message} (initially: ${initial})`);
       }
-      // Little or nothing depends on it, so it is no reason not to start.
+      // This directive has little or no effect, so a bad value does not prevent the start.
       reading.warnings.push(`${place}: ${given}: ${error.message}; ignored`);
     }
     const odd = oddCharacter(words);
@@ -275,7 +275,7 @@ interface Reading {
   readonly seen: Set<string>;
   readonly problems: ConfigProblem[];
   readonly warnings: string[];
-  /** Where a comment stands behind a value. */
+  /** The lines that have a comment after a value. */
   readonly commented: { readonly place: string }[];
   readonly noEffect: NoEffect[];
   readonly statements: Statements;

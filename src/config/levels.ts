@@ -1,5 +1,5 @@
 /**
- * The names of the consistency levels. What each means is told and decided in `repl/coordinator/level.ts`; docs/consistency.md
+ * The names of the consistency levels. `repl/coordinator/level.ts` defines what they mean, and docs/consistency.md
  * describes them for users.
  */
 

@@ -6,7 +6,7 @@ import { nearestName } from './nearest-name.ts';
 const UNSEEN = /[\u00a0\u00ad\u2000-\u200f\u2028\u2029\u202f\u205f\u2060\u3000\ufeff]/;
 const TYPOGRAPHIC_QUOTE = /^[\u201c\u201d\u201e\u2018\u2019\u00ab]/;
 
-/** Says which character of these words a reader cannot see, or takes for another; undefined: there is none. */
+/** Describes a character in these words that is invisible or looks like another. Returns undefined if there is none. */
 export function oddCharacter(words: readonly string[]): string | undefined {
   const unseen = UNSEEN.exec(words.join(' '))?.[0];
   if (unseen !== undefined) {
@@ -17,7 +17,7 @@ export function oddCharacter(words: readonly string[]): string | undefined {
   return quote === undefined ? undefined : `${quote} is treated as part of the value: use " for quotes`;
 }
 
-/** Why there is no directive with this name. */
+/** Returns the error text for an unknown directive, with a suggestion if possible. */
 export function unknownDirective(name: string, known: readonly string[]): string {
   const unknown = `unknown directive '${name}'`;
   const odd = oddCharacter([name]);

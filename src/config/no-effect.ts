@@ -8,7 +8,7 @@ export interface NoEffect {
   readonly words: readonly string[];
   /** What happens instead. */
   readonly instead: string;
-  /** It has the default value of Redis: nobody has asked for anything in particular. */
+  /** Whether the value is Redis's default, so that the user has not asked for anything in particular. */
   readonly isDefault: boolean;
 }
 

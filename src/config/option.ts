@@ -24,13 +24,13 @@ export interface Option<T> {
    * value in a file that Redis would refuse is then ignored.
    */
   readonly instead?: string;
-  /** The initial value is what happens here: it is no reason for a warning. */
+  /** Whether the initial value describes what Kvorum does anyway, so that it needs no warning. */
   readonly initialHolds?: boolean;
   /** A bad value in the file is ignored with a warning. Earlier releases started with it, when the option had no effect. */
   readonly ignoresBadValue?: boolean;
-  /** What the log should say of an accepted value; undefined: nothing. */
+  /** Returns a remark for the log about an accepted value, or undefined if there is none. */
   remark?(words: readonly string[]): string | undefined;
-  /** True: CONFIG SET splits its value at blanks, and a line of the file may have any number of words. */
+  /** True if CONFIG SET splits its value at blanks, and a line of the file may have any number of words. */
   readonly manyWords: boolean;
   /**
    * Parses `words`; throws `OptionError`. `current` is the previous value; `repeated`: this file or command line has

@@ -1,4 +1,4 @@
-/** The files that a pattern stands for, as glob(3) finds them for the `include` of Redis. */
+/** Expands a path pattern as glob(3) does for Redis's `include`. */
 
 import { type Disk, DiskError } from '../env/env.ts';
 import { globMatches } from './text-glob.ts';
@@ -7,7 +7,7 @@ const WILDCARD = /[*?[]/;
 
 /**
  * In alphabetical order. A path without wildcards is returned as it is, whether or not there is a file; a pattern that
- * matches nothing stands for no file. As in a shell, `*` and `?` match no leading dot.
+ * matches nothing gives an empty list. As in a shell, `*` and `?` match no leading dot.
  */
 export function matchingPaths(disk: Disk, pattern: string): string[] {
   if (!WILDCARD.test(pattern)) return [pattern];
@@ -24,7 +24,7 @@ export function matchingPaths(disk: Disk, pattern: string): string[] {
   return found.map((path) => path.slice(0, -1)).filter((path) => disk.exists(path));
 }
 
-/** Nothing if it is no directory. */
+/** Returns an empty list if the path is not a directory. */
 function namesIn(disk: Disk, directory: string): string[] {
   try {
     return disk.list(directory === '' ? '.' : directory);

@@ -1,6 +1,6 @@
 /**
  * Files of certificates and keys. node:tls takes an empty text for "none": it then serves without a key, or trusts the
- * authorities of the system. A file is empty for a moment whenever it is written anew, so that must be an error.
+ * authorities of the system. A file is empty for a moment whenever it is rewritten, so that must be an error.
  */
 
 import type { Disk } from '../env/env.ts';

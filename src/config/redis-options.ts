@@ -305,7 +305,7 @@ const testing = withoutEffect("it only serves Redis's own tests", {
   'watchdog-period': whole(0, 0, INT_MAX),
 });
 
-/** Names that Redis 7.0 does not have, the version that INFO tells: CONFIG GET does not show them for a pattern. */
+/** Names that are newer than Redis 7.0, the version that INFO reports. CONFIG GET does not show them for a pattern. */
 const NEWER = new Set(
   `
 active-defrag-cycle-us aof-load-corrupt-tail-max-size aof-rewrite-cpulist array-slice-size array-sparse-kmax

@@ -1,6 +1,6 @@
 /**
- * Directives that are no options: they do something at the start, may stand several times, and CONFIG GET does not show
- * them. CONFIG REWRITE keeps their lines.
+ * Directives that are not options. They take effect at startup and may appear several times. CONFIG GET does not show
+ * them, and CONFIG REWRITE keeps their lines.
  */
 
 import type { Directive } from './config-file.ts';
@@ -19,11 +19,11 @@ const NO_MODULES = 'Redis modules are not supported: their commands are unavaila
 const MODULE_OPTION = /^(?:bf|cf|search|ts)-[a-z0-9_-]+$|^[a-z0-9_-]+\.[a-z0-9._-]+$/;
 
 export class Statements {
-  /** `rename-command`: command → its new name; empty: nobody may use it. Lower case. */
+  /** `rename-command`: maps a command to its new name, in lower case. An empty name disables the command. */
   readonly renamed = new Map<string, string>();
   readonly users: UserLine[] = [];
 
-  /** Takes a directive; false: it is none of these. Throws `OptionError`. */
+  /** Takes a directive. Returns false if it is none of these. Throws `OptionError`. */
   take({ place, name, words }: Directive): boolean {
     // A third word that begins with # is a comment, which Redis wants on a line of its own.
     if (name === 'rename-command') this.rename(words[2]?.startsWith('#') === true ? words.slice(0, 2) : words);
@@ -50,7 +50,7 @@ function userOf(place: string, words: readonly string[]): UserLine {
   return { place, name, rules };
 }
 
-/** What happens instead of a statement without effect; undefined: it has one, or is none. */
+/** Returns what happens instead of a statement that has no effect, or undefined for any other name. */
 export function insteadOf(name: string): string | undefined {
   return name === 'loadmodule' || name === 'loadmodule-ex' || MODULE_OPTION.test(name) ? NO_MODULES : undefined;
 }

@@ -14,7 +14,7 @@ import { dirname } from 'node:path';
 import { turnEnd, type Disk, type Log, type Timers } from '../env/env.ts';
 import type { Store } from './store.ts';
 
-/** Files removed in one turn; each may take the file system a millisecond. */
+/** Files removed in one tick; each may take the file system a millisecond. */
 const UNLINKS_A_TURN = 2;
 
 const HALF_DONE = '.tmp';
@@ -26,7 +26,7 @@ export interface CheckpointKeepOptions {
   readonly store: Pick<Store, 'checkpoint'>;
   /** On the file system of the store; created if missing. */
   readonly directory: string;
-  /** Letters and digits that tell this store's checkpoints from those of others. */
+  /** Letters and digits that distinguish this store's checkpoints from those of other stores. */
   readonly owner: string;
 }
 

@@ -11,7 +11,7 @@ import type { ManifestState, ManifestStore } from './manifest/manifest.ts';
 import { tablePath } from './table/format.ts';
 import type { Version } from './manifest/version.ts';
 
-/** Links made in one turn; each may take the file system some 50 microseconds. */
+/** Links made in one tick; each may take the file system some 50 microseconds. */
 const LINKS_A_TURN = 32;
 
 export type CheckpointOptions = {

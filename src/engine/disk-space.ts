@@ -11,8 +11,8 @@ import { DiskError, type Env, type Timer } from '../env/env.ts';
 const SPACE_INTERVAL_MS = 1000;
 
 /**
- * A quota can be used up while the disk has space, and only a write tells. After one that failed the next is tried later
- * each time, up to this.
+ * A quota can be exhausted while the disk has space, which only a failed write reveals. Retries then back off, up to
+ * this delay.
  */
 const MAX_RETRY_MS = 60_000;
 
@@ -52,7 +52,10 @@ export class DiskSpace {
     return this.#options.reserveBytes * (this.isFull ? RESUME_FACTOR : 1);
   }
 
-  /** Checks now, and then periodically. Known from the start: a node that takes no writes is not to become an owner. */
+  /**
+   * Checks now, and then periodically. The first check matters because a node that refuses writes must not be assigned
+   * slots.
+   */
   start(): void {
     this.#timer = this.#options.timers.every(SPACE_INTERVAL_MS, () => this.#check());
     this.#check();
@@ -108,7 +111,7 @@ export class DiskSpace {
       return false;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      // Whatever else is wrong, the next write will tell.
+      // The next write will report any other error.
       if (error.code !== 'ENOSPC') return false;
       this.#retryLater();
       return true;

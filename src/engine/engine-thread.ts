@@ -1,7 +1,7 @@
 /**
  * What the engine's threads run: flushes and compactions.
  *
- * The default export knows no filter and no key prefixes. An owner with rules of its own gives the engine the URL of a
+ * The default export knows no filter and no key prefixes. A caller with rules of its own gives the engine the URL of a
  * module whose default export is `engineThread({ createFilter, prefix })`.
  */
 
@@ -46,7 +46,7 @@ export interface SalvageJob {
 
 export interface SalvageResult {
   readonly kind: 'salvage';
-  /** Undefined: nothing could be read. */
+  /** Undefined if nothing could be read. */
   readonly added: WireTable | undefined;
   readonly lost: readonly LostKeys[];
 }
@@ -79,7 +79,7 @@ export type ResultOf<Job extends EngineJob> = Extract<EngineResult, { readonly k
 
 export type EngineThread = <Job extends EngineJob>(job: Job, disk: Disk, stopped: () => boolean) => ResultOf<Job>;
 
-/** A thread function with the owner's rules. */
+/** A thread function with the caller's rules. */
 export function engineThread(rules: EngineThreadRules): EngineThread {
   const run = (job: EngineJob, disk: Disk, stopped: () => boolean): EngineResult => {
     if (job.kind === 'flush') return runFlush(job, disk, stopped, rules.prefix);

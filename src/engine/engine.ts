@@ -351,7 +351,7 @@ export class Engine implements Store {
   }
 
   /**
-   * Writes this turn's WAL group now rather than at the end of the turn. Unless fsync is `always`, its records may be
+   * Writes this tick's WAL group now rather than at the end of the tick. Unless fsync is `always`, its records may be
    * acknowledged when this returns.
    */
   flushGroup(): void {
@@ -473,7 +473,7 @@ export class Engine implements Store {
     return this.#tree.salvage(table);
   }
 
-  /** False: what was saved is thrown away, and the table stays as it is. */
+  /** If `replaces` is false, the salvaged copy is discarded and the table stays as it is. */
   async endSalvage(saved: SavedTable, replaces: boolean): Promise<void> {
     if (!replaces) this.#tree.abandon(saved);
     else await this.#tree.replace(saved);

@@ -173,7 +173,7 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** What tells the owner of the store of each replayed record. */
+/** Returns the function that reports each replayed record to the store's hooks. */
 function replayer(arena: Arena, hooks: StoreHooks | undefined): (offset: number) => void {
   const onReplay = hooks?.onReplay?.bind(hooks);
   if (onReplay === undefined) return () => {};

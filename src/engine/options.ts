@@ -53,13 +53,15 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
   };
 }
 
-/** Rules of the owner that run in the engine's threads. */
+/** Rules of the caller that run in the engine's threads. */
 export type ThreadRules = {
   /** Module that default-exports `engineThread({ createFilter, prefix })`. */
   readonly moduleUrl: string;
   /** The same as in the thread. */
   readonly prefix?: KeyPrefix;
-  /** State for `createFilter`, structured-cloneable, asked for before each compaction; undefined: do not filter. */
+  /**
+   * Returns the structured-cloneable state for `createFilter` before each compaction, or undefined to filter nothing.
+   */
   readonly filterState?: () => unknown;
 };
 

@@ -1,4 +1,4 @@
-/** A version of the store whose tables somebody copies while the store goes on. */
+/** A version of the store whose tables are being copied while the store keeps running. */
 
 import type { Disk } from '../env/env.ts';
 import type { VersionReader } from './manifest/version-reader.ts';

@@ -22,8 +22,8 @@ export type Lookup = (typeof lookup)[keyof typeof lookup];
 export type FsyncPolicy = 'always' | 'everysec' | 'no';
 
 /**
- * Where a value was found: `bytes[start, end)`, valid until the current turn of the event loop ends, or until the key is
- * written by a `replaceLast`.
+ * Where a value was found: `bytes[start, end)`, valid until the current tick of the event loop ends, or until the key
+ * is written by a `replaceLast`.
  */
 export class Found {
   bytes: Bytes = new Uint8Array(0);
@@ -47,10 +47,10 @@ export interface Batch {
   reservePut(keyLength: number, valueLength: number): number;
   readonly bytes: Uint8Array;
   /**
-   * The last put added may overwrite the newest record of its key, if that is a put of the same size which is not
-   * being written to the log yet and which no snapshot or cursor sees. It then takes no more room, and no new
-   * sequence. Requires: no other put or delete in the batch has this key, and nobody still reads bytes of its old value
-   * that were found in this turn.
+   * The last put added may overwrite the newest record of its key, if that is a put of the same size which is not being
+   * written to the log yet and which no snapshot or cursor sees. It then takes no more room, and no new sequence.
+   * Requires: no other put or delete in the batch has this key, and no reader still uses bytes of its old value that
+   * were found in this tick.
    */
   replaceLast(): void;
   delete(key: Uint8Array): void;
@@ -91,7 +91,7 @@ export interface CursorOptions {
   /** Without one: the state at the time the cursor is opened. */
   readonly snapshot?: Snapshot;
   /**
-   * A step that passes so many deleted keys returns MISS, and its `load` waits for the next turn. Default: no limit.
+   * A step that passes so many deleted keys returns MISS, and its `load` waits for the next tick. Default: no limit.
    */
   readonly mostPassed?: number;
 }
@@ -127,7 +127,7 @@ export interface Store {
   /** Like `get`, in a snapshot. */
   getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found): Lookup;
   /**
-   * Loads the blocks that a `get` or `getAt` of this key missed. They stay until the callers of this turn have run
+   * Loads the blocks that a `get` or `getAt` of this key missed. They stay until the callers of this tick have run
    * again. Concurrent calls run in parallel, and read each block only once.
    */
   fetch(key: Uint8Array): Promise<void>;
@@ -181,7 +181,7 @@ export interface Store {
   metrics(): Readonly<Record<string, number>>;
 }
 
-/** Tables whose files are not deleted until `release`, for somebody who copies them. */
+/** Tables whose files are not deleted until `release`, so that they can be copied. */
 export interface RetainedTables {
   readonly placed: readonly Placed[];
   /** Up to `length` bytes of a table's file. Rejects with a `DiskError`. */
@@ -190,7 +190,7 @@ export interface RetainedTables {
   release(): void;
 }
 
-/** What the owner of the store provides, since the engine knows neither slots nor versions. */
+/** What the caller provides, since the engine knows neither slots nor versions. */
 export interface StoreHooks {
   /** Called for each record of each WAL that is replayed at opening, oldest first. */
   onReplay?(key: Uint8Array, value: Uint8Array | undefined): void;

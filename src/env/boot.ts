@@ -1,4 +1,7 @@
-/** What the system tells of this boot, and of the process: the files it may open, and the time its threads have used. */
+/**
+ * What the operating system reports about this boot and this process: its limit on open files, and the CPU time of its
+ * threads.
+ */
 
 import { readFileSync } from 'node:fs';
 
@@ -19,7 +22,7 @@ export function readFileLimit(): number {
 /** Linux shows programs times in this unit, whatever the kernel counts in. */
 const TICK_US = 10_000;
 
-/** CPU time of a thread of this process; undefined: only Linux tells. */
+/** Returns the CPU time of a thread of this process, or undefined on systems other than Linux. */
 export function readThreadCpu(thread: number): { userUs: number; systemUs: number } | undefined {
   try {
     const line = readFileSync(`/proc/self/task/${thread}/stat`, 'latin1');

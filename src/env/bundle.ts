@@ -2,7 +2,7 @@
 
 import { statSync } from 'node:fs';
 
-/** Its address. undefined: it was not made, or the compiler has run since. */
+/** Returns the bundle's URL, or undefined if it was not built or the compiler has run since. */
 export function currentBundle(): string | undefined {
   const bundle = new URL('../../bundle/program.js', import.meta.url);
   const madeMs = changedMs(bundle);

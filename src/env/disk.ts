@@ -50,7 +50,7 @@ function makeWithParents(path: string): void {
   try {
     mkdirSync(path, { mode: DIRECTORY_MODE });
   } catch (error) {
-    // Somebody else may have made it meanwhile.
+    // Another process may have created it meanwhile.
     if (!isThere(path)) throw error;
   }
 }
@@ -220,7 +220,7 @@ class NodeDiskFile implements DiskFile {
 
   #end(): void {
     this.#running--;
-    // Nobody is left to handle an error here; what had to be durable was synced before.
+    // No caller is left to handle an error here. Whatever had to be durable was synced before.
     if (this.#closed && this.#running === 0) close(this.#descriptor, () => {});
   }
 }

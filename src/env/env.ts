@@ -18,11 +18,11 @@ export interface Timer {
 export interface Timers {
   after(delayMs: number, callback: () => void): Timer;
   every(intervalMs: number, callback: () => void): Timer;
-  /** Runs the callback after the events that are ready now, at the end of this turn (setImmediate). */
+  /** Runs the callback after the events that are ready now, at the end of this tick (setImmediate). */
   atTurnEnd(callback: () => void): void;
 }
 
-/** Resolves at the end of this turn. */
+/** Resolves at the end of this tick. */
 export function turnEnd(timers: Pick<Timers, 'atTurnEnd'>): Promise<void> {
   return new Promise((resolve) => timers.atTurnEnd(resolve));
 }
@@ -114,8 +114,8 @@ export interface Thread<Job, Result> {
 export interface Threads {
   /**
    * Starts the module `moduleUrl` in a thread. Its default export is `(job, disk, stopped) => Result`, a synchronous
-   * function; the simulator calls it directly. `stopped()` is true as soon as the thread is being closed. `yields`: nobody waits for its
-   * jobs, so where processors are short others come first.
+   * function; the simulator calls it directly. `stopped()` is true as soon as the thread is being closed. `yields`: no
+   * client waits for its jobs, so it runs at a lower priority.
    */
   start<Job, Result>(moduleUrl: string, name: string, options?: { readonly yields: boolean }): Thread<Job, Result>;
 }
@@ -129,7 +129,7 @@ export interface Log {
   error(message: string, fields?: LogFields): void;
 }
 
-/** For whoever logs nothing. */
+/** A log that discards everything. */
 export const silentLog: Log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
 /** What a thrown value says, for operators. */
@@ -162,8 +162,9 @@ export interface Connection {
   /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly unsentBytes: number;
   /**
-   * Sends bytes[0, length); by default all. True: the operating system has accepted all, and the caller may reuse the memory. False: the memory
-   * belongs to the connection from now on, and `onDrain` will be called when everything is sent.
+   * Sends bytes[0, length); by default all. Returns true if the operating system has accepted all, and the caller may
+   * reuse the memory. Returns false if the memory belongs to the connection from now on, and `onDrain` will be called
+   * when everything is sent.
    */
   write(bytes: Uint8Array, length?: number): boolean;
   /** Stop and resume reading, for backpressure. */
@@ -255,7 +256,7 @@ export interface Network {
   connect(options: {
     host: string;
     port: number;
-    /** `onFail` is called if there is no connection after this time; default: the operating system decides. */
+    /** `onFail` is called if no connection is established within this time; default: the operating system decides. */
     timeoutMs?: number;
     tls?: TlsIdentity;
     onOpen(connection: Connection): ConnectionEvents;

@@ -6,8 +6,8 @@
  * connecting to it works from any container that shares the directory.
  *
  * To lock, bind `kvorum.lock`. If it exists, connect to it. If its owner answers, the directory is in use. If the
- * connection is refused, the owner is gone: rename the file, make sure that still nobody listens behind it, delete
- * it, and bind again.
+ * connection is refused, the owner is gone: rename the file, make sure that it still has no listener, delete it, and
+ * bind again.
  */
 
 import { accessSync, closeSync, constants, openSync, renameSync, unlinkSync } from 'node:fs';
@@ -50,7 +50,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock | 
       if (!moved(path, aside)) continue;
       const owner = await ownerOf(aside);
       if (owner !== undefined) {
-        // Somebody else cleaned up and locked between our check and our rename: restore it.
+        // Another process cleaned up and locked between our check and our rename: restore it.
         moved(aside, path);
         throw inUse(directory, owner);
       }
@@ -126,7 +126,9 @@ function bind(path: string): Promise<Server | 'taken' | 'unsupported'> {
   });
 }
 
-/** Process id of the process that listens at `path`, `unknown` if it does not say; undefined: there is none. */
+/**
+ * Process id of the process that listens at `path`, `unknown` if it does not say. Returns undefined if there is none.
+ */
 function ownerOf(path: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     let isConnected = false;

@@ -1,24 +1,24 @@
 /**
  * The file that the log is written to, or standard output.
  *
- * Invariants: no failure to write is thrown, and none holds up the caller. What cannot be written now waits, at most
- * `MAX_WAITING_BYTES` of it, and is tried again; older lines than that are lost and counted. Lines are never mixed: after
- * a write that was cut short, the next one goes on where it ended.
+ * Invariants: a failed write never throws and never blocks the caller. Up to `MAX_WAITING_BYTES` of unwritten lines are
+ * kept and retried; older ones are dropped and counted. Lines are never interleaved: after a partial write, the next
+ * write resumes where it ended.
  *
- * The file is the one that has its name: once it was renamed or removed (logrotate), the next line begins a new one. It
- * is opened to append, so it may be cut to nothing at any time (logrotate's copytruncate).
+ * The log follows the file name. Once the file was renamed or removed (logrotate), the next line creates a new one. It
+ * is opened for appending, so it may be truncated at any time (logrotate's copytruncate).
  */
 
 import { messageOf } from './env.ts';
 import { closeSync, fstatSync, mkdirSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/** Lines kept while the disk is full, or nobody reads the pipe: enough for what led to it. */
+/** Lines kept while the disk is full, or the pipe is not being read: enough for what led to it. */
 const MAX_WAITING_BYTES = 256 * 1024;
 
 const RETRY_MS = 500;
 
-/** Opening these anew fails where they are sockets, or belong to another user. */
+/** Reopening these fails where they are sockets, or belong to another user. */
 const STANDARD: Readonly<Record<string, number>> = { '': 1, '/dev/stdout': 1, '/dev/stderr': 2 };
 
 export interface Loss {
@@ -120,7 +120,7 @@ export class LogFile {
     }
   }
 
-  /** Tells it once on standard error, where a supervisor may see it. */
+  /** Reports the failure once on standard error, where a supervisor may see it. */
   #failed(error: unknown): void {
     const reason = messageOf(error);
     const isKnown = this.#failure !== undefined;
@@ -129,7 +129,7 @@ export class LogFile {
     try {
       writeSync(2, `kvorum: the log cannot be written: ${reason}\n`);
     } catch {
-      // Nobody listens there either.
+      // Standard error is not writable either.
     }
   }
 }

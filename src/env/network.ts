@@ -37,7 +37,10 @@ import { checkedContextOf, connectTls, createTlsServer, namesInCertificate } fro
 /** Bytes per read: enough for a deep pipeline, small enough for the processor's cache. */
 const READ_BUFFER_SIZE_BYTES = 64 * 1024;
 
-/** A connection that fills the buffer and takes longer than this to serve lets others have a turn before it goes on. */
+/**
+ * A connection that fills the buffer and takes longer than this to serve yields to other connections before it
+ * continues.
+ */
 const LONG_READ_MS = 2;
 
 /** Redis's default of `tcp-keepalive`: a peer that vanished is noticed within minutes. */
@@ -112,7 +115,7 @@ class NodeConnection implements Connection {
     if (performance.now() - startMs > LONG_READ_MS) this.#rest();
   }
 
-  /** There may be more to read, and libuv would go on with it in the same turn. */
+  /** There may be more to read, and libuv would continue with it in the same tick. */
   #rest(): void {
     this.#socket.pause();
     setImmediate(() => {

@@ -19,8 +19,8 @@ class NodeClock implements Clock {
 }
 
 /**
- * One setImmediate serves all `atTurnEnd` callbacks of a turn; callbacks that they add run in the next turn. A
- * callback that throws ends the process, so the others need not run.
+ * One setImmediate serves all `atTurnEnd` callbacks of a tick; callbacks that they add run in the next tick. A callback
+ * that throws ends the process, so the others need not run.
  */
 class NodeTimers implements Timers {
   #atEnd: (() => void)[] = [];

@@ -1,10 +1,10 @@
-/** How the process tells others that it runs: the pid file, systemd, upstart, syslog. */
+/** How the process announces that it is running: the pid file, systemd, upstart, syslog. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { unlinkSync, writeFileSync } from 'node:fs';
 import { type Log, messageOf } from './env.ts';
 
-/** Why `path` cannot be written; undefined: it has the process id. */
+/** Writes the process id to `path`. Returns the reason if that fails. */
 export function writePidFile(path: string): string | undefined {
   try {
     writeFileSync(path, `${process.pid}\n`);
@@ -18,7 +18,7 @@ export function removePidFile(path: string): void {
   try {
     unlinkSync(path);
   } catch {
-    // Its directory may belong to somebody else: then the file outlives the process, as with Redis.
+    // Its directory may belong to another user: then the file outlives the process, as with Redis.
   }
 }
 

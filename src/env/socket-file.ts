@@ -1,4 +1,4 @@
-/** Socket files that a process has left behind: after a crash the file is there, and nobody can listen on it. */
+/** Removes stale socket files. After a crash the file remains, and prevents a new process from listening on it. */
 
 import { messageOf } from './env.ts';
 import { lstatSync, mkdirSync, unlinkSync } from 'node:fs';
@@ -6,8 +6,8 @@ import { connect } from 'node:net';
 import { dirname } from 'node:path';
 
 /**
- * Makes the directory of the file if need be, and removes the file if nobody listens on it. Rejects, with a message for the
- * operator, if somebody does, or it is no socket.
+ * Creates the file's directory if necessary, and removes the file if it is a stale socket. Rejects with a message for
+ * the operator if another process listens on it, or if it is not a socket.
  */
 export async function makeWayForSocket(path: string): Promise<void> {
   try {

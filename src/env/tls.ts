@@ -68,7 +68,7 @@ export function connectTls(
     port,
     ...(servername === undefined ? {} : { servername }),
     rejectUnauthorized: true,
-    // Authorities of the system sign for everybody, so then the name counts too.
+    // The system's CAs sign certificates for anyone, so with them the host name is checked too.
     ...(tls.ca === '' ? {} : { checkServerIdentity: () => undefined }),
   });
   socket.setNoDelay(true);
@@ -93,8 +93,8 @@ function hasShownOne(socket: TLSSocket): boolean {
 }
 
 /**
- * Throws for what node:tls would take without a word, and then fail every handshake with: a key of another type than the
- * certificate's, or a damaged authority, with which it drops all that follow.
+ * Throws for what node:tls would accept silently and then fail every handshake with: a key of another type than the
+ * certificate's, or a damaged CA certificate, after which it ignores all others.
  */
 export function checkedContextOf(tls: TlsIdentity): SecureContextOptions {
   checkKey(tls);

@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8';
 const EAGER_BUDGET = 12_000;
 const USUAL_BUDGET = 67_584;
 
-/** Seconds under load after which all that runs once a turn is optimized. */
+/** Seconds under load after which all that runs once a tick is optimized. */
 const WARM_SECONDS = 10;
 
 export function tuneV8(): void {
@@ -15,8 +15,9 @@ export function tuneV8(): void {
   setFlagsFromString('--no-parallel-scavenge');
   // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
   setFlagsFromString('--heap-growing-percent=200');
-  // When a collection comes while many changes are under way, V8 takes their objects for long-lived, and makes them in the old generation from then on.
-  // There they keep whatever they refer to alive: each later collection takes four times as long.
+  // When a garbage collection runs while many changes are in progress, V8 takes their objects for long-lived, and makes
+  // them in the old generation from then on. There they keep whatever they refer to alive: each later collection takes
+  // four times as long.
   setFlagsFromString('--no-allocation-site-pretenuring');
   // Later versions of V8 have a tier for that.
   if (process.versions.node.startsWith('20.')) optimizeEarly();
@@ -25,8 +26,8 @@ export function tuneV8(): void {
 }
 
 /**
- * What runs once a turn would be optimized only after tens of thousands of requests. Once it is, the same eagerness would go on to compile
- * what hardly ever runs, with a tenth of the node's processor time.
+ * What runs once a tick would be optimized only after tens of thousands of requests. Once it is, the same eagerness
+ * would go on to compile what hardly ever runs, with a tenth of the node's processor time.
  */
 function optimizeEarly(): void {
   setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);

@@ -34,7 +34,7 @@ export class Chunk {
   private readonly options: ChunkOptions;
   private plain: LuaFunction | undefined = undefined;
   private pausable: LuaFunction | undefined = undefined;
-  /** Whether it has run; somebody else may reset it. */
+  /** Whether it has run. Other code may reset this. */
   wasRun = false;
 
   /** Throws `LuaSyntaxError`. */

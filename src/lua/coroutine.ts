@@ -170,5 +170,5 @@ function* stepsOf(callee: LuaFunction, values: readonly LuaValue[]): Steps {
   return callee.pausable === undefined ? callee.plain(...values) : yield callee.pausable(...values);
 }
 
-/** The scheduler of the running script; undefined: it runs in its plain form. */
+/** The scheduler of the running script. Undefined if it runs in its plain form. */
 export const scheduled: { by: Scheduler | undefined } = { by: undefined };

@@ -47,7 +47,7 @@ function isGiven(name: string): boolean {
   return name === 'KEYS' || name === 'ARGV';
 }
 
-/** Whether a constant counts as true; undefined: it is none that Lua knows before the script runs. */
+/** Whether a constant counts as true. Returns undefined if it is not one that Lua knows before the script runs. */
 function truthOf(expression: Expression): boolean | undefined {
   switch (expression.kind) {
     case 'true':
@@ -394,7 +394,7 @@ export class ExpressionWriter {
     return constant instanceof LuaFunction && SINGLE.has(constant);
   }
 
-  /** All results of a call. `as`: it takes the place of the present one, or nobody takes its results. */
+  /** Emits a call with all its results. `as` is `tail` for a tail call, and `statement` if the results are unused. */
   protected call(expression: Call, as?: 'tail' | 'statement'): string {
     const { callee, method, args, line } = expression;
     return this.within(() => {

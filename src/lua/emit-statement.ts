@@ -2,7 +2,7 @@
  * Functions and statements as JavaScript. A function `f3` of the text makes closures: it takes the variables that the Lua
  * function shares with others. `g3` makes their pausable form, a generator.
  *
- * Each turn of a loop and each call uses up fuel (run-state.ts). When there is none left, the plain form looks at the
+ * Each tick of a loop and each call uses up fuel (run-state.ts). When there is none left, the plain form looks at the
  * clock, and the pausable form yields if it must.
  */
 

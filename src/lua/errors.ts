@@ -20,7 +20,7 @@ export class LuaError {
 }
 
 /**
- * Thrown where the plain form of a script cannot go on: it must start over in the form that can pause. No `pcall`
+ * Thrown where the plain form of a script cannot continue: it must start over in the form that can pause. No `pcall`
  * catches it.
  */
 export class FormChange {

@@ -86,7 +86,7 @@ export class JsonReader {
     }
   }
 
-  /** What stands at the present position is not what was expected. */
+  /** Throws the error for an unexpected token at the current position. */
   private refuse(expected: string): never {
     const { text } = this;
     const start = this.at;
@@ -229,7 +229,7 @@ export class JsonReader {
     return table;
   }
 
-  /** Takes a name that stands here in quotes, without escapes. */
+  /** Consumes this name if it comes next, in quotes and without escapes. */
   private isNext(name: string): boolean {
     const { text, at } = this;
     const { length } = name;

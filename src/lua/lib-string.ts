@@ -189,7 +189,7 @@ class Substitution {
   private readonly most: number;
   readonly replacement: LuaValue;
   private parts = '';
-  /** Up to this length nobody has to look at it. */
+  /** Up to this length, no check is needed. */
   private checked = CHECKED_BYTES;
   count = 0;
   private at = 0;
@@ -229,7 +229,7 @@ class Substitution {
     return true;
   }
 
-  /** The only capture, or the whole match; undefined: there are several captures. */
+  /** The only capture, or the whole match. Undefined if there are several captures. */
   get only(): LuaValue {
     const { matcher } = this;
     return matcher.count <= 1 ? matcher.capture(0, this.start, this.end) : undefined;

@@ -60,7 +60,7 @@ class Format {
     return value > MAX_INT ? bad('integral size overflow') : value;
   }
 
-  /** The next item, after `total` bytes; undefined: there are no more. */
+  /** The next item, after `total` bytes. Returns undefined if there are no more. */
   next(total: number): Item | undefined {
     while (this.at < this.text.length) {
       const kind = this.text[this.at++] as string;
@@ -178,7 +178,7 @@ function unpack(args: readonly LuaValue[]): Results {
   return values;
 }
 
-/** Of an integer longer than 8 bytes, all others are zero. */
+/** An integer that is longer than 8 bytes is padded with zeros. */
 function numberBytes(kind: string, size: number, isLittle: boolean, value: number): string {
   const bytes = Buffer.alloc(size);
   if (kind === 'f' || kind === 'd') {

@@ -80,7 +80,9 @@ const SAFE_DIGITS = 15;
 const NUMBER =
   /^[ \t-\r]*([-+]?)(?:(\d+\.?\d*(?:e[-+]?\d+)?|\.\d+(?:e[-+]?\d+)?)|0x([\da-f]*)\.?([\da-f]*)(?:p([-+]?\d+))?|(inf(?:inity)?)|(nan(?:\(\w*\))?))[ \t-\r]*$/i;
 
-/** The number that a text shows, as `strtod` reads it; undefined: it is none. A zero byte ends the text. */
+/**
+ * The number that a text shows, as `strtod` reads it. Returns undefined if it is not one. A zero byte ends the text.
+ */
 export function parseNumber(text: string): number | undefined {
   const { length } = text;
   if (length > 0 && length <= SAFE_DIGITS) {

@@ -303,7 +303,7 @@ class Parser {
     lexer.next();
     const values = this.expressions();
     for (const [i, target] of targets.entries()) this.noteAssigned(target, sourceOf(values, i)?.[0]);
-    // What goes wrong when the values are there is told of the last line.
+    // An error that occurs once the values are computed is reported at the last line.
     const { lastLine } = lexer;
     const stores = targets.map((target) => (target.kind === 'local' ? target : { ...target, line: lastLine }));
     return { kind: 'assign', targets: stores, values };
@@ -331,7 +331,7 @@ class Parser {
     return values;
   }
 
-  /** Lua looks up a field or a global when it has read what follows; errors tell the line of that. */
+  /** Lua looks up a field or a global only after it has read the next token, so errors report that token's line. */
   private settled(of: Expression): Expression {
     return of.kind === 'index' || of.kind === 'global' ? { ...of, line: this.lexer.lastLine } : of;
   }

@@ -205,7 +205,7 @@ export class Matcher {
   private readonly starts: number[] = [];
   private readonly lengths: number[] = [];
   private steps = 0;
-  /** What the first byte of a match must be among; undefined: it may have none. */
+  /** What the first byte of a match must be among. Undefined if it may have none. */
   private readonly head: ByteSet | undefined;
   /** The pattern is some bytes of one set and nothing else, as `%w+` or `[^,]+`: the usual way to split a text. */
   private readonly isRun: boolean;

@@ -1,6 +1,6 @@
 /**
- * What the compiled code of the running script shares with the libraries. There is one, since only one script runs at
- * any moment; whoever starts or resumes a script sets it.
+ * The state that the running script's compiled code shares with the libraries. There is only one, since only one script
+ * runs at a time. The code that starts or resumes a script sets it.
  */
 
 import type { LuaTable, LuaValue, Results, Steps } from './values.ts';
@@ -36,7 +36,7 @@ class RunState {
   pending: Steps | undefined = undefined;
   /** The call that takes the place of the one that returns `TAIL`. */
   tail: Steps | undefined = undefined;
-  /** The tables KEYS and ARGV; undefined: functions have none. */
+  /** The tables KEYS and ARGV. They are undefined for functions. */
   keys: LuaTable | undefined = undefined;
   argv: LuaTable | undefined = undefined;
   /** The globals while a library is loaded, which are few. */

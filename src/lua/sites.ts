@@ -17,7 +17,7 @@ export const GENERATOR: Operand = { what: 'generator', name: '(for generator)' }
 
 export interface Site {
   readonly line: number;
-  /** Of a call the callee; of an operator its operands. */
+  /** The callee of a call, or the operands of an operator. */
   readonly operands: readonly (Operand | undefined)[];
   readonly isCall: boolean;
 }
@@ -66,7 +66,7 @@ const gone = new FinalizationRegistry<readonly [number, number]>(([from, to]) =>
   for (let block = from; block < to; block++) if (blocks.get(block)?.deref() === undefined) blocks.delete(block);
 });
 
-/** A call from a library: errors then tell no place. */
+/** The site of a call from a library. Errors there have no source position. */
 export const NO_SITE = 0;
 
 export function sitesOf(site: number): Sites | undefined {

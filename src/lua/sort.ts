@@ -38,7 +38,7 @@ class Quicksort {
     this.site = run.site;
   }
 
-  /** Goes on with the answer; false: the list is sorted. Otherwise `a` and `b` are to be compared. */
+  /** Goes on with the answer. Returns false if the list is sorted. Otherwise `a` and `b` are to be compared. */
   next(isLess: boolean): boolean {
     const { items } = this;
     for (;;) {
@@ -145,7 +145,7 @@ function byDefault(a: LuaValue, b: LuaValue): Results {
   }
 }
 
-/** Sorts numbers, or strings; false: they are neither. */
+/** Sorts numbers, or strings. Returns false if they are neither. */
 function sortAlike(items: LuaValue[], length: number): boolean {
   const type = typeof items[1];
   if (type !== 'number' && type !== 'string') return false;

@@ -13,7 +13,7 @@ export interface Variable {
   isAssigned: boolean;
   /** Whether it is a local function that uses itself, and so must see its variable before it is set. */
   usesItself: boolean;
-  /** What it is ever set to; undefined: also other values, such as arguments and results of calls. */
+  /** Every expression assigned to it. Undefined if it also gets other values, such as arguments or call results. */
   sources: Expression[] | undefined;
   /** Whether it always is a number. */
   isNumber: boolean;

@@ -6,8 +6,8 @@
 export type LuaValue = undefined | boolean | number | string | LuaTable | LuaFunction | Coroutine | Pointer;
 
 /**
- * What a call returns: one value as itself; none or several in an array, which is never a Lua value. Whoever wants one
- * value takes `first`.
+ * What a call returns: one value as itself, and none or several in an array, which is never a Lua value. Use `first` to
+ * get one value.
  */
 export type Results = LuaValue | readonly LuaValue[];
 
@@ -24,11 +24,11 @@ export const NONE: readonly LuaValue[] = Object.freeze([]);
 export class LuaFunction {
   /** Runs it to its end. */
   readonly plain: Plain;
-  /** Runs it so that it can pause; undefined: `plain` is short. Only a function that `callsBack` may change it. */
+  /** Runs it so that it can pause. Undefined if `plain` is short. Only a function that `callsBack` may change it. */
   pausable: Pausable | undefined;
   /** It is of a library, and may run code of the script, or pause. */
   callsBack = false;
-  /** As `plain`, for a call whose results nobody takes; of some functions of libraries. */
+  /** Like `plain`, for a call whose results are unused. Only some library functions have it. */
   forEffect: Plain | undefined = undefined;
 
   constructor(plain: Plain, pausable?: Pausable) {

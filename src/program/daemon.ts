@@ -1,6 +1,6 @@
 /**
- * `daemonize yes`: the program starts itself again in a session of its own, without a terminal, waits until that process
- * serves, and ends. So its exit code tells whether there is a server.
+ * `daemonize yes`: the program starts itself again in a session of its own, without a terminal, waits until that
+ * process serves, and ends. So its exit code shows whether the server has started.
  */
 
 import { spawn } from 'node:child_process';

@@ -134,7 +134,7 @@ class Demo {
     }
   }
 
-  /** The first port of a node where somebody listens; undefined: all are free. */
+  /** Returns the first node port that is already in use, or undefined if all are free. */
   private async takenPort(): Promise<number | undefined> {
     for (const { port } of this.nodes) {
       const isTaken = await this.connect(port).then(
@@ -181,7 +181,10 @@ class Demo {
     return running;
   }
 
-  /** Why the cluster has not formed; undefined: it has, or the user has stopped it. */
+  /**
+   * Waits for the cluster to form. Returns the reason if it does not, or undefined if it has or the user has stopped
+   * it.
+   */
   private async formed(): Promise<string | undefined> {
     const untilUs = this.env.clock.monotonicUs() + FORM_TIMEOUT_MS * 1000;
     while (!this.isStopping) {
@@ -201,7 +204,7 @@ class Demo {
     return undefined;
   }
 
-  /** Its CLUSTER INFO; undefined: it is starting, or another process has its port and it is about to fail. */
+  /** Its CLUSTER INFO. Returns undefined if it is starting, or another process has its port and it is about to fail. */
   private infoOf(node: Running): Promise<string | undefined> {
     return this.ask(node, async (client) =>
       processIdOf(await client.call('INFO', 'server')) === node.processId
@@ -210,7 +213,7 @@ class Demo {
     );
   }
 
-  /** The result of `question` to the server at the node's port; undefined: there is none. */
+  /** The result of `question` to the server at the node's port. Returns undefined if there is none. */
   private async ask<T>(node: DemoNode, question: (client: ServerClient) => Promise<T>): Promise<T | undefined> {
     try {
       const client = await this.connect(node.port);
@@ -288,7 +291,7 @@ function processIdOf(info: Answer): number {
   return Number(/^process_id:(\d+)/m.exec(String(info))?.[1]);
 }
 
-/** Sends a signal (0: none); false: the process does not exist any more. */
+/** Sends a signal (0: none). Returns false if the process does not exist any more. */
 function reaches(processId: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(processId, signal);

@@ -36,7 +36,7 @@ export interface DemoLine {
   readonly help: boolean;
   readonly nodes: number;
   readonly port: number;
-  /** Undefined: a temporary directory. */
+  /** If undefined, a temporary directory is used. */
   readonly dir: string | undefined;
   /** Flags for every node. */
   readonly extra: readonly string[];
@@ -98,7 +98,7 @@ export function demoNodes({ nodes, port, extra }: DemoLine, dir: string): DemoNo
   });
 }
 
-/** The password that the flags for every node set, which the demo needs too; undefined: none. */
+/** The password that the flags for every node set, which the demo needs too, if any. */
 export function passwordIn(extra: readonly string[]): string | undefined {
   const words = extra.flatMap((word) => (word.startsWith('--requirepass=') ? word.split(/=(.*)/s, 2) : [word]));
   const at = words.lastIndexOf('--requirepass');
@@ -155,7 +155,7 @@ export function readyText(
   ].join('\n');
 }
 
-/** The text printed when a node has ended while the others go on. */
+/** The text printed when a node has ended while the others continue. */
 export function goneText(node: DemoNode, how: string, program: string): string {
   return [`node ${node.number} has exited (${how}). To restart it:`, `  ${program} ${node.args.join(' ')} &`].join(
     '\n',

@@ -12,7 +12,7 @@ import { oneLine } from '../util/one-line.ts';
 
 export type LogFormat = 'auto' | 'json' | 'legacy' | 'logfmt';
 
-/** What pino adds to each record: names the process or its machine, or stands at the beginning of the line. */
+/** The fields that pino adds to each record. They identify the process, or are printed at the start of the line. */
 const OWN_FIELDS = new Set(['level', 'time', 'pid', 'hostname', 'name', 'msg']);
 
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];

@@ -1,7 +1,7 @@
 /**
- * Runs a node as a process: its log, lock and pid file, signals, and whoever supervises it.
+ * Runs a node as a process, with its log, directory lock, pid file, signals and supervisor.
  *
- * SIGTERM and SIGINT stop the node, a second one ends at once. SIGHUP and SIGUSR1 open the log file anew.
+ * SIGTERM and SIGINT stop the node, and a second one exits immediately. SIGHUP and SIGUSR1 reopen the log file.
  */
 
 import { messageOf } from '../env/env.ts';
@@ -40,7 +40,7 @@ const DAEMON_PID_FILE = '/var/run/kvorum.pid';
 /** First code of syslog's facilities local0 to local7; user is 1. */
 const LOCAL_0 = 16;
 
-/** Returns the exit code if the node cannot start; otherwise the process goes on, and ends by itself. */
+/** Returns the exit code if the node cannot start; otherwise the process continues, and ends by itself. */
 export async function serve(
   line: Parameters<typeof Config.load>[1],
   { program, argv, version }: { program: string; argv: readonly string[]; version: string },
@@ -54,7 +54,7 @@ export async function serve(
   }
 }
 
-/** Whoever waits for this process to be ready wants it to stay. */
+/** A supervisor that waits for this process to be ready needs it to stay in the foreground. */
 function isDaemon(config: Config): boolean {
   return config.get('daemonize') && !isInBackground && supervisorOf(config.get('supervised')).supervisor === 'no';
 }

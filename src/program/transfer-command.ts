@@ -232,7 +232,7 @@ async function runExport(args: readonly string[], env: Env): Promise<number> {
   return exported.notWhole === 0 ? exitCode.FINE : exitCode.PROBLEMS;
 }
 
-/** Data that nobody changes needs no lock: a checkpoint, or a backup. */
+/** Read-only data, such as a checkpoint or a backup, needs no lock. */
 async function exportLocked(
   parts: FolderParts,
   directory: string,

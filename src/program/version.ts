@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import type { Disk } from '../env/env.ts';
 
-/** Where package.json stands seen from this module, compiled: dist/src/program/version.js. */
+/** The location of package.json, relative to the compiled module dist/src/program/version.js. */
 const PACKAGE = new URL('../../../package.json', import.meta.url);
 
 /** The version in package.json. */

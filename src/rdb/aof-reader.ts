@@ -83,8 +83,8 @@ export class AofReader {
   }
 
   /**
-   * The words of the next command, as views of the window; undefined: the window must be filled first, or nothing
-   * follows. Throws an error that names the place if this is no command.
+   * The words of the next command, as views of the window. Returns undefined if the window must be filled first, or
+   * nothing follows. Throws an error that names the place if this is not a command.
    */
   next(): Uint8Array[] | undefined {
     const { from } = this.window;

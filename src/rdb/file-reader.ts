@@ -86,8 +86,8 @@ export class RdbFileReader {
   }
 
   /**
-   * The next item; undefined: all was read (`isDone`), or the window must be filled first. Throws an error that names
-   * cause and place if the file is damaged or cut.
+   * The next item. Returns undefined if all was read (`isDone`), or the window must be filled first. Throws an error
+   * that names cause and place if the file is damaged or cut.
    */
   next(): RdbItem | undefined {
     const { window } = this;
@@ -152,7 +152,7 @@ export class RdbFileReader {
     return (this.format as Format).dialect;
   }
 
-  /** Begins to read a collection in parts. False: it is none, or not large. */
+  /** Begins to read a collection in parts. Returns false if it is none, or not large. */
   private openLarge(): boolean {
     const { from } = this.window;
     const form = from.bytes[from.at] as number;

@@ -1,5 +1,5 @@
 /**
- * The part of a file that is in memory. Whoever has the file fills it; readers consume it from the front:
+ * The part of a file that is in memory. The caller fills it; readers consume it from the front:
  *
  * ```
  * bytes   [0 … from.at)  consumed     [from.at … from.end)  not yet     [from.end … length)  room

@@ -1,7 +1,7 @@
 /**
- * Writes an RDB file (file-reader.ts) piece by piece. Without a wish for a format it is one for Redis 7.0, which
- * everybody reads, unless a value needs a newer one: then it becomes one for Redis 8, and the caller
- * must write its beginning and its checksum again.
+ * Writes an RDB file (file-reader.ts) piece by piece. Without a wish for a format it is one for Redis 7.0, which every
+ * server reads, unless a value needs a newer one: then it becomes one for Redis 8, and the caller must write its
+ * beginning and its checksum again.
  */
 
 import { Crc64 } from './crc64.ts';

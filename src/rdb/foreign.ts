@@ -1,6 +1,6 @@
 /**
  * Values that exist only in Redis or in its modules. They are read over, so that what follows them is found, and named,
- * so that somebody can be told what was not taken.
+ * so that the user can be told what was not imported.
  *
  * ```
  *  7 value of a module   length: its type, nine letters of six bits and ten bits of version | parts
@@ -21,7 +21,7 @@ const MODULE_BEFORE_4_0 = 6;
 const MODULE = 7;
 const ARRAY = 28;
 
-/** What names a value of this form; undefined: it is not known. Throws `DamagedError`. */
+/** What names a value of this form. Returns undefined if it is not known. Throws `DamagedError`. */
 export function skipForeign(form: number, from: RdbReader, dialect: Dialect): string | undefined {
   if (form === MODULE_BEFORE_4_0) {
     throw new DamagedError('a module value in the format of Redis 4.0 RC, which cannot be skipped');

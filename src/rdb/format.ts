@@ -38,7 +38,7 @@ export const REDIS_IDEMPOTENT: Format = { dialect: 'redis', version: 13 };
 /** The first in which streams have pending entries that XNACK has released. */
 export const REDIS_NACKED: Format = { dialect: 'redis', version: 14 };
 
-/** The format of a payload of this version; undefined: it is not known. */
+/** The format of a payload of this version. Returns undefined if it is not known. */
 export function formatOf(version: number): Format | undefined {
   const dialect = version >= FIRST_OF_VALKEY ? 'valkey' : 'redis';
   return version > 0 && version <= NEWEST[dialect] ? { dialect, version } : undefined;
@@ -60,7 +60,7 @@ export function formatFor(dialect: Dialect, serverVersion: string): Format {
   return release >= 700 ? COMMON : { dialect, version: release >= 500 ? 9 : 7 };
 }
 
-/** For whom somebody may ask: the names of `dump-format` and `kvorum export --for`. */
+/** The target formats, by their names in `dump-format` and `kvorum export --for`. */
 export const formatsByName: Readonly<Record<string, Format>> = {
   redis7: formatFor('redis', '7.0'),
   redis8: formatFor('redis', '8.0'),
@@ -80,7 +80,10 @@ export function magicOf({ dialect, version }: Format): string {
     : `REDIS${String(version).padStart(4, '0')}`;
 }
 
-/** The format of a file that begins with this text; undefined: it is no RDB file. The version may be an unknown one. */
+/**
+ * The format of a file that begins with this text. Returns undefined if it is not an RDB file. The version may be an
+ * unknown one.
+ */
 export function formatOfMagic(text: string): Format | undefined {
   const redis = REDIS_MAGIC.exec(text);
   if (redis !== null) return { dialect: 'redis', version: Number(redis[1]) };

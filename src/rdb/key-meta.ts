@@ -1,6 +1,6 @@
 /**
- * What modules of Redis 8 attach to keys of any type, before the key's first byte: opcode 243, length classes, each:
- * 4 bytes name and flags, then parts as in a module's value (foreign.ts). Nobody here can use it.
+ * What modules of Redis 8 attach to keys of any type, before the key's first byte: opcode 243, length classes, each: 4
+ * bytes name and flags, then parts as in a module's value (foreign.ts). Kvorum cannot use it.
  */
 
 import { skipModuleParts } from './foreign.ts';

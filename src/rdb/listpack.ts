@@ -225,8 +225,8 @@ export function readIntset(bytes: Uint8Array): Uint8Array[] {
 }
 
 /**
- * Fields and values in turn, as Redis 2.4 packed small hashes: u8 pairs, then each: length, field, length, u8 free,
- * value, free bytes; a length is u8 or 0xfe u32 LE; 0xff ends it. Throws `DamagedError`.
+ * Fields and values, alternating, as Redis 2.4 packed small hashes: u8 pairs, then each: length, field, length, u8
+ * free, value, free bytes; a length is u8 or 0xfe u32 LE; 0xff ends it. Throws `DamagedError`.
  */
 export function readZipmap(bytes: Uint8Array): Uint8Array[] {
   const view = viewOf(bytes, 2);

@@ -30,7 +30,7 @@ let base = 1;
 /** `base` starts over before positions overflow the table's integers. */
 const MAX_BASE = 2 ** 30;
 
-/** The compressed form of `bytes`; undefined: it would exceed `limit` bytes. */
+/** The compressed form of `bytes`. Returns undefined if it would exceed `limit` bytes. */
 export function compressLzf(bytes: Uint8Array, limit: number): Uint8Array | undefined {
   if (base > MAX_BASE) {
     seen.fill(0);
@@ -68,7 +68,7 @@ function compress(bytes: Uint8Array, limit: number): Uint8Array | undefined {
   return out.slice(0, end);
 }
 
-/** Decompresses a stream into `length` bytes; undefined: it is invalid. */
+/** Decompresses a stream into `length` bytes. Returns undefined if it is invalid. */
 export function decompressLzf(stream: Uint8Array, length: number): Uint8Array | undefined {
   // No memory is allocated for a length that the stream cannot have.
   if (length > stream.length * MAX_RATIO) return undefined;

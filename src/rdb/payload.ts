@@ -6,7 +6,7 @@
  * ```
  *
  * A payload is valid if its version is known (format.ts), its checksum is right, and the value fills it exactly. It is
- * written for Redis 7.0, which everybody reads, unless the value needs a newer version or another one is asked for.
+ * written for Redis 7.0, which every server reads, unless the value needs a newer version or another one is asked for.
  */
 
 import { DamagedError } from '../cluster/byte-cursor.ts';
@@ -76,7 +76,7 @@ export function valueLength(payload: Uint8Array): number {
   return payload.length - FOOTER_BYTES - 1;
 }
 
-/** The format of a payload; undefined: it is too short, or of an unknown version. */
+/** The format of a payload. Returns undefined if it is too short, or of an unknown version. */
 export function payloadFormat(payload: Uint8Array): Format | undefined {
   if (payload.length < FOOTER_BYTES) return undefined;
   const end = payload.length - FOOTER_BYTES;
@@ -92,7 +92,10 @@ export function isIntact(payload: Uint8Array): boolean {
   return crc.every((byte, i) => byte === payload[end + 2 + i]);
 }
 
-/** The value in an intact payload, perhaps as views of it; undefined: it is damaged, or has an unknown encoding. */
+/**
+ * The value in an intact payload, perhaps as views of it. Returns undefined if it is damaged, or has an unknown
+ * encoding.
+ */
 export function restoreValue(payload: Uint8Array): RdbValue | undefined {
   const format = payloadFormat(payload);
   if (format === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Reads the components of RDB values (writer.ts) from bytes[at, end). Invalid data is a `DamagedError`; data that goes
- * on beyond `end` is a `CutError`: whoever has more may set `at` back and try again.
+ * Reads the components of RDB values (writer.ts) from bytes[at, end). Invalid data is a `DamagedError`; data that
+ * continues beyond `end` is a `CutError`: a caller with more data may set `at` back and try again.
  */
 
 import { DamagedError } from '../cluster/byte-cursor.ts';

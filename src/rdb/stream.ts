@@ -104,7 +104,7 @@ const UNUSED: IdempotencyImage = { durationS: 100, maxSize: 100, producers: [], 
 
 export interface EntryImage {
   readonly id: StreamId;
-  /** Fields and values in turn. */
+  /** Fields and values, alternating. */
   readonly words: readonly Uint8Array[];
 }
 
@@ -115,7 +115,7 @@ export interface StreamImage {
   readonly maxDeletedId: StreamId;
   readonly added: number;
   readonly groups: readonly GroupImage[];
-  /** Written before Redis 7: nobody has counted what was added, nor what groups have read. */
+  /** Written before Redis 7: the entries added and the entries that groups have read were not counted. */
   readonly isUncounted?: true;
   /** Missing if the stream has never used XADD IDMP or XCFGSET. */
   readonly idempotency?: IdempotencyImage | undefined;

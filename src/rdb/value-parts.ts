@@ -46,7 +46,7 @@ export class ValueParts {
   /** Items that were not read yet. */
   private left: number;
   private isFirst = true;
-  /** Of a stream. */
+  /** The number of a stream's entries. */
   private entries = 0;
   private lastId: StreamId | undefined = undefined;
 

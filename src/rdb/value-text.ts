@@ -1,6 +1,6 @@
 /**
- * A text that is the same for equal values, whatever their encoding and whoever encoded them: the members of sets and
- * hashes are sorted. Not in it is when consumers of a stream were last seen, which reading changes, nor the
+ * A text that is the same for equal values, whatever their encoding and whichever server encoded them: the members of
+ * sets and hashes are sorted. Not in it is when consumers of a stream were last seen, which reading changes, nor the
  * messages of idempotent producers, which each server forgets by its own clock.
  */
 

@@ -45,7 +45,7 @@ export type RdbValue =
   | { readonly kind: 'string'; readonly value: Uint8Array }
   | { readonly kind: 'list'; readonly values: readonly Uint8Array[] }
   | { readonly kind: 'set'; readonly members: readonly Uint8Array[] }
-  /** Fields and values in turn; `deadlines` in ms since 1970, one for each field, 0: none. */
+  /** Fields and values, alternating; `deadlines` in ms since 1970, one for each field, 0: none. */
   | { readonly kind: 'hash'; readonly words: readonly Uint8Array[]; readonly deadlines: readonly number[] }
   | { readonly kind: 'sorted-set'; readonly members: readonly Scored[] }
   | { readonly kind: 'stream'; readonly stream: StreamImage }

@@ -1,7 +1,7 @@
 /**
- * Buffers for short use: input carried from one read to the next, output of one turn.
+ * Buffers for short use: input carried from one read to the next, output of one tick.
  *
- * Invariants: nobody else refers to a buffer in the pool; sizes are powers of two; the pool keeps at most `maxBytes`,
+ * Invariants: no other code refers to a buffer in the pool; sizes are powers of two; the pool keeps at most `maxBytes`,
  * and leaves the rest to the garbage collector.
  */
 
@@ -32,7 +32,7 @@ export class BufferPool {
     return pooled;
   }
 
-  /** Requires: nobody uses `buffer` any more. Buffers that are not of a pooled size are dropped. */
+  /** Requires: `buffer` is no longer in use. Buffers that are not of a pooled size are dropped. */
   give(buffer: Buffer): void {
     const size = buffer.length;
     if (size < POOL_SMALLEST_BYTES || size > POOL_LARGEST_BYTES || (size & (size - 1)) !== 0) return;

@@ -13,10 +13,11 @@ export interface CommandPort<Client> {
   expect(client: Client, keys: Args): void;
   /**
    * Runs one command and replies now or later. Later commands of this client wait for a promise, but not for a
-   * `PendingReply`. `AfterPending` asks to be called again with the same words once the replies under way are sent.
+   * `PendingReply`. `AfterPending` asks to be called again with the same arguments once the replies in progress are
+   * sent.
    *
    * `args` and all views of it are valid only until `onRequest` returns, even if it returns a promise: the memory is
-   * the read buffer of all connections. Whoever needs them longer takes `args.copy()`.
+   * the read buffer of all connections. To keep them longer, call `args.copy()`.
    *
    * `follows`: the command arrived together with the previous one, and is run right after it.
    */
@@ -35,7 +36,7 @@ export interface CommandPort<Client> {
 
 /** When replies may be sent: what a client sees must be as durable as the configuration asks. */
 export interface Release {
-  /** Called once at the end of each turn that has output, before any of it is sent: the WAL group is written here. */
+  /** Called once at the end of each tick that has output, before any of it is sent: the WAL group is written here. */
   beforeReplies(): void;
   /** Replies that wait for a sequence up to this one may be sent. */
   durableSequence(): number;

@@ -13,7 +13,7 @@ const SINGLE_QUOTE = 39;
 const BACKSLASH = 92;
 const LETTER_X = 120;
 
-/** Bytes that an escape stands for; any other escaped byte is itself. */
+/** The bytes that escapes denote; any other escaped byte is itself. */
 const ESCAPES: ReadonlyMap<number, number> = new Map([
   [110, LF],
   [114, CR],
@@ -54,7 +54,7 @@ class LineSplitter {
     args.count = 0;
   }
 
-  /** False: a quote is not closed, or something follows a closing quote. */
+  /** Returns false if a quote is not closed, or something follows a closing quote. */
   split(): boolean {
     for (;;) {
       while (isBlank(this.line[this.at])) this.at++;
@@ -115,7 +115,7 @@ class LineSplitter {
   }
 }
 
-/** Fills `args` with the words of `line` (without its line end), decoded. False: quotes are unbalanced. */
+/** Fills `args` with the words of `line` (without its line end), decoded. Returns false if quotes are unbalanced. */
 export function splitInline(line: Uint8Array, args: Args): boolean {
   return new LineSplitter(line, args).split();
 }

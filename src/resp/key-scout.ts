@@ -2,8 +2,8 @@
  * Finds the keys of pipelined commands before the first of them runs.
  *
  * A look-up mostly waits for memory, about a hundred nanoseconds per step, and independent look-ups can wait in
- * parallel. So the layer above is told which keys it will need. This is only a hint: the second word is taken for the
- * key whatever the command, and anything unusual ends the search. Only the parser decides what the input means.
+ * parallel. So the layer above is told which keys it will need. This is only a hint: the second argument is taken for
+ * the key whatever the command, and anything unusual ends the search. Only the parser decides what the input means.
  */
 
 import type { Args } from '../commands/args.ts';
@@ -21,7 +21,7 @@ const MAX_DIGITS = 7;
 let after = 0;
 
 /**
- * Sets `keys` to the second words of the commands in bytes[start, end), without repetitions of the previous one. If
+ * Sets `keys` to the second arguments of the commands in bytes[start, end), without repetitions of the previous one. If
  * the first two commands have the same key the search ends: then mostly all of them have.
  */
 export function scoutKeys(bytes: Uint8Array, start: number, end: number, keys: Args): void {

@@ -2,12 +2,12 @@
 
 /** A line (inline request, count or length) longer than this is refused. Redis: PROTO_INLINE_MAX_SIZE. */
 export const LINE_MAX_BYTES = 64 * 1024;
-/** Words per command, as in Redis 7.0 (INT_MAX). The query buffer limits what a client can really send. */
+/** Arguments per command, as in Redis 7.0 (INT_MAX). The query buffer limits what a client can really send. */
 export const MULTIBULK_MAX_COUNT = 2 ** 31 - 1;
-/** Words per command, and bytes per word, before the client has authenticated. As in Redis. */
+/** Arguments per command, and bytes per argument, before the client has authenticated. As in Redis. */
 export const UNAUTHENTICATED_MAX_COUNT = 10;
 export const UNAUTHENTICATED_MAX_BULK_BYTES = 16 * 1024;
-/** Offsets of words have 32 bits, so no query buffer may grow beyond this, whatever is configured. */
+/** Offsets of arguments have 32 bits, so no query buffer may grow beyond this, whatever is configured. */
 export const QUERY_BUFFER_CEILING_BYTES = 2 ** 32 - 1;
 
 /** A read of at least so many bytes is searched for keys; a shorter one is hardly more than one command. */

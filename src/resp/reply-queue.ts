@@ -1,5 +1,5 @@
 /**
- * Replies of one connection that are under way, in the order of their requests: in a cluster, pipelined commands on
+ * Replies of one connection that are in progress, in the order of their requests: in a cluster, pipelined commands on
  * different rows run concurrently, and are answered in order.
  *
  * Invariant: at most `MAX_PENDING_REPLIES`; then the session starts no further command.
@@ -8,7 +8,7 @@
 import { PendingReply } from '../run/pending-reply.ts';
 import { ownBytes, type Reply } from '../commands/reply.ts';
 
-/** Commands of one connection under way at a time: enough to use the round trip, and a limit for the copies kept. */
+/** Commands of one connection in progress at a time: enough to use the round trip, and a limit for the copies kept. */
 const MAX_PENDING_REPLIES = 256;
 
 export class ReplyQueue {
@@ -44,7 +44,8 @@ export class ReplyQueue {
       send(reply, sequence);
     }
     if (this.first < entries.length && this.first < MAX_PENDING_REPLIES) return;
-    // A new array is young, as what it will hold: an old one would have to tell the garbage collector of each entry.
+    // Allocate a new array, which is in V8's young generation like its entries. An old one would need a write barrier
+    // for each.
     this.entries = entries.slice(this.first);
     this.first = 0;
   }

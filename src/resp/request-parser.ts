@@ -1,22 +1,18 @@
 /**
  * Parses the bytes of a client into commands, one at a time, into one reused `Args`.
  *
- * A request is an array of bulk strings (`*2\r
- * $3\r
- * GET\r
- * $1\r
- * k\r
- * `) or, if it does not begin with `*`, a line of words. Errors, limits and leniency are those of Redis 7.0: the byte
- * after a CR is skipped unchecked, and so are the two bytes after a bulk string; arrays of length ≤ 0 are ignored; a
- * NUL hides the rest of a line. One difference: Redis checks the 64 KiB limit of a line only if a read has not
- * brought its end; here the limit does not depend on where reads end.
+ * A request is an array of bulk strings (`*2\r $3\r GET\r $1\r k\r `) or, if it does not begin with `*`, a line of
+ * arguments. Errors, limits and leniency are those of Redis 7.0: the byte after a CR is skipped unchecked, and so are
+ * the two bytes after a bulk string; arrays of length ≤ 0 are ignored; a NUL hides the rest of a line. One difference:
+ * Redis checks the 64 KiB limit of a line only if a read has not brought its end; here the limit does not depend on
+ * where reads end.
  *
- * Use: `feed` what was read; `next` until it returns NEED_MORE (or the caller cannot run more now); then `keep`,
- * since the memory that was fed belongs to somebody else.
+ * Use: `feed` what was read; `next` until it returns NEED_MORE (or the caller cannot run more now); then `keep`, since
+ * the memory that was fed belongs to the caller.
  *
  * Invariants
  * - Unparsed input is bytes[at, end). `bytes` is what was fed, or `own` with what was kept from earlier feeds.
- * - wordsLeft > 0: inside an array; `args` has its complete words as ranges of `bytes`.
+ * - wordsLeft > 0: inside an array; `args` has its complete arguments as ranges of `bytes`.
  * - No byte is scanned twice because of where reads end (`scannedTo`, `bulkLength`), and `own` grows by doubling with
  *   the bytes received, never with an announced length: parsing is linear in time and space.
  * - After BROKEN nothing is parsed any more.
@@ -56,7 +52,7 @@ let lastFed: Uint8Array = NOTHING;
 let lastView: Uint8Array = NOTHING;
 
 /**
- * `bytes` as a plain Uint8Array: words are views of it, and `slice` of a Buffer does not copy as the type promises.
+ * `bytes` as a plain Uint8Array: arguments are views of it, and `slice` of a Buffer does not copy as the type promises.
  * Sockets share one read buffer, so the view is made once.
  */
 function plainView(bytes: Uint8Array): Uint8Array {
@@ -90,7 +86,7 @@ export class RequestParser {
     this.pool = pool;
   }
 
-  /** Unparsed bytes, including the complete words of an incomplete command. */
+  /** Unparsed bytes, including the complete arguments of an incomplete command. */
   get heldBytes(): number {
     return this.end - this.heldFrom();
   }
@@ -282,7 +278,7 @@ export class RequestParser {
     return REFUSED;
   }
 
-  /** The start of what must be kept: the first word of an incomplete command. */
+  /** The start of what must be kept: the first argument of an incomplete command. */
   private heldFrom(): number {
     return this.wordsLeft > 0 && this.args.count > 0 ? (this.args.starts[0] as number) : this.at;
   }
@@ -303,7 +299,7 @@ export class RequestParser {
     this.adopt(grown, from);
   }
 
-  /** Twice the size, but not more than a large last word needs. */
+  /** Twice the size, but not more than a large last argument needs. */
   private grownSize(size: number, from: number): number {
     if (this.wordsLeft !== 1 || this.bulkLength < 0) return size * 2;
     return Math.min(size * 2, this.at - from + this.bulkLength + 2);

@@ -1,7 +1,7 @@
 /**
  * Accepts connections, keeps their sessions, and decides when output is sent.
  *
- * In one turn of the event loop the commands of all readable sockets run, and their replies collect in the sessions;
+ * In one tick of the event loop the commands of all readable sockets run, and their replies collect in the sessions;
  * then follow, once, `beforeReplies` (the WAL group) and one write per session. Sessions with output that is not
  * durable yet are tried again whenever the store reports progress.
  */
@@ -20,7 +20,7 @@ import {
 } from './limits.ts';
 import { Session, type AnySession, type SessionHost } from './session.ts';
 
-/** Refused connections that are told why at a time. */
+/** The maximum number of refused connections that are being sent their error at one time. */
 const MAX_REFUSED = 64;
 
 export interface ServerOptions<Client> {
@@ -42,7 +42,7 @@ export class RespServer<Client> implements SessionHost {
   /** Sessions of connections that were refused and are not gone yet. */
   private readonly refused = new Set<AnySession>();
   private readonly listeners: Listener[] = [];
-  /** Sessions with output since the end of the last turn. */
+  /** Sessions with output since the end of the last tick. */
   private listed: AnySession[] = [];
   /** Sessions whose output waits for durability. */
   private waiting: AnySession[] = [];
@@ -151,7 +151,7 @@ export class RespServer<Client> implements SessionHost {
     return session;
   }
 
-  /** Who is refused is told why, unless so many are being told that they would take the files of others. */
+  /** Sends a refused client the reason, unless so many are being refused that they would use up file descriptors. */
   private refuse(session: Session<Client>, reason: ErrorReply): void {
     if (this.refused.size >= MAX_REFUSED) session.close();
     else {

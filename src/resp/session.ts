@@ -5,7 +5,7 @@
  * - Commands start one after another and are answered in order: none starts while `halted` is not 0, and a command
  *   whose reply is a promise halts the session until it has settled. Commands after a `PendingReply` start before it
  *   has settled; one that must not returns `AfterPending`, and is run again when all before it are answered.
- * - Nothing is sent within a turn: the server flushes the output at its end.
+ * - Nothing is sent within a tick: the server flushes the output at its end.
  * - Memory is bounded: input is kept only up to HELD_INPUT_MAX_BYTES, or as much as one command takes within the
  *   query buffer's limit; no command starts while there is more unsent output than the high-water mark.
  * - A session that is not halted reads from its connection.
@@ -46,7 +46,7 @@ const halt = {
   CLOSING: 8,
   /** Closed, or about to be; nothing more is sent. */
   CLOSED: 16,
-  /** The maximum of replies is under way. */
+  /** The maximum number of replies is pending. */
   FULL: 32,
 } as const;
 
@@ -67,7 +67,7 @@ export interface SessionHost {
   highWaterBytes(): number;
   /** Unsent output has changed by so many bytes. */
   outputGrew(bytes: number): void;
-  /** There is output: flush it at the end of the turn. */
+  /** There is output: flush it at the end of the tick. */
   hasOutput(session: AnySession): void;
   /** Why a session was closed by the server. */
   closedByLimit(session: AnySession, reason: string): void;
@@ -78,7 +78,7 @@ export interface SessionHost {
 /** A session, whatever the layer above keeps for a client. */
 export interface AnySession {
   readonly peer: string;
-  /** Flags of the server: waits for the end of the turn; has output that waits for durability. */
+  /** Flags of the server: waits for the end of the tick; has output that waits for durability. */
   isListed: boolean;
   isWaiting: boolean;
   flush(durableSequence: number): boolean;
@@ -126,13 +126,13 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private lastProgressSeconds = 0;
   /** When the soft output limit was exceeded; -1 below it. */
   private overSoftSinceSeconds = -1;
-  /** Replies under way, and finished ones after them. */
+  /** Replies in progress, and finished ones after them. */
   private readonly underWay = new ReplyQueue();
   /** In `CommandPort.onRequest`: what is pushed now may belong to the command, and comes after its reply. */
   private isExecuting = false;
   /** What is to be sent behind the one reply that is awaited. */
   private readonly behind: Reply[] = [];
-  /** A command that waits for the replies under way. */
+  /** A command that waits for the replies in progress. */
   private deferred: Args | undefined = undefined;
   private readonly onReply = (reply: Reply): void => this.answerAwaited(reply);
   private readonly onPendingSettled = (): void => this.answerSettled();
@@ -283,7 +283,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.closeAfterReply();
   }
 
-  /** Sends what is durable. False: some output waits for durability. */
+  /** Sends what is durable. Returns false if some output waits for durability. */
   flush(durableSequence: number): boolean {
     if ((this.halted & halt.CLOSED) !== 0 || this.holdsQueued()) return true;
     const isAllDurable = this.isDraining || this.sendUpTo(durableSequence);
@@ -293,8 +293,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   /**
-   * Whether the output is only the OK of MULTI and its QUEUEDs, while the EXEC that came with them is under way: they leave with its
-   * reply, or with the next sweep, which saves both sides a system call.
+   * Whether the output is only the OK of MULTI and its QUEUEDs, while the EXEC that came with them is in progress: they
+   * leave with its reply, or with the next sweep, which saves both sides a system call.
    */
   private holdsQueued(): boolean {
     const { queued, output } = this;
@@ -427,7 +427,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if ((this.halted & halt.CLOSED) !== 0) return;
     const { output } = this;
     if (sequence > output.sequence) {
-      // Output added to the sequence of a waiting chunk in earlier turns is sent with it.
+      // Output added to the sequence of a waiting chunk in earlier ticks is sent with it.
       if (output.length > 0 && output.sequence === output.lastSealedSequence) this.seal();
       output.sequence = sequence;
     }
@@ -490,7 +490,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (length > 0) this.sealedMore(length);
   }
 
-  /** True: the buffer may be reused. */
+  /** Returns true if the buffer may be reused. */
   private sendBytes(buffer: Buffer, length: number): boolean {
     this.bytesOut += length;
     this.lastProgressSeconds = this.host.nowSeconds;

@@ -1,15 +1,15 @@
 /**
- * This node's part in a backup of the cluster (tools/backup/). The tool asks every node for the same, in turns:
+ * This node's steps of a cluster backup (tools/backup/). The tool takes every node through each step:
  *
  * ```
- * hold      clients' writes wait; settles when those that had begun are over
- * take      what the store has now is what the backup will have; it becomes tables while the node goes on
- * release   writes go on. False: not all was still for the whole time, and what was taken is of no use
+ * hold      pauses client writes; resolves when those in progress have completed
+ * take      fixes the store's current content as the backup; it is flushed to tables in the background
+ * release   resumes writes. If the pause had already ended, what was taken is unusable
  * read      the tables, in pieces
  * ```
  *
- * Nothing here outlives the tool: writes are held for the time that it names, and tables that nobody asks for are let
- * go after `LEASE_MS`.
+ * Nothing here outlives the tool. Writes are paused only for the time that it specifies, and pinned tables that it
+ * stops asking for are released after `LEASE_MS`.
  */
 
 import type { DurableValues } from '../cluster/durable-values.ts';
@@ -19,10 +19,10 @@ import type { RetainedTables, Store } from '../engine/store.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import type { Pause } from './pause.ts';
 
-/** For how long tables are kept for somebody who says nothing. */
+/** How long tables stay pinned without a request from the backup tool. */
 export const LEASE_MS = 60_000;
 
-/** How often is checked whether the writes under way are over. */
+/** How often to check whether the writes in progress have completed. */
 const POLL_MS = 1;
 
 const LAST_BACKUP = 'last-backup';
@@ -39,7 +39,7 @@ const NO_WRITES: SharedWrites = { underWay: 0, transactions: 0 };
 
 /** What was so when the tables were taken. */
 export interface AtMoment {
-  /** undefined: the node is alone. */
+  /** Undefined if the node is alone. */
   readonly topology: Topology | undefined;
   readonly mayLackWrites: boolean;
 }
@@ -55,7 +55,7 @@ export interface BackupsOptions {
   readonly store: Pick<Store, 'retainTables'>;
   readonly pause: Pick<Pause, 'hold' | 'release'>;
   readonly values: DurableValues;
-  /** undefined: all rows are this node's own, and each of its writes is over in the turn in which it begins. */
+  /** Returns undefined on a standalone node, where each write completes in the tick in which it begins. */
   sharedWrites(): SharedWrites | undefined;
 }
 
@@ -65,14 +65,14 @@ export class Backups {
   private readonly options: BackupsOptions;
   private readonly taken = new Map<string, Taken>();
   private heldSinceUs = 0;
-  /** Whether writes are held; it ends with `release`, which tells whether that was in time. */
+  /** Whether writes are paused. `release` ends the pause, and reports whether it lasted until then. */
   private isHolding = false;
 
   constructor(options: BackupsOptions) {
     this.options = options;
   }
 
-  /** The moment of the newest good backup that this node was told of, in ms since 1970; 0: none. */
+  /** The time of the newest successful backup that was reported to this node, in ms since 1970, or 0. */
   get lastMs(): number {
     const known = this.options.values.getValue(LAST_BACKUP);
     return known === undefined ? 0 : Number(Buffer.from(known).toString('latin1'));
@@ -88,7 +88,10 @@ export class Backups {
     await this.options.values.setValue(LAST_BACKUP, Buffer.from(String(momentMs), 'latin1'));
   }
 
-  /** Holds writes for `ms` at most. Settles when none is under way; false: that took too long, and they go on. */
+  /**
+   * Pauses writes for at most `ms`. Resolves when none is in progress. Returns false, and resumes writes, if that took
+   * too long.
+   */
   async hold(ms: number): Promise<boolean> {
     const { env, pause } = this.options;
     this.isHolding = true;
@@ -109,7 +112,7 @@ export class Backups {
     const { env, store } = this.options;
     const name = Buffer.from(env.random.bytes(8)).toString('hex');
     const tables = store.retainTables();
-    // Whoever asks for them learns of it.
+    // `tables()` reports the failure to its caller.
     tables.catch(() => undefined);
     const { mayLackWrites } = this;
     const { transactions } = this.shared;
@@ -118,8 +121,8 @@ export class Backups {
   }
 
   /**
-   * Lets writes go on. Returns for how many milliseconds they were held; undefined: they, or a transaction, have gone on
-   * before, so what was taken under this name may have half of one.
+   * Resumes writes, and returns for how many milliseconds they were paused. Returns undefined if writes or a
+   * transaction resumed early, so that the tables taken under this name may contain half of one.
    */
   release(name: string | undefined): number | undefined {
     const { env, pause } = this.options;
@@ -130,11 +133,11 @@ export class Backups {
     return wasHeld && isStill ? (env.clock.monotonicUs() - this.heldSinceUs) / 1000 : undefined;
   }
 
-  /** Rejects if the store could not write them; undefined: there are none, or no longer. */
+  /** Rejects if the store could not write them. Returns undefined if there are none, or no longer. */
   async tables(name: string): Promise<RetainedTables | undefined> {
     const taken = this.taken.get(name);
     if (taken === undefined) return undefined;
-    // Nobody can ask for them again while the disk is slow to write them.
+    // The tool cannot renew its request while it waits for a slow disk.
     taken.lease.cancel();
     try {
       return await taken.tables;
@@ -144,7 +147,7 @@ export class Backups {
     }
   }
 
-  /** undefined: as for `tables`. */
+  /** Returns undefined if there is no such backup, or no longer. */
   momentOf(name: string): AtMoment | undefined {
     return this.taken.get(name);
   }

@@ -24,7 +24,7 @@ export interface ClientConnection {
   readonly certificate?: { readonly CN: string | undefined; readonly URI: string | undefined } | undefined;
   /** Applies from the next reply on, including that of the running command. */
   setProtocol(protocol: 2 | 3): void;
-  /** False, as at first, limits the client to ten words a command and 16 KiB a word, until it has authenticated. */
+  /** Until this is set, the client is limited to ten arguments per command and 16 KiB per argument. */
   authenticated: boolean;
   readonly replyMode: ReplyMode;
   /** Applies to the reply of the running command too, as CLIENT REPLY wants it; `skip` is for the next one. */

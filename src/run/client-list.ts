@@ -47,7 +47,7 @@ function flagsOf(client: Client): string {
   return flags === '' ? 'N' : flags;
 }
 
-/** Size of the words queued by MULTI. */
+/** Size of the arguments queued by MULTI. */
 function queuedBytes(client: Client): number {
   return (client.queue ?? []).reduce((sum, { args }) => sum + args.byteLength, 0);
 }
@@ -65,7 +65,7 @@ export interface ListingServer {
   readonly commandStats: CommandStats;
 }
 
-/** `running`: the words of the client's own command, which are still in its buffer. */
+/** `running`: the arguments of the client's own command, which are still in its buffer. */
 export function clientLine(server: ListingServer, client: Client, running?: Args): string {
   const counters = client.connection.counters();
   const { subscriptions } = client;

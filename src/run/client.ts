@@ -13,7 +13,7 @@ import { ClientCluster } from './cluster/client-cluster.ts';
 import type { Subscriptions } from './pubsub/pubsub-topics.ts';
 import type { Tracking } from './pubsub/tracking.ts';
 
-/** What a handler may use besides its view and words: that of `Context`, and the client. */
+/** What a handler may use besides its view and arguments: that of `Context`, and the client. */
 export interface ClientContext extends Context {
   readonly client: Client;
 }
@@ -21,7 +21,7 @@ export interface ClientContext extends Context {
 /** Any row of the command table. */
 export type AnyCommand = Command<ClientContext>;
 
-/** A command queued by MULTI, with a copy of its words. */
+/** A command queued by MULTI, with a copy of its arguments. */
 export interface QueuedCommand {
   readonly command: AnyCommand;
   readonly args: Args;
@@ -34,7 +34,10 @@ export interface WatchedKey {
 }
 
 export class Client {
-  /** What its scripts were told of whole databases, for when they run again (run/scripts/script-wholes.ts). */
+  /**
+   * The results of its scripts' commands on whole databases, kept for when they run again
+   * (run/scripts/script-wholes.ts).
+   */
   wholeAnswers: Map<string, Reply> | undefined = undefined;
   readonly id: number;
   readonly connection: ClientConnection;
@@ -43,7 +46,7 @@ export class Client {
   libraryName = '';
   libraryVersion = '';
   user = 'default';
-  /** Its permissions; undefined: it may do everything. */
+  /** Its permissions. Undefined if it may do everything. */
   permissions: AclUser | undefined = undefined;
   /** Whether it runs the commands of scripts. */
   isOfScript = false;
@@ -54,7 +57,7 @@ export class Client {
   authenticated: boolean;
   database = 0;
   protocol: 2 | 3 = 2;
-  /** Commands since MULTI; undefined: not in a transaction. */
+  /** The commands since MULTI, or undefined outside a transaction. */
   queue: QueuedCommand[] | undefined = undefined;
   /** A command was refused while queueing: EXEC answers EXECABORT. */
   queueFailed = false;
@@ -75,9 +78,9 @@ export class Client {
   monitor = false;
   /** Its command waits for rows (blocking/blocked-clients.ts). */
   isWaiting = false;
-  /** How it is told about changes of keys that it has read; undefined: it is not. */
+  /** Its CLIENT TRACKING settings, or undefined if tracking is off. */
   tracking: Tracking | undefined = undefined;
-  /** Its subscriptions; undefined: none. */
+  /** Its subscriptions, if any. */
   subscriptions: Subscriptions | undefined = undefined;
   noEvict = false;
   noTouch = false;
@@ -126,7 +129,7 @@ export interface DataServer {
   readonly countCache: { request(client: Client, key: Uint8Array): void };
 }
 
-/** Directives that affect commands; the owner of the configuration keeps them up to date. */
+/** Directives that affect commands; they are updated when the configuration changes. */
 export interface CommandSettings {
   /** `databases`: SELECT, MOVE, COPY and SWAPDB accept 0 to databases − 1. */
   databases: number;

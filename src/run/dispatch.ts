@@ -1,14 +1,14 @@
 /**
- * The dispatcher: from the words of a request to its reply.
+ * The dispatcher: from the arguments of a request to its reply.
  *
  * ```
  * words → row of the table → checks (arity, authentication, MULTI) → handler over a view → commit → reply
  *                                                       Miss: load the block, run again ──┘
  * ```
  *
- * A handler whose rows are in memory runs, commits and answers within one synchronous turn, so single commands and
- * EXEC are isolated without locks. A command that must wait (for a block on disk, for compaction to catch up, for a
- * pause to end) takes the slow path, with a copy of its words. So does a long-running script: see busy-script.ts.
+ * A handler whose rows are in memory runs, commits and answers within one synchronous tick, so single commands and EXEC
+ * are isolated without locks. A command that must wait (for a block on disk, for compaction to catch up, for a pause to
+ * end) takes the slow path, with a copy of its arguments. So does a long-running script: see busy-script.ts.
  */
 
 import { pushAll } from '../util/arrays.ts';
@@ -63,7 +63,7 @@ export class Dispatcher {
   private readonly keyspace: Keyspace;
   private readonly store: Store;
   private readonly pace: WritePace;
-  /** The view of commands that answer within one turn; they never overlap, so one is enough. */
+  /** The view of commands that answer within one tick; they never overlap, so one is enough. */
   private view: View;
   private sequence = 0;
   /** The client whose command ran last. */
@@ -233,7 +233,7 @@ export class Dispatcher {
   }
 
   private begin(view: View, command: AnyCommand, database: number, wallMs: number): void {
-    // A script reads rows one after another, perhaps over several turns.
+    // A script reads rows one after another, perhaps over several ticks.
     view.waitsForHeld = command.access !== 'read' || command.meetsOtherRows !== undefined;
     view.mayTakeTurns = command.takesTurns === true;
     view.begin(database, wallMs);
@@ -262,7 +262,7 @@ export class Dispatcher {
     else this.server.notify.committed();
   }
 
-  /** Tells others about a commit, in its turn. */
+  /** Notifies waiters and subscribers of a commit, in the same tick. */
   private committed(view: View): void {
     const { blocked, notify, tracking } = this.server;
     notify.committed();
@@ -270,7 +270,10 @@ export class Dispatcher {
     if (blocked.count > 0) blocked.committed(view);
   }
 
-  /** Parks a blocking command that has found nothing; undefined: its reply stands. Throws `CommandError`. */
+  /**
+   * Parks a blocking command that has found nothing. Returns undefined if it should reply instead. Throws
+   * `CommandError`.
+   */
   private park(
     view: View,
     client: Client,
@@ -314,7 +317,7 @@ export class Dispatcher {
   ): Promise<Done> {
     if (cause instanceof Resting) return await this.untilScriptEnds(client, command, args, cause, startUs);
     const { busy, env } = this.server;
-    // Loads what it missed, and the heads of all its keys. A long change needs only the copy of the words.
+    // Loads what it missed, and the heads of all its keys. A long change needs only the copy of the arguments.
     let isInTheWay = cause instanceof ScriptInTheWay;
     if (cause instanceof Miss && !isInTheWay) await this.prefetch(client, command, args, cause);
     // A long change holds rows of its view, so it gets a new view.
@@ -379,7 +382,8 @@ export class Dispatcher {
   }
 
   /**
-   * Resumes a paused script turn by turn (busy-script.ts). If it misses a block it starts over, and stays the one that is busy.
+   * Resumes a paused script tick by tick (busy-script.ts). If it misses a block it starts over, and remains the busy
+   * script.
    */
   private async untilScriptEnds(
     client: Client,
@@ -409,7 +413,7 @@ export class Dispatcher {
         const runs = this.queuedRuns.splice(0);
         keyspace.paused = paused;
         await ((isAnew ? undefined : resting.awaited?.()) ?? turnEnd(env.timers));
-        // This turn may have read nothing since the slice, and sends its replies only at its end.
+        // This tick may have read nothing since the slice, and sends its replies only at its end.
         await turnEnd(env.timers);
         keyspace.paused = undefined;
         // What others have left of runs that they had to abandon.
@@ -516,7 +520,7 @@ export class Dispatcher {
     return kept;
   }
 
-  /** Runs a sliced read: in one turn if it needs neither the disk nor a pause, else slice by slice. */
+  /** Runs a sliced read: in one tick if it needs neither the disk nor a pause, else slice by slice. */
   private runSliced(shown: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {
     const view = this.keyspace.newView();
     view.waitsForHeld = false;
@@ -532,7 +536,7 @@ export class Dispatcher {
     return overTurns(slices, first.value, timers);
   }
 
-  /** As `errorReplyOf`. An EXEC that fails has ended its transaction all the same. */
+  /** Like `errorReplyOf`. An EXEC that fails has ended its transaction all the same. */
   private failed(client: Client, command: AnyCommand, thrown: unknown): ErrorReply {
     if (command.runs === 'queue') forgetTransaction(client);
     const reply = errorReplyOf(thrown, this.server.env.log);

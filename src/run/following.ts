@@ -29,7 +29,10 @@ export interface FollowingMember {
 
 /** Records for the whole cluster which member follows (cluster/shared-following.ts). All reject without a quorum. */
 export interface FollowClaims {
-  /** Names this node. Rejects if another reachable member follows or, with `needsAll`, if some member was not told. */
+  /**
+   * Registers this node as the follower. Rejects if another reachable member follows or, with `needsAll`, if some
+   * member could not be informed.
+   */
   claim(needsAll: boolean): Promise<void>;
   /** Records whether the copy is partial. Returns false if this node is no longer named. */
   renew(copy: { readonly isPartial: boolean }): Promise<boolean>;

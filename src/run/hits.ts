@@ -5,7 +5,7 @@ import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Server } from './server-state.ts';
 
-/** True: a row was past its deadline. */
+/** Returns true if a row was past its deadline. */
 export function countHits(server: Pick<Server, 'keyspaceHits' | 'keyspaceMisses'>, { rows, rowCount }: View): boolean {
   let hasExpired = false;
   for (let i = 0; i < rowCount; i++) {
@@ -29,7 +29,7 @@ export function endExpired({ keyspace, pause, following }: Server, { rows, rowCo
       if (expired) keyspace.expire(head.slice(0, headLength), before);
     }
   } catch (thrown) {
-    // A store that takes no writes is no reason to refuse a read; the sweep tries again.
+    // A store that takes no writes must not make a read fail; the sweep tries again.
     if (!(thrown instanceof EngineError)) throw thrown;
   }
 }

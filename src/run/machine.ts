@@ -29,7 +29,7 @@ export interface Machine {
   runTool?(args: readonly string[], signal: AbortSignal): Promise<void>;
   /** CPU time used by the process so far. */
   cpu(): CpuTime;
-  /** That of the thread that serves clients; undefined where the system does not tell. */
+  /** The CPU time of the thread that serves clients, or undefined if the system does not report it. */
   mainThreadCpu(): CpuTime | undefined;
 }
 

@@ -52,7 +52,7 @@ export class Pause {
     this.judge();
   }
 
-  /** Ends `hold`. False: its time was over. */
+  /** Ends `hold`. Returns false if it had already timed out. */
   release(): boolean {
     const wasHeld = this.holdTimer !== undefined;
     this.holdTimer?.cancel();
@@ -74,7 +74,7 @@ export class Pause {
   private judge(): void {
     const before = this.mode;
     this.mode = this.asked === 'none' && this.holdTimer !== undefined ? 'write' : this.asked;
-    // Whoever waits looks again: a pause of all commands may have become one of writes.
+    // Waiting commands check again, since a pause of all commands may have become one of writes.
     if (this.mode === before || before === 'none') return;
     const { waiters } = this;
     this.waiters = [];

@@ -1,5 +1,5 @@
 /**
- * A reply under way, while later commands of the same connection may already run: used in a cluster, where pipelined
+ * A reply in progress, while later commands of the same connection may already run: used in a cluster, where pipelined
  * commands on different rows each ask other nodes. Replies are still sent in the order of the requests.
  */
 
@@ -10,7 +10,7 @@ export class PendingReply {
   reply: Reply | undefined = undefined;
   /** What must be durable before it is sent; 0: nothing. */
   sequence = 0;
-  /** Called once, when it is settled; set by whoever sends the reply. */
+  /** Called once, when it is settled; set by the code that sends the reply. */
   onSettled: (() => void) | undefined = undefined;
 
   /** Sets the reply, which must be a copy, with everything that it reveals durable. To be called once. */

@@ -14,7 +14,10 @@ import type { CommandTable } from '../commands/table.ts';
 /** Length of the arguments that the error for an unknown command quotes, as in Redis. */
 const QUOTED_ARGUMENTS_LENGTH = 128;
 
-/** In RESP2 replies look like messages, so a subscriber may send only commands whose replies can be told apart. */
+/**
+ * In RESP2 replies look like messages, so a subscriber may send only commands whose replies can be distinguished from
+ * messages.
+ */
 function isRefusedToSubscriber(client: Client, command: AnyCommand): boolean {
   return client.subscriptions !== undefined && client.protocol === 2 && command.isForSubscribers !== true;
 }
@@ -33,7 +36,7 @@ export class Refusals {
     this.table = table;
   }
 
-  /** Why the command may not run, in Redis's order of checks; undefined: it may. */
+  /** Why the command may not run, in Redis's order of checks. Returns undefined if it may. */
   of(client: Client, command: AnyCommand | undefined, args: Args): ErrorReply | undefined {
     if (command === undefined) return this.unknown(args);
     const { arity } = command;
@@ -59,7 +62,7 @@ export class Refusals {
     return busy.isOn ? busy.refusal(command, env.clock.monotonicUs()) : undefined;
   }
 
-  /** Why the command cannot write now; undefined: it can, or it is no write. */
+  /** Why the command cannot write now. Returns undefined if it can, or is not a write. */
   ofWrite(client: Client, command: AnyCommand): ErrorReply | undefined {
     const writes =
       command.runs === 'queue' ? client.queue?.some((queued) => isWrite(queued.command)) : isWrite(command);
@@ -68,7 +71,7 @@ export class Refusals {
     const refused = this.server.keyspace.store.refusal;
     // An overload is temporary: the command waits for it (`untilWritable`).
     if (refused === undefined || refused.code === 'overloaded') return undefined;
-    // Shared rows are written by their owners, of which a majority may have space.
+    // Shared rows are written by their replicas, of which a majority may have space.
     if (refused.code === 'disk-full' && this.server.rows?.isShared === true) return undefined;
     // On a full disk a command that only removes is passed on to the store, which decides.
     if (refused.code === 'disk-full' && mayFreeSpace(client, command)) return undefined;
@@ -106,7 +109,7 @@ export function unknownCommand(args: Args): ErrorReply {
   return new ErrorReply(`ERR unknown command '${quotedWord(args, 0)}', with args beginning with: ${quoted}`);
 }
 
-/** A word as Redis quotes it in errors: up to its first zero byte, and limited in length. */
+/** An argument as Redis quotes it in errors: up to its first zero byte, and limited in length. */
 function quotedWord(args: Args, i: number): string {
   return args.text(i).split('\0', 1).join('').slice(0, QUOTED_ARGUMENTS_LENGTH);
 }

@@ -7,7 +7,7 @@ import { Args } from '../commands/args.ts';
 import { ABSENT_COMMANDS } from './absent-commands.ts';
 
 export class RenamedCommands {
-  /** Name in lower case → the command's own; undefined: no command has this name any more. */
+  /** Name in lower case → the command's own. Undefined if no command has this name any more. */
   private readonly owner = new Map<string, string | undefined>();
 
   /** Throws an error for the operator if a command is not known: it would stay open. */
@@ -25,7 +25,7 @@ export class RenamedCommands {
     }
   }
 
-  /** The command's own name; undefined: no command is called so. */
+  /** The command's own name. Returns undefined if no command is called so. */
   ownName(name: string): string | undefined {
     const lower = name.toLowerCase();
     return this.owner.has(lower) ? this.owner.get(lower) : lower;

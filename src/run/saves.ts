@@ -133,7 +133,7 @@ export class Saves {
     });
   }
 
-  /** An RDB file of a moment now, for somebody who asks for it; whoever gets it deletes it. */
+  /** Writes an RDB file of the current data. The caller must delete it. */
   async makeRdb(what: 'everything' | 'functions'): Promise<string> {
     const { runTool } = this.machine;
     if (runTool === undefined) throw new Error('this server cannot start the process that writes the RDB file');

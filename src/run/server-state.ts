@@ -43,7 +43,7 @@ import { TrackingFeed } from './pubsub/tracking-feed.ts';
 /** The version of Redis that replies are compatible with. */
 export const REDIS_VERSION = '7.0.15';
 
-/** Directives that affect commands; the owner of the configuration keeps them up to date. */
+/** Directives that affect commands; they are updated when the configuration changes. */
 export interface CommandSettings {
   /** `databases`: SELECT, MOVE, COPY and SWAPDB accept 0 to databases − 1. */
   databases: number;
@@ -115,7 +115,7 @@ export class Server {
   repair: RepairControl | undefined = undefined;
   /** All rows of the command table, in its order; set once the table is complete. */
   commands: readonly AnyCommand[] = [];
-  /** Commands that clients call by another name, or not at all; undefined: there are none. */
+  /** Commands that clients call by another name, or not at all. Undefined if there are none. */
   renamed: RenamedCommands | undefined = undefined;
   /** Finds a command by the full name that clients use; set with `commands`. */
   findCommand: (name: string) => AnyCommand | undefined = () => undefined;
@@ -185,7 +185,7 @@ export class Server {
     this.keyspace.onExpired = (head) => {
       this.notify.expiredRow(this.keyspace, head);
       if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
-      // Whoever waits for a stream in XREADGROUP learns that it is gone.
+      // Wake clients that wait for this stream in XREADGROUP, so that they learn that it is gone.
       if (this.blocked.count > 0) this.blocked.changed(latin1(head));
     };
     this.keyspace.onExpiredFields = (head, isGone) => {

@@ -1,7 +1,7 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH, UNWATCH.
  *
- * Queued commands run one after another in EXEC's own view, which is committed as one batch: nobody sees half of it,
+ * Queued commands run one after another in EXEC's own view, which is committed as one batch: no client sees half of it,
  * not even after a crash. WATCH remembers each row's modification version, and EXEC compares.
  */
 

@@ -21,11 +21,14 @@ export interface TransferControl {
   follow(host: string, port: number): Promise<void>;
   /** REPLICAOF NO ONE: resolves when all that was received is applied. */
   leave(): Promise<void>;
-  /** The fields of INFO replication that a replica has in place of a master's; undefined: this node follows nobody. */
+  /**
+   * The fields of INFO replication that a replica has in place of a master's. Returns undefined if this node follows no
+   * source.
+   */
   fields(): readonly (readonly [name: string, value: string | number])[] | undefined;
-  /** The reply to ROLE; undefined: this node follows nobody. */
+  /** The reply to ROLE. Returns undefined if this node follows no source. */
   role(): Reply | undefined;
-  /** Why a client's command is refused while this node follows; undefined: it is not. */
+  /** Why a client's command is refused while this node follows. Returns undefined if it is not. */
   refusal(args: Args): ErrorReply | undefined;
   /** MIGRATE. Rejects with a `CommandError`. */
   migrate(client: Client, request: MigrateRequest): Promise<Reply>;

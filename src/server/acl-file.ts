@@ -1,11 +1,11 @@
 /**
  * Users that come from files: `aclfile`, or `user` lines of the configuration.
  *
- * Users are kept with the data. A node that has none yet takes over those of its files, before it serves anybody; later
- * the stored ones count, and a difference is told in the log. In a cluster the node that founds it does so.
+ * Users are stored with the data. A node that has none yet imports those of its files before it serves clients. Later
+ * the stored users apply, and a difference is logged. In a cluster, the founding node imports them.
  *
- * Format of an ACL file: a line `user <name> <rules>` for each user, as ACL LIST shows it; blank lines and those that
- * begin with # are skipped. Words are separated by one blank, and there are no quotes.
+ * An ACL file has a line `user <name> <rules>` for each user, as ACL LIST shows it. Blank lines and those that begin
+ * with # are skipped. Words are separated by one space, and there are no quotes.
  */
 
 import { textOf } from '../util/bytes.ts';

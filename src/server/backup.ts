@@ -41,7 +41,7 @@ function take(_view: View, _args: Args, { server }: ServerContext): Reply {
   return [server.backups.take(topology), topology?.epoch ?? 0];
 }
 
-/** KV.BACKUP RELEASE [name]: for how many microseconds writes were held; null: not for the whole time. */
+/** KV.BACKUP RELEASE [name]: replies for how many microseconds writes were paused, or null if the pause ended early. */
 function release(_view: View, args: Args, { server }: ServerContext): Reply {
   const ms = server.backups.release(args.count > 2 ? args.text(2) : undefined);
   return ms === undefined ? null : Math.round(ms * 1000);
@@ -56,7 +56,7 @@ async function tablesAt(args: Args, { server }: ServerContext): Promise<Retained
 /** KV.BACKUP TABLES name: which there are, and what is to be known of the node. */
 async function tables(_view: View, args: Args, context: ServerContext): Promise<Reply> {
   const { server } = context;
-  // The words are gone after the first wait.
+  // The arguments are gone after the first wait.
   const moment = server.backups.momentOf(args.text(2));
   const { placed } = await tablesAt(args, context);
   if (moment === undefined) throw new CommandError(NOT_THERE);
@@ -81,7 +81,7 @@ async function read(_view: View, args: Args, context: ServerContext): Promise<Re
   return taken.read(number, offset, length);
 }
 
-/** KV.BACKUP KEEP name: whoever copies the tables of another node still wants these. */
+/** KV.BACKUP KEEP name: keeps this node's tables pinned while the tool copies those of another node. */
 async function keep(_view: View, args: Args, context: ServerContext): Promise<Reply> {
   await tablesAt(args, context);
   return OK;

@@ -91,7 +91,7 @@ function unblock(_view: View, args: Args, { server }: ServerContext): Reply {
   return client !== undefined && server.blocked.unblock(client, withError) ? 1 : 0;
 }
 
-/** ON or OFF in word 2. */
+/** ON or OFF in argument 2. */
 function onOff(args: Args): boolean {
   const word = args.upper(2);
   if (word !== 'ON' && word !== 'OFF') throw syntaxError();

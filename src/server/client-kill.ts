@@ -49,7 +49,7 @@ function killByAddress(server: Server, caller: Client, address: string): Reply {
 
 type Filter = (candidate: Client, caller: Client) => boolean;
 
-/** The filters from word 2 on; all of them must match. */
+/** The filters from argument 2 on; all of them must match. */
 function filterOf(server: Server, args: Args): Filter {
   const filters: Filter[] = [];
   let skipsCaller = true;

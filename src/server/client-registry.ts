@@ -36,7 +36,10 @@ export function admit(server: Server, connection: ClientConnection): Client | Er
   return client;
 }
 
-/** The user that the client's certificate names, if `tls-auth-clients-user` wants it; undefined: there is none, or it is off. */
+/**
+ * The user that the client's certificate names, if `tls-auth-clients-user` wants it. Returns undefined if there is
+ * none, or it is off.
+ */
 function certifiedUser({ config, users }: Server, { certificate }: ClientConnection): AclUser | undefined {
   const field = config.get('tls-auth-clients-user');
   const name = field === 'off' ? undefined : certificate?.[field];

@@ -1,7 +1,7 @@
 /**
- * CLUSTER: what cluster-aware clients ask, and how nodes join and leave. A node that shares its keys with nobody owns
- * all 16,384 slots; the replies of other nodes are in cluster-answers.ts. Redis answers these commands with an error
- * unless it was started as a cluster; here they always work.
+ * CLUSTER: what cluster-aware clients ask, and how nodes join and leave. A standalone node owns all 16,384 slots. The
+ * replies of clustered nodes are in cluster-answers.ts. Redis refuses these commands unless it was started as a
+ * cluster; here they always work.
  */
 
 import { BUS_PORT_OFFSET } from '../config/cluster-options.ts';
@@ -51,8 +51,8 @@ function shared({
 }
 
 /**
- * As `shared`, for a client that wants to know the addresses. Throws while a member has not told this node its ports: clients
- * keep what they hear first for long, and turn to another node on an error.
+ * Like `shared`, for a client that asks for addresses. Throws until every member has announced its ports, because
+ * clients cache the first slot map for a long time, but try another node after an error.
  */
 function mapped(context: ServerContext): ReturnType<typeof shared> {
   const here = shared(context);
@@ -62,7 +62,7 @@ function mapped(context: ServerContext): ReturnType<typeof shared> {
   return here;
 }
 
-/** Whether it serves clients: a node that was told to join, but was not let in yet, does not. */
+/** Whether the node serves clients. One that is configured to join, but has not been admitted yet, does not. */
 function isServed({ server }: ServerContext): boolean {
   return server.cluster === undefined || server.cluster.topology !== undefined;
 }

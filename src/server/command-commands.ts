@@ -27,7 +27,7 @@ function* named(
   }
 }
 
-/** The commands named by words 2 and on, `undefined` for unknown ones; without words all except subcommands. */
+/** The commands named by arguments 2 and on, `undefined` for unknown ones; without arguments all except subcommands. */
 function asked(server: Server, args: Args): (readonly [AnyCommand, string | undefined] | undefined)[] {
   if (args.count === 2) return server.commands.map((command) => [command, undefined]);
   return Array.from({ length: args.count - 2 }, (_, i) => {
@@ -73,7 +73,7 @@ interface KeysOf {
   readonly keys: readonly number[];
 }
 
-/** The command given in words 2 and on, with its words and the indexes of its keys. */
+/** The command given in arguments 2 and on, with its arguments and the indexes of its keys. */
 function keysOf(server: Server, args: Args): KeysOf {
   const words = args.from(2);
   const name = words.text(0);

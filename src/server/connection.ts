@@ -56,7 +56,7 @@ function helloOptions(args: Args): HelloOptions {
   return options;
 }
 
-/** Word i as a client name: printable ASCII without spaces. */
+/** Argument i as a client name: printable ASCII without spaces. */
 export function clientName(args: Args, i: number): string {
   const name = args.text(i);
   if (/[^!-~]/.test(name)) throw new CommandError(BAD_CLIENT_NAME);

@@ -26,7 +26,7 @@ function shown(digest: Uint8Array): SimpleString {
   return new SimpleString(Buffer.from(digest).toString('hex'));
 }
 
-/** Of missing keys the hash is zero. */
+/** The digest of a missing key is zero. */
 export function digestValues(view: View, args: Args): Reply {
   const digests: Reply[] = [];
   for (let i = 2; i < args.count; i++) {

@@ -24,7 +24,7 @@ const MAX_POPULATE = 100_000;
 
 type Run = (view: View, args: Args, context: ServerContext) => Reply | Promise<Reply>;
 
-/** By name: minimum and maximum number of words, and the handler. */
+/** By name: minimum and maximum number of arguments, and the handler. */
 const SUBCOMMANDS: ReadonlyMap<string, readonly [min: number, max: number, run: Run]> = new Map<
   string,
   readonly [number, number, Run]

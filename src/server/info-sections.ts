@@ -299,7 +299,7 @@ export function latencyStatFields(server: Server): InfoFields {
     });
 }
 
-/** `covers`: the slots to count, for a client at a shard port; undefined: all rows of this node. */
+/** `covers`: the slots to count, for a client at a shard port. By default, all rows of this node. */
 export function keyspaceFields({ keyspace, settings, env }: Server, covers?: (slot: number) => boolean): InfoFields {
   const fields: [string, string][] = [];
   const slots = covers === undefined ? [] : Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(covers);

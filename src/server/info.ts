@@ -86,7 +86,7 @@ function wanted(args: Args): ReadonlySet<string> {
   return names;
 }
 
-/** The reply of INFO to these words. */
+/** The reply of INFO to these arguments. */
 export function infoOf(server: Server, args: Args, client?: Client): string {
   const names = wanted(args);
   const texts = [...SECTIONS]

@@ -1,6 +1,6 @@
 /**
  * How COMMAND INFO tells clients where the keys of a command are: Redis's key specifications. Each says where a search
- * begins (at a word, or behind a keyword) and how many keys follow.
+ * begins (at an argument, or behind a keyword) and how many keys follow.
  */
 
 import type { AnyCommand } from '../run/client.ts';
@@ -18,7 +18,9 @@ function index(at: number): Search['begin'] {
   return ['index', [['index', at]]];
 }
 
-/** Keys up to `last`, counted from the first; −1: the last word. Of what follows only a `limit`th are keys; 0: all. */
+/**
+ * Keys up to `last`, counted from the first; −1: the last argument. Of what follows only a `limit`th are keys; 0: all.
+ */
 function range(last: number, step = 1, limit = 0): Search['find'] {
   return [
     'range',
@@ -43,7 +45,7 @@ function behind(keyword: string, from: number, find = range(0)): Search {
   };
 }
 
-/** The number of keys is in word `at`, and they follow it. */
+/** The number of keys is in argument `at`, and they follow it. */
 function numbered(at: number, step = 1): Search {
   const find: Search['find'] = [
     'keynum',
@@ -60,7 +62,7 @@ function one(at: number): Search {
   return { begin: index(at), find: range(0) };
 }
 
-/** All words from `at` on. */
+/** All arguments from `at` on. */
 function rest(at: number): Search {
   return { begin: index(at), find: range(-1) };
 }
@@ -81,7 +83,7 @@ const SEARCHES: readonly (readonly [names: string, searches: readonly Search[]])
   ['georadiusbymember', [one(1), behind('STORE', 5), behind('STOREDIST', 5)]],
   ['xread', [behind('STREAMS', 1, range(-1, 1, 2))]],
   ['xreadgroup', [behind('STREAMS', 4, range(-1, 1, 2))]],
-  // The keys that BY and GET name follow from elements, and STORE may stand anywhere.
+  // The keys that BY and GET name follow from elements, and STORE may appear anywhere.
   ['sort', [one(1), UNKNOWN, UNKNOWN]],
   ['sort_ro', [one(1), UNKNOWN]],
 ];

@@ -1,8 +1,8 @@
 /**
  * Commands by which clients choose consistency: KV.LEVEL, KV.WITH, KV.ORDER, KV.TOKEN, KV.POLICY, KV.EXPLAIN, KV.LEDGER.
  *
- * A node without a cluster accepts them too: with one copy every level is the same. A cluster of one
- * node refuses levels that ask for more owners.
+ * A node without a cluster accepts them too: with one copy every level is the same. A cluster of one node refuses
+ * levels that ask for more replicas.
  */
 
 import { compareBytes } from '../util/bytes.ts';
@@ -56,7 +56,7 @@ function order(_view: View, args: Args, { client, server }: ServerContext): Repl
 
 const WITH = 'KV.WITH';
 
-/** The words of the inner command of KV.WITH; notes the level at the client. Throws `CommandError`. */
+/** The arguments of the inner command of KV.WITH; notes the level at the client. Throws `CommandError`. */
 function unwrapWith(args: Args, { client }: ServerContext): Args {
   let at = 0;
   // Of nested KV.WITHs the innermost counts. The dispatcher would recurse for each of them.

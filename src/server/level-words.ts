@@ -11,7 +11,7 @@ const MAX_COUNT = 30;
 
 const UNKNOWN = `ERR no such level: ${LEVEL_NAMES.join(', ')}, or R <replicas> and W <replicas>`;
 
-/** The level that begins at word `at`, and the index after it. Throws `CommandError`. */
+/** The level that begins at argument `at`, and the index after it. Throws `CommandError`. */
 export function levelAt(args: Args, at: number): { readonly level: Level; readonly next: number } {
   const name = args.text(at).toLowerCase();
   if (name !== 'r' && name !== 'w') {

@@ -13,7 +13,7 @@ const MAX_PREFIX_BYTES = 120;
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** The policy in word `at` (the prefix) and the options after it. Throws `CommandError`. */
+/** The policy in argument `at` (the prefix) and the options after it. Throws `CommandError`. */
 export function policyAt(args: Args, at: number): Policy {
   if (args.length(at) > MAX_PREFIX_BYTES) throw new CommandError(`ERR a prefix has at most ${MAX_PREFIX_BYTES} bytes`);
   const policy: Writable<Policy> = { prefix: args.text(at) };
@@ -21,7 +21,7 @@ export function policyAt(args: Args, at: number): Policy {
   return policy;
 }
 
-/** Parses the option at word i; returns the index after it. */
+/** Parses the option at argument i; returns the index after it. */
 function optionAt(args: Args, i: number, policy: Writable<Policy>): number {
   const name = optionName(args, i);
   if (name === 'R' || name === 'W') {

@@ -1,4 +1,4 @@
-/** KV.REPAIR: how this node's rows compare with those of the other owners. */
+/** KV.REPAIR: how this node's rows compare with those of the other replicas. */
 
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import type { Args } from '../commands/args.ts';

@@ -27,7 +27,7 @@ const HELP = [
   '    Print this help.',
 ];
 
-/** The keys counted by word 2, which follow it. */
+/** The keys counted by argument 2, which follow it. */
 export const COUNTED_KEYS: KeyFinder = {
   range: { first: 0, last: 0, step: 0 },
   find: (args) => {

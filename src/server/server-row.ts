@@ -78,7 +78,7 @@ export function container(options: {
   };
 }
 
-/** Word i as an integer within the limits, else throws the error; beyond 2^53 it counts as 2^53 − 1. */
+/** Argument i as an integer within the limits, else throws the error; beyond 2^53 it counts as 2^53 − 1. */
 export function integerOf(
   args: Args,
   i: number,
@@ -97,7 +97,7 @@ export function syntaxError(): CommandError {
   return new CommandError(SYNTAX_ERROR);
 }
 
-/** The error for a subcommand with a wrong number of words, where Redis has no better one. */
+/** The error for a subcommand with a wrong number of arguments, where Redis has no better one. */
 export function wrongSubcommand(args: Args): CommandError {
   return new CommandError(
     `ERR unknown subcommand or wrong number of arguments for '${args.text(1).slice(0, 128)}'. Try ${args.upper(0)} HELP.`,

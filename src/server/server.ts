@@ -78,7 +78,7 @@ function shutdown(_view: View, args: Args, { client, server }: ServerContext): R
   return NO_REPLY;
 }
 
-/** A single node has no other copy of the data, so nobody else can acknowledge. */
+/** A standalone node has no other replica that could acknowledge. */
 function wait(_view: View, args: Args, { client, server }: ServerContext): Reply | Promise<Reply> {
   const wanted = integerOf(args, 1, NOT_AN_INTEGER, INT64_MIN);
   const timeoutMs = integerOf(args, 2, 'ERR timeout is not an integer or out of range', INT64_MIN);

@@ -75,7 +75,7 @@ function stringRow(view: View, args: Args): Row {
   return row;
 }
 
-/** The row of a key whose policy keeps siblings, and the context in word 2. Throws `CommandError`. */
+/** The row of a key whose policy keeps siblings, and the context in argument 2. Throws `CommandError`. */
 function siblingRow(view: View, args: Args, server: Server): { row: Row; context: VersionVector } {
   const row = stringRow(view, args);
   if (server.rows?.keepsSiblings(nameOf(row)) !== true) throw new CommandError(NO_SIBLINGS);

@@ -9,11 +9,11 @@ import type { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
 import { slotsByOwner, slotsInReach, slotsShortOfReplicas } from '../run/cluster/layout/cluster-layout.ts';
 
 export interface SlotCounts {
-  /** Slots of which each member is an owner. */
+  /** Slots of which each member is a replica. */
   readonly byOwner: ReadonlyMap<MemberId, number>;
-  /** Slots with a majority of their owners reachable and not recovering. */
+  /** Slots with a majority of their replicas reachable and not recovering. */
   readonly served: number;
-  /** Slots that are to get other owners. */
+  /** Slots that are to get other replicas. */
   readonly moving: number;
   /** Slots with fewer copies in reach than there should be. */
   readonly shortOfReplicas: number;

@@ -25,7 +25,7 @@ interface TrackingWords {
   readonly prefixes: readonly string[];
 }
 
-/** Parses the options from word 3 on. Throws `CommandError`. */
+/** Parses the options from argument 3 on. Throws `CommandError`. */
 function trackingWords(args: Args, server: Server): TrackingWords {
   const tracking = new Tracking();
   const prefixes: string[] = [];

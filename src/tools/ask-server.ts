@@ -14,7 +14,7 @@ export interface Login {
   readonly user: string;
   /** Empty: none. */
   readonly password: string;
-  /** undefined: a plain connection. */
+  /** If undefined, the connection does not use TLS. */
   readonly tls?: TlsIdentity | undefined;
 }
 
@@ -40,7 +40,7 @@ export class ServerClient {
     this.server = server;
   }
 
-  /** Rejects with an error for the operator if nobody listens there. */
+  /** Rejects with an error for the operator if no server listens there. */
   static async connect(
     network: Network,
     { tls, ...at }: { host: string; port: number; connectMs?: number; tls: TlsIdentity | undefined },
@@ -59,7 +59,7 @@ export class ServerClient {
     return textOf(await this.callForBytes(...words));
   }
 
-  /** As `call`, for replies that are not text. */
+  /** Like `call`, for replies that are not text. */
   async callForBytes(...words: readonly string[]): Promise<BytesAnswer> {
     return (await this.server.call(...words)) as BytesAnswer;
   }

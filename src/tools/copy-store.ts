@@ -1,6 +1,6 @@
 /**
- * Copies a store that nobody writes to (a checkpoint, a backup, the data of a stopped node) to an empty directory, as
- * the data of a new node: tables, WALs that are still needed, and a manifest with those named values that belong to
+ * Copies a store that is not being written (a checkpoint, a backup, the data of a stopped node) to an empty directory,
+ * as the data of a new node: tables, WALs that are still needed, and a manifest with those named values that belong to
  * the data. The identity of the node is not copied.
  *
  * Every checksum of the copy is verified. The manifest is written last, and from before the first file until after it

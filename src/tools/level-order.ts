@@ -56,7 +56,10 @@ class Run {
   }
 }
 
-/** Describes the first record out of order; undefined: there is none. Requires: the tables themselves are valid. */
+/**
+ * Describes the first record out of order. Returns undefined if there is none. Requires: the tables themselves are
+ * valid.
+ */
 export function checkLevelOrder(options: LevelOrderOptions): string | undefined {
   const [level0 = [], ...deeper] = options.version.levels;
   const runs = [...level0.map((table) => [table]), ...deeper.filter((tables) => tables.length > 0)];

@@ -118,7 +118,7 @@ async function refuseWithoutCheckpoints(server: ServerClient): Promise<void> {
     throw new Error('checkpoints are disabled on the server; enable them with CONFIG SET checkpoint-keep 1');
 }
 
-/** False: another save is running. */
+/** Returns false if another save is running. */
 async function begins(server: ServerClient): Promise<boolean> {
   try {
     // A server of an earlier release does not know the word, and writes no RDB file anyway.

@@ -10,8 +10,8 @@
  *   consecutive WALs up to the newest are kept. This may include tables that the old manifest no longer named, so
  *   recently deleted keys may reappear. The named values of the manifest (the node's identity) are lost.
  *
- * If anything was lost, named values tell the next start to count the rows anew (keyspace/rows/recount.ts), and in a cluster
- * to fetch what may be missing from the other owners (node/boot.ts).
+ * If anything was lost, named values tell the next start to count the rows again (keyspace/rows/recount.ts), and in a
+ * cluster to fetch what may be missing from the other replicas (node/boot.ts).
  *
  * Repairing twice changes nothing, and an interrupted repair is finished by the next one: each step is durable before
  * the next one begins.
@@ -85,7 +85,7 @@ class Repair {
     }
   }
 
-  /** Undefined: the manifest is lost. */
+  /** Returns undefined if the manifest is lost. */
   async #openManifest({ manifests, tables, wals }: DataFiles): Promise<ManifestStore | undefined> {
     if (manifests.length === 0) return undefined;
     let manifest: ManifestStore;
@@ -102,7 +102,7 @@ class Repair {
     return undefined;
   }
 
-  /** Restores the manifest from its copy; undefined: that is lost too. */
+  /** Restores the manifest from its copy. Returns undefined if that is lost too. */
   async #restoreManifest({ manifests, tables }: DataFiles): Promise<ManifestStore | undefined> {
     const { disk, openManifest } = this.#parts;
     const copied = copiedState(disk, this.#directory);
@@ -155,7 +155,7 @@ class Repair {
     }
   }
 
-  /** Records are gone, or older ones have reappeared: the row counts and the other owners depend on it. */
+  /** Records are gone, or older ones have reappeared: the row counts and the other replicas depend on it. */
   async #markLosses(manifest: ManifestStore): Promise<void> {
     if (!this.#hasLost) return;
     await manifest.setValue(BOOT, Buffer.from(LOST_RECORDS, 'latin1'));

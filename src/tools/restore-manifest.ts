@@ -21,7 +21,7 @@ export interface CopiedState {
   readonly values: ReadonlyMap<string, Uint8Array>;
 }
 
-/** Undefined: there is no copy that can be trusted. */
+/** Returns undefined if there is no copy that can be trusted. */
 export function copiedState(disk: Disk, directory: string): CopiedState | undefined {
   if (!disk.list(directory).some(isCopyName)) return undefined;
   let copy: ReadCopy;

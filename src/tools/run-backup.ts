@@ -111,7 +111,7 @@ function parse(argv: readonly string[]) {
     const { values, positionals } = parseArgs({ args, options: flags, allowPositionals: true, strict: true });
     return { name, values, words: positionals };
   } catch (error) {
-    // Node goes on with advice for words that begin with a dash.
+    // Node continues with advice for words that begin with a dash.
     throw new LineMistake(messageOf(error).replace(/\. To specify a positional argument.*/s, ''), { cause: error });
   }
 }
@@ -224,7 +224,7 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
   }
 }
 
-/** Of a cluster. */
+/** Restores a cluster backup. */
 async function restoreAll(source: string, only: string | undefined, target: string, parts: BackupParts): Promise<void> {
   await intoEmpty(target, parts, async () => {
     const lock = await parts.lock(target);

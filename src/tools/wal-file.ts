@@ -20,7 +20,7 @@ export interface WalGroup {
 export interface WalFileContent {
   readonly path: string;
   readonly bytes: Uint8Array;
-  /** Undefined: the file was never used, or its header is damaged. */
+  /** Undefined if the file was never used, or its header is damaged. */
   readonly header: FileHeader | undefined;
   /** The valid groups from the start, up to the first invalid one. */
   readonly groups: readonly WalGroup[];

@@ -7,9 +7,9 @@ export function wordsOf(words: readonly Word[]): Uint8Array[] {
   return words.map((word) => (word instanceof Uint8Array ? word : Buffer.from(String(word))));
 }
 
-/** The reply to a command, as far as somebody who brings data in must know it. */
+/** The reply to a command, as far as an import needs it. */
 export interface Outcome {
-  /** The text of an error reply; undefined: it was none. */
+  /** The text of an error reply. Undefined if it was none. */
   readonly error: string | undefined;
   /** If the error is that of a command within EXEC: the position of that command. */
   readonly errorAt?: number;

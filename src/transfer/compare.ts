@@ -14,7 +14,7 @@ export interface CompareOptions {
   readonly source: RemoteDataset;
   readonly target: RemoteDataset;
   readonly filter: RowFilter;
-  /** Compares so many keys of each database; undefined: all. */
+  /** Compares so many keys of each database, or undefined for all. */
   readonly sample: number | undefined;
   readonly env: Pick<Env, 'clock' | 'timers'>;
   /** Called for each difference. */

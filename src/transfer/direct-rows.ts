@@ -18,7 +18,7 @@ import { isTaken, type RowCounts, rowName, type RowOptions, type RowSink } from 
 /** As many rows as a view has in its pool. */
 const ROWS_IN_A_COMMIT = 16;
 
-/** Others get a turn after this time. */
+/** Other work may run after this time. */
 const SLICE_US = 8_000;
 /** The clock is read after so many commits. */
 const COMMITS_PER_LOOK = 16;
@@ -99,7 +99,7 @@ export class DirectRows implements RowSink {
       for (; done < rows.length; done++) this.stage(rows[done] as RdbRow);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
-      // What the view has seen is valid only in this turn.
+      // What the view has seen is valid only in this tick.
       this.commit();
       rows.splice(0, done);
       return thrown.load().then(() => this.write());

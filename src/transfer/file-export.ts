@@ -1,4 +1,4 @@
-/** Writes all rows of a node into an RDB file. Requires: nobody writes to the node meanwhile. */
+/** Writes all rows of a node into an RDB file. Requires: there are no concurrent writes. */
 
 import type { Disk, DiskFile } from '../env/env.ts';
 import { Crc64 } from '../rdb/crc64.ts';
@@ -18,7 +18,7 @@ export interface ExportOptions {
   readonly disk: Disk;
   /** A file that does not exist. */
   readonly path: string;
-  /** Undefined: Redis 7.0, or Redis 8 if the data need it. */
+  /** If undefined, the format is that of Redis 7.0, or of Redis 8 if the data needs it. */
   readonly format: Format | undefined;
   readonly what: 'everything' | 'functions';
   /** What the file says of itself. */

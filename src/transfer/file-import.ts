@@ -14,9 +14,9 @@ import type { Source, SourceFile } from './source-files.ts';
 
 /** Which rows are wanted. */
 export interface RowFilter {
-  /** Undefined: all. */
+  /** If undefined, all databases are imported. */
   readonly databases: ReadonlySet<number> | undefined;
-  /** A pattern as in KEYS; undefined: all. */
+  /** A pattern as in KEYS, or undefined for all. */
   readonly match: Uint8Array | undefined;
 }
 
@@ -30,7 +30,7 @@ const TOO_HIGH = `Kvorum has only the databases 0 to ${SYSTEM_DATABASE - 1}`;
 export interface ImportParts {
   readonly disk: Disk;
   readonly sink: RowSink;
-  /** Runs the commands of append-only files; undefined: they are refused. */
+  /** Runs the commands of append-only files. Undefined if they are refused. */
   readonly commands?: CommandStream;
   readonly filter: RowFilter;
   readonly tell: RowOptions['tell'];
@@ -39,7 +39,7 @@ export interface ImportParts {
 }
 
 export class FileImport {
-  /** Of the RDB file that is being read. */
+  /** The format of the RDB file that is being read. */
   format: Format | undefined = undefined;
   /** Commands of append-only files that were run, and that replied with an error. */
   commandsRun = 0;

@@ -1,4 +1,4 @@
-/** All rows of a node that has its data alone, as RDB values. Requires: nobody writes meanwhile. */
+/** All rows of a node that has its data alone, as RDB values. Requires: there are no concurrent writes. */
 
 import { valueOfRow } from '../commands/keys/rdb-row.ts';
 import { libraryCodes } from '../run/scripts/function-libraries.ts';
@@ -31,7 +31,7 @@ export async function libraryCodesOf({ keyspace, env }: Server): Promise<Uint8Ar
   }
 }
 
-/** Rows after which others get a turn. */
+/** Rows after which other work may run. */
 const ROWS_IN_A_TURN = 256;
 
 /** Calls `take` for each row, by database; a promise: the next row waits for it. */

@@ -1,4 +1,4 @@
-/** Writes rows at this node: directly while it has its data alone, by commands where rows have several owners. */
+/** Writes rows at this node: directly while it has its data alone, by commands where rows have several replicas. */
 
 import type { Format } from '../rdb/format.ts';
 import type { Dispatcher } from '../run/dispatch.ts';

@@ -1,4 +1,4 @@
-/** Runs commands on this node as if a client had sent them in a pipeline; in a cluster many are under way at once. */
+/** Runs commands on this node as if a client had sent them in a pipeline; in a cluster many are in progress at once. */
 
 import { latin1 } from '../util/bytes.ts';
 import { assert } from '../util/assert.ts';
@@ -14,10 +14,10 @@ import { AfterPending, PendingReply, whenSettled } from '../run/pending-reply.ts
 import type { Server } from '../run/server-state.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
 
-/** Commands under way at most; beyond it whoever sends must wait. */
+/** Commands in progress at most; beyond it the sender must wait. */
 const MAX_UNDER_WAY = 1000;
 
-/** Others get a turn after this time; the clock is read after so many commands. */
+/** Other work may run after this time; the clock is read after so many commands. */
 const SLICE_US = 5_000;
 const COMMANDS_PER_LOOK = 32;
 
@@ -32,7 +32,7 @@ export class LocalStream implements CommandStream {
   private underWay = 0;
   private commands = 0;
   private sliceStartUs = 0;
-  /** Called when fewer commands are under way. */
+  /** Called when fewer commands are in progress. */
   private waiting: (() => void)[] = [];
 
   constructor(server: Server, dispatcher: Pick<Dispatcher, 'execute'>) {

@@ -1,6 +1,6 @@
 /**
- * MIGRATE: brings keys to another server, in the format that it reads. A key is deleted here only if nobody has written
- * to it since it was read; otherwise it is sent again.
+ * MIGRATE: brings keys to another server, in the format that it reads. A key is deleted here only if it has not been
+ * written since it was read; otherwise it is sent again.
  */
 
 import { wordsOf } from './command-stream.ts';

@@ -16,7 +16,7 @@ export class TransferProgress {
   private readonly startMs: number;
   private saidMs: number;
 
-  /** `totalBytes`: 0 if nobody knows. */
+  /** `totalBytes`: 0 if unknown. */
   constructor(options: {
     readonly clock: Clock;
     readonly totalBytes: number;

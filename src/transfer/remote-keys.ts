@@ -49,7 +49,7 @@ export async function forEachKey(
 
 export interface RemoteKey {
   readonly key: Uint8Array;
-  /** The payload of DUMP; null: the key is gone. */
+  /** The payload of DUMP. Null if the key is gone. */
   readonly payload: Buffer | null;
   /** ms since 1970; 0: none. */
   readonly expiresAtMs: number;

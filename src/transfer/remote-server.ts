@@ -37,7 +37,7 @@ export interface ServerAddress {
   readonly tls?: TlsIdentity;
 }
 
-/** Replies that are awaited, and bytes that are not sent, at most: beyond it whoever sends must wait. */
+/** Replies that are awaited, and bytes that are not sent, at most: beyond it the sender must wait. */
 const MAX_UNDER_WAY = 10_000;
 const MAX_UNSENT_BYTES = 8 * 2 ** 20;
 

@@ -36,7 +36,7 @@ export class RowCommands implements RowSink {
   private readonly options: RowOptions;
   private readonly clock: Clock;
   private readonly timers: Pick<Timers, 'after'>;
-  /** Of the file that the rows come from. */
+  /** The format of the file that the rows come from. */
   private readonly format: () => Format;
   /** The rest of the collection that comes in parts is not wanted: its key exists, or was refused. */
   private isSkipping = false;

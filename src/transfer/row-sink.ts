@@ -44,7 +44,7 @@ export function rowName({ key, database }: Pick<RdbRow, 'key' | 'database'>): st
   return `key ${oneLine(JSON.stringify(latin1(key)))} of database ${database}`;
 }
 
-/** Notes that a row is not taken, or not wholly; false: there is nothing of it to be written. */
+/** Notes that a row is not taken, or not wholly. Returns false if there is nothing of it to be written. */
 export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, options: Omit<RowOptions, 'replaces'>): boolean {
   const { tell, isOfSource = false } = options;
   const { value, expiresAtMs, database } = row;

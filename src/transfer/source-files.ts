@@ -1,4 +1,7 @@
-/** Which files of Redis or Valkey somebody means: an RDB file, an append-only file, or the directory of one or of both. */
+/**
+ * Finds the files of Redis or Valkey that a path refers to: an RDB file, an append-only file, or the directory of one
+ * or of both.
+ */
 
 import { basename, dirname, join } from 'node:path';
 import { latin1 } from '../util/bytes.ts';
@@ -11,7 +14,7 @@ import { formatOfMagic, MAGIC_BYTES } from '../rdb/format.ts';
 export interface SourceFile {
   readonly path: string;
   readonly bytes: number;
-  /** How it begins. An append-only file may begin as an RDB file, and go on with commands. */
+  /** How it begins. An append-only file may begin as an RDB file, and continue with commands. */
   readonly kind: 'rdb' | 'commands';
 }
 
@@ -81,7 +84,7 @@ function manifestsAmong(names: readonly string[]): string[] {
   return names.filter((name) => name.endsWith(MANIFEST) && !isLeftOver(name));
 }
 
-/** Names in a directory; undefined: it is a file. Throws if there is nothing. */
+/** Names in a directory. Returns undefined if it is a file. Throws if there is nothing. */
 function listOf(disk: Disk, path: string): string[] | undefined {
   if (!disk.exists(path)) return undefined;
   try {

@@ -1,9 +1,9 @@
 /** Byte strings: compare, copy, and the text conversions that Redis's protocol needs. */
 
 /**
- * Bytes for reading only: those of the engine, or of a connection, where writing would change a stored value and its
- * log, or another command's words. What changes them in place does not compile. Whoever wants to change them makes a
- * copy (`copyOf`). Functions that take a `Uint8Array` accept them, and so write only to what they have made.
+ * Read-only bytes that belong to the engine or a connection. Writing to them would change a stored value and its WAL,
+ * or another command's arguments, so methods that modify them in place do not compile. Use `copyOf` to get a modifiable
+ * copy. Functions that take a `Uint8Array` also accept them, and so must write only to arrays that they have created.
  */
 export interface Bytes extends Uint8Array {
   readonly [index: number]: number;
@@ -106,8 +106,8 @@ let pool = new ArrayBuffer(POOL_BYTES);
 let pooled = 0;
 
 /**
- * Zeroed memory for what lives about as long as a request, cut from a pool: an array with memory of its own takes twenty times as long
- * to make, or to take a view of. No part is given out twice, but whoever keeps one keeps the whole pool.
+ * Returns zeroed memory from a pool, for data that lives about as long as a request. An array with its own buffer takes
+ * twenty times as long to create. No part is handed out twice, but keeping one part keeps its whole pool alive.
  */
 export function pooledBytes(length: number): Uint8Array {
   if (length > POOL_BYTES / 4) return new Uint8Array(length);
@@ -181,7 +181,7 @@ export class Copier {
   private from: DataView = new DataView(EMPTY.buffer);
   private to: DataView = this.from;
 
-  /** As `copyInto`. Requires: the ranges do not overlap. */
+  /** Like `copyInto`. Requires: the ranges do not overlap. */
   copy(target: Uint8Array, at: number, source: Bytes, start: number, end: number): number {
     const last = end - start - 8;
     if (last < 0 || last > WORDS_UP_TO || source.length > VIEWED_BYTES) return copyInto(target, at, source, start, end);
@@ -247,7 +247,7 @@ export function concatBytes(...parts: readonly Uint8Array[]): Uint8Array {
   return whole;
 }
 
-/** Of numbers of bytes. */
+/** The units for numbers of bytes. */
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 /** `bytes` in readable form: `3.4 MiB`. */

@@ -30,7 +30,7 @@ export function parseSafeInteger(bytes: Uint8Array, start: number, end: number):
   return negative ? -value : value;
 }
 
-/** The 64-bit integer in bytes[start, end), as a number if it is safe; undefined: it is none. */
+/** The 64-bit integer in bytes[start, end), as a number if it is safe. Returns undefined if it is not one. */
 export function parseInt64(bytes: Uint8Array, start: number, end: number): number | bigint | undefined {
   const safe = parseSafeInteger(bytes, start, end);
   if (!Number.isNaN(safe)) return safe;

@@ -8,7 +8,7 @@ import { JOINED_TEXT, latin1 } from './bytes.ts';
 const LONGEST = 64;
 export const PLACES = 512;
 
-/** Texts seen lately, each in the place that its length and its last bytes tell; and their bytes. */
+/** Recently seen texts and their bytes, each at a position derived from its length and last bytes. */
 const seen: string[] = Array.from({ length: PLACES }, () => '');
 const seenBytes = new Uint8Array(PLACES * LONGEST);
 /** Asking a text for its length would fetch it from memory, mostly in vain where keys do not recur. */
@@ -23,7 +23,7 @@ export function placeOf(bytes: Uint8Array, end: number, length: number): number 
   return (last * 7 + second * 73 + third * 31 + fifth * 151 + length * 19) & (PLACES - 1);
 }
 
-/** As `latin1`, but mostly the same object each time. */
+/** Like `latin1`, but usually returns the same string object for the same bytes. */
 export function recurringText(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start;
   if (length <= JOINED_TEXT || length > LONGEST) return latin1(bytes, start, end);

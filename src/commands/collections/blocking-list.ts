@@ -15,7 +15,7 @@ import { movesElement, popOf, poppedEnd, pushOf } from './list-events.ts';
 import { each } from '../events.ts';
 import { ENDS } from '../syntax-words.ts';
 
-/** All words but the name and the timeout. */
+/** All arguments but the name and the timeout. */
 const ALL_BUT_LAST: KeyRange = { first: 1, last: -2, step: 1 };
 
 /** The command that pushes popped elements back, at the end where they were. */

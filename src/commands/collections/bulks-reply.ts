@@ -1,6 +1,6 @@
 /**
  * A long reply of bulk strings, encoded as it is made: chunks of bytes instead of an object for each string, so that
- * neither memory nor the turn that sends it grows with their number. Used by `runSliced` only.
+ * neither memory nor the tick that sends it grows with their number. Used by `runSliced` only.
  *
  * The chunks are the encoded strings one after another, the same in both protocols; a string may cross into the next
  * chunk.
@@ -17,7 +17,7 @@ const LF = 10;
 const DOLLAR = 36;
 
 export class BulksReply {
-  /** How the client sees them: as an array, a set, or a map of fields and values in turn. */
+  /** How the client sees them: as an array, a set, or a map of fields and values, alternating. */
   readonly kind: 'array' | 'set' | 'map';
   /** Bulk strings so far. */
   count = 0;

@@ -1,4 +1,4 @@
-/** What HRANDFIELD and SRANDMEMBER share: their count, and the choice between one turn and slices. */
+/** What HRANDFIELD and SRANDMEMBER share: their count, and the choice between one tick and slices. */
 
 import type { RowType } from '../../keyspace/rows/head.ts';
 import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
@@ -21,7 +21,7 @@ const PICKED_BYTES = 200;
 /** From this count on the reply is made in slices. */
 const SLICED_PICKS = 100;
 
-/** The count at word i, at most ±`most`; if negative, elements may repeat. Throws `CommandError`. */
+/** The count at argument i, at most ±`most`; if negative, elements may repeat. Throws `CommandError`. */
 export function pickCount(args: Args, i: number, most = INT64_MAX): number {
   const count = int64Of(args, i);
   if (count < -most || count > most) throw new CommandError(outOfRange(most));
@@ -43,7 +43,7 @@ export function* pickMany(from: Walkable, count: number, { random }: Context): S
   return picked;
 }
 
-/** Whether the reply to this count, if word 2 has one, is made in slices. Throws `Miss`. */
+/** Whether the reply to this count, if argument 2 has one, is made in slices. Throws `Miss`. */
 export function isLongPick(view: View, args: Args, type: RowType): boolean {
   if (args.count <= 2) return false;
   const row = rowAt(view, args, 1);

@@ -89,7 +89,7 @@ export function drawKey(elements: Elements, random: Random): Uint8Array | undefi
   return pickOne(walkable(elements), random)?.key;
 }
 
-/** One element; undefined: the collection is empty. Throws `Miss`. */
+/** One element. Returns undefined if the collection is empty. Throws `Miss`. */
 export function pickOne(from: Walkable, random: Random): Picked | undefined {
   const draws = new Draws(random);
   try {
@@ -150,7 +150,7 @@ function* pickSliced(from: Walkable, random: Random): Sliced<Picked | undefined>
   }
 }
 
-/** One draw; undefined: it was void. Throws `Miss`. */
+/** One draw. Returns undefined if it was void. Throws `Miss`. */
 function draw(from: Walkable, draws: Draws): Picked | undefined {
   const { count } = from;
   if (count <= FEW) return elementAt(from.walk({}), draws.below(count));

@@ -15,32 +15,34 @@ import type { Sliced } from '../sliced.ts';
 /** From this many elements on a reply is made in slices, so that the event loop is not blocked. */
 export const SLICED_FROM = 2000;
 
-/** The row with the key in word i; a live row of another type is an error. Throws `Miss`, `CommandError`. */
+/** The row with the key in argument i; a live row of another type is an error. Throws `Miss`, `CommandError`. */
 export function typedRowAt(view: View, args: Args, i: number, type: RowType): Row {
   const row = rowAt(view, args, i);
   if (row.live && row.type !== type) throw new CommandError(WRONG_TYPE);
   return row;
 }
 
-/** The elements of the key in word i; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
+/**
+ * The elements of the key in argument i. Returns undefined if the key does not exist. Throws `Miss`, `CommandError`.
+ */
 export function elementsAt(view: View, args: Args, i: number, type: RowType): Elements | undefined {
   const row = typedRowAt(view, args, i, type);
   return row.live ? view.elements(row) : undefined;
 }
 
-/** As `elementsAt`, for a reader that takes more than one turn. */
+/** Like `elementsAt`, for a reader that takes more than one tick. */
 export function lastingElementsAt(view: View, args: Args, i: number, type: RowType): Elements | undefined {
   const row = typedRowAt(view, args, i, type);
   return row.live ? view.lastingElements(row) : undefined;
 }
 
-/** As `elementsAt`; a missing key becomes an empty collection, which the caller must fill. */
+/** Like `elementsAt`; a missing key becomes an empty collection, which the caller must fill. */
 export function elementsToFill(view: View, args: Args, i: number, type: RowType): Elements {
   const row = typedRowAt(view, args, i, type);
   return row.live ? view.elements(row) : view.create(row, type);
 }
 
-/** Whether the collection in word i is so large that its reply is made in slices. Throws `Miss`. */
+/** Whether the collection in argument i is so large that its reply is made in slices. Throws `Miss`. */
 export function isLarge(view: View, args: Args, i: number, type: RowType): boolean {
   const row = rowAt(view, args, i);
   return row.live && row.type === type && view.elements(row).count > SLICED_FROM;
@@ -59,7 +61,7 @@ export function docsOf(group: string): (summary: string, since: string, complexi
 }
 
 /**
- * As `Elements.each`, for elements with tag ELEMENT, in slices: for `runSliced`. Sees the elements as they were at
+ * Like `Elements.each`, for elements with tag ELEMENT, in slices: for `runSliced`. Sees the elements as they were at
  * the start; ends when `visit` returns false.
  */
 export function eachSliced(

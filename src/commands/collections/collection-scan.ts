@@ -29,7 +29,7 @@ import { inOneGo, type Sliced } from '../sliced.ts';
 /** A packed collection of up to this many elements is returned whole. */
 const WHOLE_COUNT = 512;
 
-/** Index of the cursor's word. */
+/** Index of the cursor's argument. */
 const CURSOR_AT = 2;
 
 /** What differs between HSCAN, SSCAN and ZSCAN. */

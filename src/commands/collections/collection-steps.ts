@@ -1,5 +1,6 @@
 /**
- * Walks over elements of collections in slices that let others run; for one turn see `eachStep` of keyspace/cells/elements.ts.
+ * Walks over elements of collections in slices that let others run; for one tick see `eachStep` of
+ * keyspace/cells/elements.ts.
  */
 
 import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
@@ -25,7 +26,7 @@ const SLICE_ELEMENTS = 500;
 /** The same for a walk that writes a cell or two per element (keyspace/cells/cells-ahead.ts). */
 export const WRITTEN_ELEMENTS = 250;
 
-/** As `eachStep`, in slices. */
+/** Like `eachStep`, in slices. */
 export function* eachStepSliced(
   steps: ElementSteps,
   visit: (key: Uint8Array, value: Uint8Array) => boolean | void,

@@ -80,7 +80,7 @@ function ttl(words: string, summary: string, unit: ExpiryUnit): Command {
   });
 }
 
-/** Index of the first field, for `FIELDS numfields field …` from word 2 up to the end. Throws `CommandError`. */
+/** Index of the first field, for `FIELDS numfields field …` from argument 2 up to the end. Throws `CommandError`. */
 export function firstFieldOf(args: Args): number {
   const at = 2;
   if (at + 1 >= args.count || optionName(args, at) !== 'FIELDS') {

@@ -50,13 +50,13 @@ export class HashFields implements Walkable {
     return removed > 0;
   }
 
-  /** The value; valid until the turn ends. Throws `Miss`. */
+  /** The value; valid until the tick ends. Throws `Miss`. */
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.elements.get(ELEMENT, key);
     return value !== undefined && this.someDue && this.isDue(key) ? undefined : value;
   }
 
-  /** Sets a field and removes its deadline; true: the field is new. Throws `Miss`. */
+  /** Sets a field and removes its deadline. Returns true if the field is new. Throws `Miss`. */
   set(key: Uint8Array, value: Uint8Array): boolean {
     const { elements } = this;
     if (elements.meta.length === 0) return elements.set(ELEMENT, key, value);
@@ -65,13 +65,13 @@ export class HashFields implements Walkable {
     return elements.set(ELEMENT, key, value) || wasDue;
   }
 
-  /** As `set`, but an existing field keeps its deadline. */
+  /** Like `set`, but an existing field keeps its deadline. */
   change(key: Uint8Array, value: Uint8Array): void {
     if (this.someDue && this.isDue(key)) this.set(key, value);
     else this.elements.set(ELEMENT, key, value);
   }
 
-  /** Deletes a field; true: it existed. Throws `Miss`. */
+  /** Deletes a field. Returns true if it existed. Throws `Miss`. */
   delete(key: Uint8Array): boolean {
     const { elements } = this;
     if (elements.meta.length === 0) return elements.delete(ELEMENT, key);
@@ -162,18 +162,21 @@ class LiveSteps implements ElementSteps {
   }
 }
 
-/** The element key of the field in word i: no view of the words, but perhaps shared with other commands. */
+/** The element key of the field in argument i: no view of the arguments, but perhaps shared with other commands. */
 export function fieldKeyAt(args: Args, i: number): Bytes {
   return recurringKey(args.bytes, args.starts[i] as number, args.ends[i] as number);
 }
 
-/** The fields of the hash in word 1, for reading; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
+/**
+ * The fields of the hash in argument 1, for reading. Returns undefined if the key does not exist. Throws `Miss`,
+ * `CommandError`.
+ */
 export function fieldsAt(view: View, args: Args): HashFields | undefined {
   const row = typedRowAt(view, args, 1, rowType.HASH);
   return row.live ? new HashFields(view.elements(row), view.expiryMs) : undefined;
 }
 
-/** As `fieldsAt`, for a reader that takes more than one turn. */
+/** Like `fieldsAt`, for a reader that takes more than one tick. */
 export function lastingFieldsAt(view: View, args: Args): HashFields | undefined {
   const row = typedRowAt(view, args, 1, rowType.HASH);
   return row.live ? new HashFields(view.lastingElements(row), view.expiryMs) : undefined;
@@ -186,7 +189,9 @@ export function fieldsOf(view: View, row: Row): HashFields {
   return fields;
 }
 
-/** The fields of the hash in word 1, for changes; a missing key becomes an empty hash, which the caller must fill. */
+/**
+ * The fields of the hash in argument 1, for changes; a missing key becomes an empty hash, which the caller must fill.
+ */
 export function fieldsToFill(view: View, args: Args): HashFields {
   const row = typedRowAt(view, args, 1, rowType.HASH);
   return row.live ? fieldsOf(view, row) : new HashFields(view.create(row, rowType.HASH), view.expiryMs);

@@ -9,13 +9,13 @@ import { type ExpiryUnit, expiryUnit, optionName } from '../options.ts';
 /** Latest deadline of a field, in ms since 1970, as in Redis. */
 const DEADLINE_MAX_MS = 2 ** 46 - 1;
 
-/** The fields, with their values if any, are the words from `first` to `end` - 1. */
+/** The fields, with their values if any, are the arguments from `first` to `end` - 1. */
 export interface FieldWords {
   readonly first: number;
   readonly end: number;
 }
 
-/** The deadline in word i, in ms since 1970. Throws `CommandError`. */
+/** The deadline in argument i, in ms since 1970. Throws `CommandError`. */
 export function fieldDeadlineOf(args: Args, i: number, unit: ExpiryUnit, nowMs: number, command: string): number {
   const time = int64Of(args, i);
   if (time < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
@@ -25,7 +25,7 @@ export function fieldDeadlineOf(args: Args, i: number, unit: ExpiryUnit, nowMs: 
   return ms + baseMs;
 }
 
-/** Parses `FIELDS numfields …` at word `at`. `countError`: the error for an invalid number. */
+/** Parses `FIELDS numfields …` at argument `at`. `countError`: the error for an invalid number. */
 function fieldWordsAt(args: Args, at: number, wordsPerField: number, countError: string): FieldWords {
   const count = at + 1 < args.count ? int32Of(args, at + 1) : undefined;
   if (count === undefined || count < 1) throw new CommandError(countError);
@@ -48,7 +48,7 @@ export interface ExpireOptions extends FieldWords {
   readonly condition: Condition | undefined;
 }
 
-/** Parses the words after the time of HEXPIRE and its variants. Throws `CommandError`. */
+/** Parses the arguments after the time of HEXPIRE and its variants. Throws `CommandError`. */
 export function expireOptions(args: Args): ExpireOptions {
   let fields: FieldWords | undefined;
   const conditions = new Set<Condition>();
@@ -75,7 +75,7 @@ export interface AccessOptions extends FieldWords {
   readonly hasFlag: boolean;
 }
 
-/** Parses the words after the key of HGETEX or HSETEX. Throws `CommandError`. */
+/** Parses the arguments after the key of HGETEX or HSETEX. Throws `CommandError`. */
 export function accessOptions(args: Args, command: 'hgetex' | 'hsetex', nowMs: number): AccessOptions {
   const isSet = command === 'hsetex';
   const flag = isSet ? 'KEEPTTL' : 'PERSIST';

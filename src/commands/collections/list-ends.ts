@@ -169,7 +169,7 @@ function wrongPopArity(args: Args): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${args.text(0).toLowerCase()}' command`);
 }
 
-/** Pops an element from a live list; its bytes are valid until the turn ends. Throws `Miss`. */
+/** Pops an element from a live list; its bytes are valid until the tick ends. Throws `Miss`. */
 export function popOne(view: View, row: Row, end: End): Uint8Array {
   const value = listOf(view, row).pop(end);
   view.removeIfEmpty(row);
@@ -207,8 +207,8 @@ function* copySliced(elements: Elements, range: TagRange): Sliced<Uint8Array[]> 
 }
 
 /**
- * Pops from the first list that is not empty, and replies with its key and the elements; undefined: all are empty. A
- * key of another type before that is an error. Throws `Miss`, `CommandError`.
+ * Pops from the first list that is not empty, and replies with its key and the elements. Returns undefined if all are
+ * empty. A key of another type before that is an error. Throws `Miss`, `CommandError`.
  */
 export function popFirst(view: View, { args, first, end, from, most }: PopRequest<End>): Reply | undefined {
   for (let i = first; i < end; i++) {
@@ -218,7 +218,7 @@ export function popFirst(view: View, { args, first, end, from, most }: PopReques
   return undefined;
 }
 
-/** Word i, LEFT or RIGHT. Throws `CommandError`. */
+/** Argument i, LEFT or RIGHT. Throws `CommandError`. */
 export function endOf(args: Args, i: number): End {
   const name = optionName(args, i);
   if (name === 'LEFT') return 'head';
@@ -227,8 +227,8 @@ export function endOf(args: Args, i: number): End {
 }
 
 /**
- * Moves an element from one end of the list in word 1 to one end of the list in word 2, which may be the same;
- * undefined: there is none. Throws `Miss`, `CommandError`.
+ * Moves an element from one end of the list in argument 1 to one end of the list in argument 2, which may be the same.
+ * Returns undefined if there is none. Throws `Miss`, `CommandError`.
  */
 export function moveElement(view: View, args: Args, from: End, to: End): Uint8Array | undefined {
   const source = typedRowAt(view, args, 1, rowType.LIST);

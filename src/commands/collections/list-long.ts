@@ -1,4 +1,4 @@
-/** LREM and LINSERT on long lists, over several turns (long-store.ts). */
+/** LREM and LINSERT on long lists, over several ticks (long-store.ts). */
 
 import { equalBytes } from '../../util/bytes.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
@@ -53,7 +53,7 @@ export function editList(
   if (!view.mayTakeTurns || list.length <= LONG_ELEMENTS) {
     return changeInPlace(list, list.indexesOf(value, most, reverse), edit);
   }
-  // Elements near the end where the search begins are found without extra turns.
+  // Elements near the end where the search begins are found without extra ticks.
   const near = indexesNear(list, { value, most, reverse });
   if (near.length === most && edit(near).moves(list, near) <= LONG_ELEMENTS) return changeInPlace(list, near, edit);
   throw new LongChange(row, (cells) => edited(view, row, { value, most, reverse }, edit, cells));
@@ -95,7 +95,7 @@ function* edited(
   const list = new List(elements);
   const { length } = list;
   const whole = list.range(0, length);
-  // Both walks are opened in the same turn, so that they see the same snapshot.
+  // Both walks are opened in the same tick, so that they see the same snapshot.
   const rebuilding = elements.walk(ELEMENT, whole);
   const found: number[] = [];
   let index = reverse ? length - 1 : 0;

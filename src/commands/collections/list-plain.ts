@@ -207,7 +207,7 @@ function trim(view: View, args: Args): Reply {
 interface Search {
   /** The first match to return, counted from 1; negative: from the tail. */
   rank: number;
-  /** Number of matches to return, 0: all; undefined: one, as an integer. */
+  /** The number of matches to return, where 0 means all. If undefined, one match is returned as an integer. */
   count: number | undefined;
   /** Number of elements to compare, 0: all. */
   limit: number;

@@ -51,7 +51,7 @@ export class List {
     return this.elements.count;
   }
 
-  /** The element at an index in [0, length), valid until the turn ends. Throws `Miss`. */
+  /** The element at an index in [0, length), valid until the tick ends. Throws `Miss`. */
   at(index: number): Uint8Array {
     const value = this.elements.get(ELEMENT, positionKey(this.first + index));
     checkStored(value !== undefined, 'an element at every position of a list');
@@ -73,7 +73,7 @@ export class List {
     }
   }
 
-  /** Pops an element; its bytes are valid until the turn ends. Requires: not empty. Throws `Miss`. */
+  /** Pops an element; its bytes are valid until the tick ends. Requires: not empty. Throws `Miss`. */
   pop(end: End): Uint8Array {
     const { elements } = this;
     const isFirst = end === 'head' && elements.meta.length > 0;
@@ -109,7 +109,7 @@ export class List {
     return values;
   }
 
-  /** The elements [start, end); their bytes are valid until the turn ends. Throws `Miss`. */
+  /** The elements [start, end); their bytes are valid until the tick ends. Throws `Miss`. */
   values(start: number, end: number): Uint8Array[] {
     const { base, staged } = this.elements;
     if (staged.length > 0) return this.copy(start, end);
@@ -138,7 +138,7 @@ export class List {
     base.keepBlock(blocks, this.first + start, this.copy(start, end));
   }
 
-  /** Elements of a list packed in its head; their bytes do not change until the turn ends. */
+  /** Elements of a list packed in its head; their bytes do not change until the tick ends. */
   private seen(start: number, end: number): Uint8Array[] {
     const values: Uint8Array[] = [];
     this.each(start, end, (value) => {
@@ -260,7 +260,7 @@ export function listOf(view: View, row: Row): List {
   return new List(view.elements(row));
 }
 
-/** The list in the key of word i; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
+/** The list in the key of argument i. Returns undefined if the key does not exist. Throws `Miss`, `CommandError`. */
 export function listAt(view: View, args: Args, i: number): List | undefined {
   const row = typedRowAt(view, args, i, rowType.LIST);
   return row.live ? listOf(view, row) : undefined;
@@ -271,7 +271,7 @@ export function listToFill(view: View, row: Row): List {
   return new List(row.live ? view.elements(row) : view.create(row, rowType.LIST));
 }
 
-/** Converts an index, where -1 is the last element, to [0, length); undefined: it is outside. */
+/** Converts an index, where -1 is the last element, to [0, length). Returns undefined if it is outside. */
 export function indexOf(index: number, length: number): number | undefined {
   const at = index < 0 ? index + length : index;
   return at >= 0 && at < length ? at : undefined;

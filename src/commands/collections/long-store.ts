@@ -16,7 +16,7 @@ export interface Becoming {
   readonly type: RowType;
   /** 0: none. */
   readonly expiresAtMs: number;
-  /** Whether it is so much work that it should take several turns, if it may. */
+  /** Whether it is so much work that it should take several ticks, if it may. */
   readonly isLong: boolean;
 }
 
@@ -24,8 +24,8 @@ export interface Becoming {
 export type MakeReply = (cells: CellsAhead) => Sliced<Reply>;
 
 /**
- * Makes a row what `make` writes, which may be nothing, and returns its reply; undefined: the caller must do it in
- * this turn. `make` must open its walks over the view's rows, and copy what it needs, in its first slice. Throws
+ * Makes a row what `make` writes, which may be nothing, and returns its reply. Returns undefined if the caller must do
+ * it in this tick. `make` must open its walks over the view's rows, and copy what it needs, in its first slice. Throws
  * `LongChange`.
  */
 export function inTurns(
@@ -46,8 +46,8 @@ export function inTurns(
 }
 
 /**
- * Creates the missing row of word 1 from very many words, every `step`th from word 2 on, and returns the number of
- * elements; undefined: as `inTurns`. `put` may get the same element twice: the last one counts.
+ * Creates the missing row of argument 1 from very many arguments, every `step`th from argument 2 on, and returns the
+ * number of elements; undefined: as `inTurns`. `put` may get the same element twice: the last one counts.
  */
 export function fillInTurns(
   view: View,

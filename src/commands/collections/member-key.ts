@@ -30,7 +30,10 @@ const RECURRING_BYTES = 32;
 const recurring = Array.from<Uint8Array | undefined>({ length: RECURRING });
 const lastHashes = new Int32Array(RECURRING);
 
-/** As `memberKey`, for the name of a field: those mostly come again, and making the array takes longer than the look-up that it is for. */
+/**
+ * Like `memberKey`, for the name of a field: those mostly come again, and making the array takes longer than the
+ * look-up that it is for.
+ */
 export function recurringKey(bytes: Uint8Array, start: number, end: number): Bytes {
   const hash = hashOf(bytes, start, end);
   const place = hash & (RECURRING - 1);
@@ -77,7 +80,7 @@ export function scatterOf(key: Uint8Array): number {
   return ((key[0] as number) << 16) | ((key[1] as number) << 8) | (key[2] as number);
 }
 
-/** The lowest key with this scatter; undefined: it is past the last one. */
+/** The lowest key with this scatter. Returns undefined if it is past the last one. */
 export function scatterKey(scatter: number): Uint8Array | undefined {
   if (scatter >= SCATTER_RANGE) return undefined;
   return Uint8Array.of(scatter >>> 16, scatter >>> 8, scatter);

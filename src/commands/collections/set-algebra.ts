@@ -31,7 +31,7 @@ import { inOneGo, type Sliced } from '../sliced.ts';
 import { stores } from '../events.ts';
 
 /**
- * Builds the walk over the result; undefined: it is empty. Over several turns only walks are used, since they see a
+ * Builds the walk over the result. Undefined if it is empty. Over several ticks only walks are used, since they see a
  * snapshot of their sets.
  */
 interface Algebra {
@@ -174,7 +174,7 @@ function limitOf(args: Args, i: number): number {
   return clampToSafe(limit);
 }
 
-/** The sets in words [from, end). Throws `Miss`, `CommandError`. */
+/** The sets in arguments [from, end). Throws `Miss`, `CommandError`. */
 function setsAt(
   view: View,
   args: Args,
@@ -187,7 +187,7 @@ function setsAt(
   return sets;
 }
 
-/** Whether the sets in words [from, end) are so large that the reply is made in slices. Throws `Miss`. */
+/** Whether the sets in arguments [from, end) are so large that the reply is made in slices. Throws `Miss`. */
 function isLong(view: View, args: Args, { work }: Algebra, { from, end }: { from: number; end: number }): boolean {
   const counts: number[] = [];
   for (let i = from; i < end; i++) {

@@ -10,12 +10,12 @@ import { memberKey } from './member-key.ts';
 export const setCommand = commandsOf('set');
 export const setDoc = docsOf('set');
 
-/** The members of the set in word i; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
+/** The members of the set in argument i. Returns undefined if the key does not exist. Throws `Miss`, `CommandError`. */
 export function membersAt(view: View, args: Args, i = 1): Elements | undefined {
   return elementsAt(view, args, i, rowType.SET);
 }
 
-/** The element key of the member in word i, copied. */
+/** The element key of the member in argument i, copied. */
 export function memberKeyAt(args: Args, i: number): Uint8Array {
   return memberKey(args.bytes, args.starts[i], args.ends[i]);
 }

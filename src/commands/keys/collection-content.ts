@@ -28,7 +28,7 @@ export function membersOfSortedSet(view: View, row: Row): Scored[] {
   return new SortedSet(view.elements(row)).list({});
 }
 
-/** Fields and values in turn, without expired fields. */
+/** Fields and values, alternating, without expired fields. */
 export function fieldsOfHash(view: View, row: Row): Uint8Array[] {
   const words: Uint8Array[] = [];
   const fields = new HashFields(view.elements(row), view.expiryMs);

@@ -128,7 +128,7 @@ function* randomKey(view: View, _args: Args, { random }: Context): Sliced<Reply>
   return (yield* rowAfter(view, { slot }, row % RANDOM_WALK_ROWS)) ?? (yield* rowAfter(view, {}, 0)) ?? null;
 }
 
-/** The live row after `skip` others, or the last one of the walk; undefined: there is none. */
+/** The live row after `skip` others, or the last one of the walk. Returns undefined if there is none. */
 function* rowAfter(view: View, options: ScanOptions, skip: number): Walk {
   const rows = view.scan({ ...options, budget: SLICE_CELLS });
   try {

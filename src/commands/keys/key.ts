@@ -1,4 +1,4 @@
-/** Keys of any type: the rows of the group. The handlers stand in key-*.ts, scan.ts and range.ts. */
+/** Keys of any type: the rows of the group. The handlers are in key-*.ts, scan.ts and range.ts. */
 
 import type { Command } from '../command.ts';
 import { databaseCommands } from './key-database.ts';

@@ -57,7 +57,7 @@ export const rangeCommands: readonly Command[] = [
   }),
 ];
 
-/** Like KEYS this shows key names to everybody, but not values. */
+/** Like KEYS this shows key names to every user, but not values. */
 function valuesDenied(args: Args): string | undefined {
   for (let i = 3; i < args.count; i++) {
     const name = optionName(args, i);
@@ -73,7 +73,7 @@ export interface RangeOptions {
   readonly withValues: boolean;
 }
 
-/** One end of the range; `key` undefined: no bound. */
+/** One end of the range. It is open if `key` is undefined. */
 export interface End {
   readonly key: Uint8Array | undefined;
   readonly inclusive: boolean;
@@ -95,7 +95,7 @@ function* range(view: View, args: Args, { protocol }: Context): Sliced<Reply> {
   return options.withValues ? yield* withValues(view, keys, protocol) : keys;
 }
 
-/** Word i as one end. Throws `CommandError`. */
+/** Argument i as one end. Throws `CommandError`. */
 export function endOf(args: Args, i: number): End {
   const word = args.at(i);
   const sign = word[0];
@@ -106,7 +106,7 @@ export function endOf(args: Args, i: number): End {
   return { key: word.subarray(1), inclusive: sign === OPEN_BRACKET, infinite: 0 };
 }
 
-/** Parses the words after the ends. Throws `CommandError`. */
+/** Parses the arguments after the ends. Throws `CommandError`. */
 function rangeOptions(args: Args): RangeOptions {
   let limit = Number.POSITIVE_INFINITY;
   let reverse = false;
@@ -132,7 +132,7 @@ function scanOptions(min: End, max: End): ScanOptions {
   return only === undefined ? bounds : { ...bounds, slot: only, endSlot: only + 1 };
 }
 
-/** The only slot that can have keys of the range; undefined: any slot can. */
+/** The only slot that can have keys of the range. Returns undefined if any slot can. */
 function slotOfRange(min: End, max: End): number | undefined {
   return min.key && max.key && slotOfPrefix(commonPrefix(min.key, max.key));
 }
@@ -204,7 +204,7 @@ function* withValues(view: View, keys: readonly Uint8Array[], protocol: 2 | 3): 
   return reply;
 }
 
-/** A copy of the value; null: it is not a string; undefined: the key is gone. */
+/** Returns a copy of the value, null if it is not a string, or undefined if the key is gone. */
 function* valueOf(view: View, key: Uint8Array): Sliced<Uint8Array | null | undefined> {
   for (;;) {
     try {

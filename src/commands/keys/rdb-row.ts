@@ -41,9 +41,8 @@ function hashOfRow(view: View, row: Row): RdbValue {
 }
 
 /**
- * Sets a row to a value, without a deadline, whatever it was. False: the value has duplicate members or fields, or is
- * of a type that is not here.
- * Throws `Miss`.
+ * Sets a row to a value, without a deadline, whatever it was. Returns false if the value has duplicate members or
+ * fields, or is of a type that is not here. Throws `Miss`.
  */
 export function fillRow(view: View, row: Row, value: RdbValue): boolean {
   view.remove(row);

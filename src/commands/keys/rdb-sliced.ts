@@ -23,7 +23,7 @@ import type { Sliced } from '../sliced.ts';
 import { addScored, memberOfOrder, scoreOfOrder, SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { readZiplist } from '../../rdb/listpack.ts';
 
-/** Payloads up to this length, in bytes, are restored in one turn. */
+/** Payloads up to this length, in bytes, are restored in one tick. */
 const LONG_PAYLOAD_BYTES = 8192;
 
 const VERSION_BYTES = 2;
@@ -102,7 +102,7 @@ function* joined(parts: readonly Uint8Array[]): Sliced<Uint8Array> {
   return whole;
 }
 
-/** The type of a long payload that can be restored in slices; undefined: it is restored in one turn. */
+/** The type of a long payload that can be restored in slices. Returns undefined if it is restored in one tick. */
 export function slicedTypeOf(payload: Uint8Array): RowType | undefined {
   if (payload.length <= LONG_PAYLOAD_BYTES) return undefined;
   switch (payload[0]) {
@@ -122,7 +122,7 @@ export function slicedTypeOf(payload: Uint8Array): RowType | undefined {
   }
 }
 
-/** As `isIntact`. */
+/** Like `isIntact`. */
 export function* isIntactSliced(payload: Uint8Array): Sliced<boolean> {
   if (payloadFormat(payload) === undefined) return false;
   const end = payload.length - CRC_BYTES;
@@ -137,7 +137,7 @@ export function* isIntactSliced(payload: Uint8Array): Sliced<boolean> {
 }
 
 /**
- * Writes the cells of an intact payload of the type returned by `slicedTypeOf`; false: it is damaged, or has
+ * Writes the cells of an intact payload of the type returned by `slicedTypeOf`. Returns false if it is damaged, or has
  * duplicate members or fields.
  */
 export function* restoreSliced(payload: Uint8Array, type: RowType, cells: CellsAhead): Sliced<boolean> {

@@ -15,13 +15,13 @@ import { Miss } from '../../keyspace/rows/miss.ts';
 
 const TOKEN_RANGE = 2 ** 38;
 
-/** Walks under way at once before the oldest has to start its slot again; about 100 bytes each. */
+/** Walks in progress at once before the oldest has to start its slot again; about 100 bytes each. */
 const SCAN_TOKENS_MAX = 65_536;
 
 export class ScanTokens {
   /** Asks the other nodes for the key of a cursor. Set in a cluster. */
   askOthers: ((cursor: number) => Promise<Uint8Array | undefined>) | undefined = undefined;
-  /** By cursor; undefined: the other nodes were asked in vain. */
+  /** By cursor. Undefined if the other nodes were asked in vain. */
   private readonly keys = new Map<number, Uint8Array | undefined>();
   private readonly capacity: number;
   private last: number;
@@ -40,7 +40,7 @@ export class ScanTokens {
     return cursor;
   }
 
-  /** As `keyOf`, but throws `Miss` if another node may have returned the cursor. */
+  /** Like `keyOf`, but throws `Miss` if another node may have returned the cursor. */
   find(cursor: number): Uint8Array | undefined {
     const { askOthers } = this;
     if (askOthers === undefined || cursor % TOKEN_RANGE === 0 || this.keys.has(cursor)) return this.keyOf(cursor);

@@ -71,7 +71,7 @@ export const scanCommands: readonly Command[] = [
 /** The options of a command of the SCAN family. */
 export interface ScanBounds {
   count: number;
-  /** Undefined: everything matches. */
+  /** Undefined if everything matches. */
   pattern: Uint8Array | undefined;
 }
 
@@ -127,7 +127,7 @@ function* scanRows(
   }
 }
 
-/** The start and end of the walk; undefined: it is over. Throws `Miss`. */
+/** The start and end of the walk. Returns undefined if it is over. Throws `Miss`. */
 function scanStart(view: View, cursor: number, filter: ScanFilter, tokens: ScanTokens): ScanOptions | undefined {
   const slot = slotOfCursor(cursor);
   const only = filter.pattern === undefined ? undefined : slotOfPattern(filter.pattern);
@@ -141,7 +141,7 @@ function scanStart(view: View, cursor: number, filter: ScanFilter, tokens: ScanT
   return isOurs ? { slot, endSlot, after } : { slot, endSlot };
 }
 
-/** The cursor at word `at`, parsed like C's strtoul; one that no server gave ends the walk. */
+/** The cursor at argument `at`, parsed like C's strtoul; one that no server gave ends the walk. */
 export function cursorOf(args: Args, at = 1): number {
   const match = args.length(at) > MAX_CURSOR_LENGTH ? null : /^(?:([+-]?)0*([0-9]{1,20}))?$/.exec(args.text(at));
   if (match === null) throw new CommandError('ERR invalid cursor');
@@ -161,7 +161,10 @@ function scanFilter(args: Args): ScanFilter {
   return filter;
 }
 
-/** Parses COUNT or MATCH at word `i`; false: `name` is neither. Throws `CommandError`, also if no word follows. */
+/**
+ * Parses COUNT or MATCH at argument `i`. Returns false if `name` is neither. Throws `CommandError`, also if no argument
+ * follows.
+ */
 export function readScanOption(bounds: ScanBounds, name: string, args: Args, i: number): boolean {
   if (i + 1 >= args.count) throw syntaxError();
   if (name === 'COUNT') {
@@ -213,7 +216,7 @@ export function slotOfPrefix(prefix: Uint8Array): number | undefined {
   return close > open + 1 ? slotOf(prefix, 0, prefix.length) : undefined;
 }
 
-/** The only slot with keys that match `pattern`; undefined: any slot may have some. */
+/** The only slot with keys that match `pattern`. Returns undefined if any slot may have some. */
 function slotOfPattern(pattern: Uint8Array): number | undefined {
   return slotOfPrefix(literalPrefix(pattern));
 }

@@ -13,12 +13,12 @@ const ARROW = Buffer.from('->', 'latin1');
 export interface SortPattern {
   /** `#`: the element itself. */
   readonly isElement: boolean;
-  /** The key before and after the element; undefined: the pattern has no `*`, and nothing is ever found. */
+  /** The key before and after the element. Undefined if the pattern has no `*`, and nothing is ever found. */
   readonly around: readonly [before: Uint8Array, after: Uint8Array] | undefined;
   readonly field: Uint8Array | undefined;
 }
 
-/** Whether a word contains `*`. */
+/** Whether an argument contains `*`. */
 export function hasStar(word: Uint8Array): boolean {
   return word.includes(STAR);
 }
@@ -33,7 +33,7 @@ export function sortPattern(word: Uint8Array): SortPattern {
   return { isElement, around: [word.slice(0, star), after], field: hasField ? word.slice(arrow + 2) : undefined };
 }
 
-/** The value that a pattern names for an element, copied; undefined: there is none. Throws `Miss`. */
+/** The value that a pattern names for an element, copied. Returns undefined if there is none. Throws `Miss`. */
 export function lookUpPattern(view: View, pattern: SortPattern, element: Uint8Array): Uint8Array | undefined {
   const { isElement, around, field } = pattern;
   if (isElement) return element;

@@ -102,7 +102,7 @@ export const sortCommands: readonly Command[] = [
   },
 ];
 
-/** Patterns lead to keys that the command does not name. Invalid words are left to `sortOptions`. */
+/** Patterns lead to keys that the command does not name. Invalid arguments are left to `sortOptions`. */
 function patternDenied(args: Args): string | undefined {
   for (let i = 2; i + 1 < args.count; i++) {
     const name = optionName(args, i);
@@ -125,10 +125,10 @@ interface SortOptions {
   skip: number;
   /** Negative: all. */
   count: number;
-  /** undefined: by the elements themselves; a pattern without `*`: unsorted. */
+  /** The BY pattern. Without one, the elements themselves are compared. A pattern without `*` leaves them unsorted. */
   by: Uint8Array | undefined;
   readonly get: SortPattern[];
-  /** Index of the word with the destination key; 0: none. */
+  /** Index of the argument with the destination key; 0: none. */
   storeAt: number;
   /** Whether even a set that is not to be sorted has one order: when it is stored, and in scripts. */
   isRepeatable: boolean;
@@ -205,7 +205,7 @@ function isAlone({ by, get }: SortOptions): boolean {
   return (by === undefined || !hasStar(by)) && get.length === 0;
 }
 
-/** As `sort`, in slices, for elements that are sorted by themselves and returned. */
+/** Like `sort`, in slices, for elements that are sorted by themselves and returned. */
 function* sortAlone(view: View, args: Args, mayStore: boolean, context: Context): Sliced<Reply> {
   const options = sortOptions(args, mayStore, context.isOfScript);
   const row = rowAt(view, args, 1);
@@ -260,7 +260,7 @@ function elementsOf(view: View, row: Row): Uint8Array[] {
   }
 }
 
-/** An element with its sort key; undefined: the pattern finds none for it. */
+/** An element with its sort key. Undefined if the pattern finds none for it. */
 interface Weighed {
   readonly element: Uint8Array;
   readonly weight: Uint8Array | undefined;

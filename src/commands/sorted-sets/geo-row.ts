@@ -1,4 +1,4 @@
-/** What the geo commands share: words, units, and places of members. A place is a member of a sorted set. */
+/** What the geo commands share: arguments, units, and places of members. A place is a member of a sorted set. */
 
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf } from '../collections/collection-row.ts';
@@ -15,14 +15,14 @@ export const geoDoc = docsOf('geo');
 /** Metres of each unit. */
 const UNITS: Readonly<Record<string, number>> = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 };
 
-/** The unit in word i, in metres. Throws `CommandError`. */
+/** The unit in argument i, in metres. Throws `CommandError`. */
 export function unitAt(args: Args, i: number): number {
   const metres = UNITS[optionName(args, i)];
   if (metres === undefined) throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return metres;
 }
 
-/** Words i and i + 1 as longitude and latitude. Throws `CommandError`. */
+/** Arguments i and i + 1 as longitude and latitude. Throws `CommandError`. */
 export function placeAt(args: Args, i: number): Place {
   const longitude = scoreAt(args, i);
   const latitude = scoreAt(args, i + 1);
@@ -37,7 +37,7 @@ function sixDecimals(value: number): string {
   return Math.abs(value) < 1e21 ? value.toFixed(6) : `${BigInt(value)}.000000`;
 }
 
-/** Undefined: there is no such member. Throws `Miss`. */
+/** Returns undefined if there is no such member. Throws `Miss`. */
 export function placeOfMember(set: SortedSet, member: Uint8Array): Place | undefined {
   const score = set.score(member);
   return score === undefined ? undefined : placeOfScore(score);

@@ -42,9 +42,9 @@ interface Form {
   readonly kind: 'search' | 'radius' | 'radius-by-member';
   /** GEOSEARCHSTORE always stores; the GEORADIUS family may, by its options. */
   readonly store: 'always' | 'option' | 'never';
-  /** Index of the sorted set's word. */
+  /** Index of the sorted set's argument. */
   readonly key: number;
-  /** Index of the first option's word. */
+  /** Index of the first option's argument. */
   readonly options: number;
 }
 
@@ -142,12 +142,14 @@ interface Request {
   /** 0: all. */
   count: number;
   takesAny: boolean;
-  /** Index of the word with the destination key. */
+  /** Index of the argument with the destination key. */
   target: number | undefined;
   storeDistances: boolean;
 }
 
-/** Parses the words in the order in which Redis does, so that errors are the same. Throws `Miss`, `CommandError`. */
+/**
+ * Parses the arguments in the order in which Redis does, so that errors are the same. Throws `Miss`, `CommandError`.
+ */
 function requestOf(args: Args, form: Form, set: SortedSet | undefined): Request {
   const request: Request = {
     centre: undefined,
@@ -175,7 +177,7 @@ function requestOf(args: Args, form: Form, set: SortedSet | undefined): Request 
   return request;
 }
 
-/** Parses the option at word i; returns the number of words after its name. */
+/** Parses the option at argument i; returns the number of arguments after its name. */
 function readOption(args: Args, i: number, form: Form, set: SortedSet | undefined, request: Request): number {
   const left = args.count - 1 - i;
   const name = optionName(args, i);

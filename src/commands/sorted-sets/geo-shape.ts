@@ -21,7 +21,7 @@ export type Shape =
   | { readonly kind: 'circle'; readonly radius: number }
   | { readonly kind: 'box'; readonly width: number; readonly height: number };
 
-/** Distance in metres from `centre` to a place in the shape around it; undefined: it is outside. */
+/** Distance in metres from `centre` to a place in the shape around it. Returns undefined if it is outside. */
 export function distanceWithin(shape: Shape, centre: Place, place: Place): number | undefined {
   if (shape.kind === 'circle') {
     const distance = distanceOf(centre, place);

@@ -106,7 +106,7 @@ function both(operation: Operation, what: string, complexity: string, storeSince
 
 /** One of the input sets. */
 interface Source {
-  /** Undefined: the key does not exist. */
+  /** Undefined if the key does not exist. */
   readonly elements: Elements | undefined;
   readonly count: number;
   readonly isSet: boolean;
@@ -125,18 +125,18 @@ interface Request {
 type Form = 'reply' | 'store' | 'count';
 
 interface Words {
-  /** Index of the word with the number of keys. */
+  /** Index of the argument with the number of keys. */
   readonly at: number;
   readonly operation: Operation;
   readonly form: Form;
-  /** Whether everything is read in one turn. */
+  /** Whether everything is read in one tick. */
   readonly inOneTurn: boolean;
 }
 
 /** The keys of the forms that return the result. */
 const KEYS = numberedKeys(1);
 
-/** Parses the words from `at`, the number of keys, on. Throws `Miss`, `CommandError`. */
+/** Parses the arguments from `at`, the number of keys, on. Throws `Miss`, `CommandError`. */
 function requestOf(view: View, args: Args, { at, operation, form, inOneTurn }: Words): Request {
   const keys = clampedIntegerOf(args, at);
   if (keys < 1) {
@@ -190,7 +190,7 @@ function* combined(view: View, args: Args, operation: Operation): Sliced<Reply> 
   return new PairsReply(members.map(({ member, score }) => [member, new DoubleReply(score)]));
 }
 
-/** As `combined`, in slices: the reply too is encoded as it is made. */
+/** Like `combined`, in slices: the reply too is encoded as it is made. */
 function* combinedSliced(view: View, args: Args, { protocol }: Context, operation: Operation): Sliced<Reply> {
   const request = requestOf(view, args, { at: 1, operation, form: 'reply', inOneTurn: false });
   const { withScores } = request;
@@ -267,7 +267,7 @@ function* combine({ sources, aggregate }: Request, operation: Operation): Sliced
 }
 
 /**
- * As `combine`, over several turns. Instead of looking members up in other sets it walks over all sets side by side;
+ * Like `combine`, over several ticks. Instead of looking members up in other sets it walks over all sets side by side;
  * the walks are opened together and so see one snapshot.
  */
 function* combineSliced(request: Request, operation: Operation): Sliced<Scored[]> {
@@ -364,7 +364,7 @@ function stepAhead(walk: UnitedWalk): void {
   walk.ended = !walk.ahead;
 }
 
-/** The first member at which any of the walks is; undefined: all are done. */
+/** The first member at which any of the walks is. Returns undefined if all are done. */
 function takeLeast(walks: readonly UnitedWalk[], aggregate: Aggregate): Scored | undefined {
   let least: Uint8Array | undefined;
   for (const { ahead, steps } of walks) {
@@ -397,7 +397,7 @@ function eachInAll(sources: readonly Source[], visit: (key: Uint8Array, scores: 
   });
 }
 
-/** As `eachInAll`, over several turns. */
+/** Like `eachInAll`, over several ticks. */
 function* eachInAllSliced(
   sources: readonly Source[],
   visit: (key: Uint8Array, scores: readonly number[]) => boolean,

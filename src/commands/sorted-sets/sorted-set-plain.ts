@@ -114,7 +114,7 @@ const option = { NX: 1, XX: 2, GT: 4, LT: 8, CH: 16, INCR: 32 } as const;
 
 const LETTERS = 0x41;
 
-/** The bit of the option in word i; 0: it is no option but the first score. */
+/** The bit of the option in argument i; 0: it is not an option but the first score. */
 function optionAt(args: Args, i: number): number {
   // Most scores begin with a digit.
   if (args.length(i) === 0 || (args.bytes[args.starts[i] as number] as number) < LETTERS) return 0;
@@ -180,7 +180,7 @@ function add(view: View, args: Args, increment: boolean): Reply {
   return options.countChanged ? added + changed : added;
 }
 
-/** Undefined: the options forbid it. Throws `Miss`. */
+/** Returns undefined if the options forbid it. Throws `Miss`. */
 export function putScore(
   set: SortedSet,
   member: Uint8Array,
@@ -202,7 +202,7 @@ function mayChange(
   return direction === 'any' || (direction === 'greater' ? score > before : score < before);
 }
 
-/** The new score; undefined: the options forbid it. Throws `Miss`, `CommandError`. */
+/** The new score. Returns undefined if the options forbid it. Throws `Miss`, `CommandError`. */
 function addTo(set: SortedSet, member: Uint8Array, by: number, options: AddOptions): number | undefined {
   const before = set.score(member);
   if (before === undefined) {

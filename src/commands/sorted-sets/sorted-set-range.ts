@@ -37,9 +37,9 @@ import { LIMIT, usage } from '../syntax-words.ts';
 
 const LOG_AND_M = 'O(log(N)+M) for M members returned';
 
-/** The layout of a command's words, and what its name implies. */
+/** The layout of a command's arguments, and what its name implies. */
 interface Form {
-  /** Index of the key's word; the bounds follow. */
+  /** Index of the key's argument; the bounds follow. */
   readonly key: number;
   readonly by: By | undefined;
   readonly reverse: boolean | undefined;
@@ -186,7 +186,7 @@ interface Selection {
   readonly most: number;
 }
 
-/** Undefined: the result is empty. Throws `Miss`. */
+/** Returns undefined if the result is empty. Throws `Miss`. */
 function selectionOf(set: SortedSet, { bounds, reverse, offset, limit }: Request): Selection | undefined {
   if (bounds.by === 'rank') {
     const [start, end] = boundsOf(bounds.start, bounds.stop, set.count);
@@ -211,7 +211,7 @@ function isLongSelection({ count }: SortedSet, { skip, most }: Selection): boole
   return Math.min(skip + most, count) > SLICED_FROM;
 }
 
-/** `protocol`: set if the reply is encoded as it is made, over several turns, for a client with this protocol. */
+/** `protocol`: set if the reply is encoded as it is made, over several ticks, for a client with this protocol. */
 function* range(view: View, args: Args, words: Form, protocol?: 2 | 3): Sliced<Reply> {
   const request = requestOf(args, words);
   const { withScores } = request;

@@ -161,7 +161,7 @@ export function popScored(view: View, row: Row, from: ScoreEnd, most: number): r
   return takeScored(view, row, { range: { reverse: from === 'max' }, skip: 0, most });
 }
 
-/** Word i, MIN or MAX. Throws `CommandError`. */
+/** Argument i, MIN or MAX. Throws `CommandError`. */
 export function scoreEndOf(args: Args, i: number): ScoreEnd {
   const name = optionName(args, i);
   if (name === 'MIN') return 'min';
@@ -170,8 +170,8 @@ export function scoreEndOf(args: Args, i: number): ScoreEnd {
 }
 
 /**
- * Pops from the first sorted set that is not empty, and replies with its key and the members with their scores;
- * undefined: all are empty. A key of another type before that is an error. Throws `Miss`, `CommandError`.
+ * Pops from the first sorted set that is not empty, and replies with its key and the members with their scores. Returns
+ * undefined if all are empty. A key of another type before that is an error. Throws `Miss`, `CommandError`.
  */
 export function popFirstScored(view: View, { args, first, end, from, most }: PopRequest<ScoreEnd>): Reply | undefined {
   for (let i = first; i < end; i++) {

@@ -75,7 +75,7 @@ export class SortedSet {
     return value === undefined ? undefined : scoreOf(value);
   }
 
-  /** Sets the score of a member, whose bytes must not change until the turn ends. Throws `Miss`. */
+  /** Sets the score of a member, whose bytes must not change until the tick ends. Throws `Miss`. */
   put(member: Uint8Array, score: number): Put {
     const { elements } = this;
     const key = memberKey(member);
@@ -92,12 +92,12 @@ export class SortedSet {
     return 'changed';
   }
 
-  /** As `put`, for a member that the caller knows to be absent. */
+  /** Like `put`, for a member that the caller knows to be absent. */
   add(member: Uint8Array, score: number): void {
     this.addAs(memberKey(member), member, score);
   }
 
-  /** True: it existed. Throws `Miss`. */
+  /** Returns true if it existed. Throws `Miss`. */
   remove(member: Uint8Array): boolean {
     const { elements } = this;
     const key = memberKey(member);
@@ -160,8 +160,8 @@ export class SortedSet {
   }
 
   /**
-   * Adds the first members from an end, if they are in memory; false: they are not, and none was added. Throws
-   * `Miss`.
+   * Adds the first members from an end, if they are in memory. Returns false if they are not, and none was added.
+   * Throws `Miss`.
    */
   private listEdge({ lower, upper, reverse = false }: TagRange, most: number, found: Scored[]): boolean {
     const { base, staged, dropped } = this.elements;
@@ -178,7 +178,7 @@ export class SortedSet {
     return true;
   }
 
-  /** Members with scores in this range; undefined: there can be none. */
+  /** Members with scores in this range. Returns undefined if there can be none. */
   scoreRange({ min, max, minExclusive, maxExclusive }: ScoreRange, reverse = false): TagRange | undefined {
     if (min > max || (min === max && (minExclusive || maxExclusive))) return undefined;
     const least = orderKey(min, EMPTY);
@@ -195,9 +195,9 @@ export class SortedSet {
   }
 
   /**
-   * Members between two strings; undefined: there can be none. This is meant for members with equal scores. With
-   * different ones Redis walks over a small set; in a large one its result is undefined, and here the bounds apply at
-   * the lowest and the highest score. Throws `Miss`.
+   * Members between two strings. Returns undefined if there can be none. This is meant for members with equal scores.
+   * With different ones Redis walks over a small set; in a large one its result is undefined, and here the bounds apply
+   * at the lowest and the highest score. Throws `Miss`.
    */
   lexRange(range: LexRange, reverse = false): TagRange | undefined {
     const { min, max, minExclusive, maxExclusive } = range;
@@ -263,7 +263,7 @@ function isUpTo(member: Uint8Array, { max, maxExclusive }: LexRange): boolean {
   return typeof max === 'string' || compareBytes(member, max) <= -Number(maxExclusive);
 }
 
-/** As `storeSortedSet`, in slices: for `inTurns`. */
+/** Like `storeSortedSet`, in slices: for `inTurns`. */
 export function* storeScoredSliced(cells: CellsAhead, members: readonly Scored[]): Sliced<Reply> {
   cells.begin();
   yield* putSliced(members, 2, ({ member, score }) => addScored(cells, member, score));
@@ -327,14 +327,16 @@ export function compareScored(a: Scored, b: Scored): number {
   return a.score === b.score ? compareBytes(a.member, b.member) : a.score - b.score;
 }
 
-/** The sorted set in the key of word i; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
+/**
+ * The sorted set in the key of argument i. Returns undefined if the key does not exist. Throws `Miss`, `CommandError`.
+ */
 export function sortedSetAt(view: View, args: Args, i: number): SortedSet | undefined {
   const row = typedRowAt(view, args, i, rowType.SORTED_SET);
   return row.live ? new SortedSet(view.elements(row)) : undefined;
 }
 
 /**
- * As `sortedSetAt`, for walks that take more than one turn; nothing may be changed in it. Throws `Miss`,
+ * Like `sortedSetAt`, for walks that take more than one tick; nothing may be changed in it. Throws `Miss`,
  * `CommandError`.
  */
 export function lastingSortedSetAt(view: View, args: Args, i: number): SortedSet | undefined {

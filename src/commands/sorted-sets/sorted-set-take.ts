@@ -1,4 +1,6 @@
-/** Removes ranges of members from a sorted set: a few at once, many over several turns (keyspace/cells/long-change.ts). */
+/**
+ * Removes ranges of members from a sorted set: a few at once, many over several ticks (keyspace/cells/long-change.ts).
+ */
 
 import { copyOf } from '../../util/bytes.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
@@ -24,7 +26,7 @@ interface Taken {
   readonly count: number;
   /** Empty unless requested. */
   readonly members: readonly Scored[];
-  /** Members and scores in turn, if there are many and they were requested in this form. */
+  /** Members and scores, alternating, if there are many and they were requested in this form. */
   readonly bulks?: BulksReply;
 }
 
@@ -42,12 +44,12 @@ export function removeScored(view: View, row: Row, selection: Selection): number
   return take(view, row, selection, 'number').count;
 }
 
-/** As `removeScored`; returns copies of the members, in the order of the walk. Throws `Miss`, `LongChange`. */
+/** Like `removeScored`; returns copies of the members, in the order of the walk. Throws `Miss`, `LongChange`. */
 export function takeScored(view: View, row: Row, selection: Selection): readonly Scored[] {
   return take(view, row, selection, 'members').members;
 }
 
-/** As `takeScored`; many members are returned as bulk strings, each followed by its score. */
+/** Like `takeScored`; many members are returned as bulk strings, each followed by its score. */
 export function takeScoredBulks(view: View, row: Row, selection: Selection): readonly Scored[] | BulksReply {
   const { members, bulks } = take(view, row, selection, 'bulks');
   return bulks ?? members;

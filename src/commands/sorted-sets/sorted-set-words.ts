@@ -11,7 +11,7 @@ export interface ScoreRange {
   readonly maxExclusive: boolean;
 }
 
-/** A range of strings; a missing bound is no bound. */
+/** A range of strings; a missing bound is open. */
 export interface LexRange {
   readonly min: Uint8Array | 'first' | 'last';
   readonly max: Uint8Array | 'first' | 'last';
@@ -34,7 +34,7 @@ const BRACKET = 0x5b;
 const PLUS = 0x2b;
 const MINUS = 0x2d;
 
-/** The number in `text`, parsed like C's strtod (NaN too); undefined: not all of it is a number. */
+/** Parses `text` like C's strtod, including NaN. Returns undefined unless the whole text is a number. */
 export function numberOfText(text: string): number | undefined {
   if (text.length > MAX_SCORE_LENGTH) return undefined;
   if (DECIMAL.test(text)) return Number(text);
@@ -51,7 +51,7 @@ export function numberOfText(text: string): number | undefined {
   return sign === '-' ? -value : value;
 }
 
-/** Word i as a score. Throws `CommandError`. */
+/** Argument i as a score. Throws `CommandError`. */
 export function scoreAt(args: Args, i: number, message = NOT_A_FLOAT): number {
   const plain = smallIntegerAt(args, i);
   if (plain !== undefined) return plain;
@@ -67,7 +67,7 @@ export function scoreAt(args: Args, i: number, message = NOT_A_FLOAT): number {
   return value;
 }
 
-/** Word i from its byte `first` on if that is a short integer, as most scores are; else undefined. */
+/** Argument i from its byte `first` on if that is a short integer, as most scores are; else undefined. */
 function smallIntegerAt({ bytes, starts, ends }: Args, i: number, first = 0): number | undefined {
   const start = (starts[i] as number) + first;
   const end = ends[i] as number;
@@ -81,7 +81,7 @@ function smallIntegerAt({ bytes, starts, ends }: Args, i: number, first = 0): nu
   return Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** The range of scores in words `min` and `max`. Throws `CommandError`. */
+/** The range of scores in arguments `min` and `max`. Throws `CommandError`. */
 export function scoreRangeAt(args: Args, min: number, max: number): ScoreRange {
   const minExclusive = args.bytes[args.starts[min] as number] === OPEN && args.length(min) > 0;
   const maxExclusive = args.bytes[args.starts[max] as number] === OPEN && args.length(max) > 0;
@@ -102,7 +102,7 @@ function boundAt(args: Args, i: number, exclusive: boolean): number {
   return value;
 }
 
-/** The range of strings in words `min` and `max`, as views of the request. Throws `CommandError`. */
+/** The range of strings in arguments `min` and `max`, as views of the request. Throws `CommandError`. */
 export function lexRangeAt(args: Args, min: number, max: number): LexRange {
   const from = lexBoundAt(args, min);
   const to = lexBoundAt(args, max);

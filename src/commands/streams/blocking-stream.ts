@@ -19,14 +19,14 @@ function timeoutMs(args: Args): number | undefined {
   return blockMs === 0 ? Number.POSITIVE_INFINITY : blockMs;
 }
 
-/** The words before the keys, then key and id of one stream. */
+/** The arguments before the keys, then key and id of one stream. */
 function only(args: Args, i: number): Args {
   const { keysAt, keyCount } = readOptions(args);
   const options = Array.from({ length: keysAt }, (_, n) => args.at(n));
   return Args.ofList([...options, args.at(i), args.at(i + keyCount)]);
 }
 
-/** The words with other ids, where `idOf` returns one. */
+/** The arguments with other ids, where `idOf` returns one. */
 function withIds(args: Args, { keysAt, keyCount }: ReadOptions, idOf: (n: number) => string | undefined): Args {
   const words = Array.from({ length: args.count }, (_, i): string | Uint8Array => args.at(i));
   for (let n = 0; n < keyCount; n++) {

@@ -59,18 +59,18 @@ export const deletionStreamCommands: readonly Command[] = [
   }),
 ];
 
-/** The policy with this name; undefined: there is none. */
+/** The policy with this name. Returns undefined if there is none. */
 export function policyOf(name: string): DeletionPolicy | undefined {
   return name === 'KEEPREF' || name === 'DELREF' || name === 'ACKED' ? name : undefined;
 }
 
 interface Deletion {
   readonly policy: DeletionPolicy;
-  /** Indexes of the words with the ids, which Redis parses only if the stream and the group exist. */
+  /** Indexes of the arguments with the ids, which Redis parses only if the stream and the group exist. */
   readonly places: readonly number[];
 }
 
-/** Parses the words from `from` on: a policy, and IDS with a number, in any order. */
+/** Parses the arguments from `from` on: a policy, and IDS with a number, in any order. */
 function deletionOf(args: Args, from: number): Deletion {
   let policy: DeletionPolicy | undefined;
   let places: number[] | undefined;

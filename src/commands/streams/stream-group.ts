@@ -82,7 +82,7 @@ export class Group {
   readonly name: Uint8Array;
   readonly number: number;
   lastId: StreamId;
-  /** Number of entries up to the last id, including deleted ones; undefined: unknown. */
+  /** The number of entries up to the last id, including deleted ones, if it is known. */
   entriesRead: number | undefined;
   pending = 0;
   /** Including `NACKED`. */
@@ -111,7 +111,7 @@ export class Group {
     this.entriesRead = entriesRead;
   }
 
-  /** The group with this name; undefined: there is none. Throws `Miss`. */
+  /** The group with this name. Returns undefined if there is none. Throws `Miss`. */
   static find(stream: Stream, name: Uint8Array): Group | undefined {
     const record = stream.elements.get(GROUP, name);
     return record === undefined ? undefined : Group.decode(stream, name, record);
@@ -176,7 +176,7 @@ export class Group {
     if (this.hasReleased) this.save();
   }
 
-  /** The consumer with this name; undefined: there is none. Throws `Miss`. */
+  /** The consumer with this name. Returns undefined if there is none. Throws `Miss`. */
   consumer(name: Uint8Array): Consumer | undefined {
     const text = Buffer.from(name).toString('latin1');
     let consumer = this.known.get(text);
@@ -215,7 +215,7 @@ export class Group {
     return consumers;
   }
 
-  /** The pending entry with this id; undefined: there is none. Throws `Miss`. */
+  /** The pending entry with this id. Returns undefined if there is none. Throws `Miss`. */
   pendingAt(id: StreamId): Pending | undefined {
     if (compareBytes(id, this.greatestPending) > 0) return undefined;
     const record = this.stream.elements.get(PENDING, this.keyOf(id));
@@ -390,7 +390,7 @@ function decodePending(record: Uint8Array): Pending {
   };
 }
 
-/** How many entries were ever added up to this id, if that can be told; calculated as in Redis. Throws `Miss`. */
+/** How many entries were ever added up to this id, if that can be determined; calculated as in Redis. Throws `Miss`. */
 export function entriesUpTo(
   stream: Pick<Stream, 'added' | 'length' | 'lastId' | 'maxDeletedId' | 'firstId'>,
   id: StreamId,

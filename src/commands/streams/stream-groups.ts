@@ -160,21 +160,21 @@ function groupOptions(args: Args, takesMakeStream: boolean): GroupOptions {
   return { makeStream, entriesRead };
 }
 
-/** The stream in word 2, which must exist. */
+/** The stream in argument 2, which must exist. */
 function streamOf(view: View, args: Args): Stream {
   const stream = streamAt(view, args, 2);
   if (stream === undefined) throw new CommandError(NO_KEY);
   return stream;
 }
 
-/** The group in words 2 and 3, which must exist. Throws `Miss`, `CommandError`. */
+/** The group in arguments 2 and 3, which must exist. Throws `Miss`, `CommandError`. */
 export function groupAt(view: View, args: Args): Group {
   const group = Group.find(streamOf(view, args), args.at(3));
   if (group !== undefined) return group;
   throw new CommandError(`NOGROUP No such consumer group '${quoted(args, 3)}' for key name '${quoted(args, 2)}'`);
 }
 
-/** Word 4 as an id; `$` is the stream's last one. */
+/** Argument 4 as an id; `$` is the stream's last one. */
 function groupStart(args: Args, stream: Stream | undefined, isStrict: boolean): StreamId {
   if (args.text(4) === '$') return stream === undefined ? LEAST_ID : copyOf(stream.lastId);
   return isStrict ? idAt(args, 4) : idOrEdgeAt(args, 4);

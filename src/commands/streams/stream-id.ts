@@ -84,12 +84,12 @@ export function isLeast(id: StreamId): boolean {
   return id.every((byte) => byte === 0);
 }
 
-/** The next id; undefined: there is none. */
+/** The next id. Returns undefined if there is none. */
 export function idAfter(id: StreamId): StreamId | undefined {
   return stepped(id, 0xff, 0, 1);
 }
 
-/** The previous id; undefined: there is none. */
+/** The previous id. Returns undefined if there is none. */
 export function idBefore(id: StreamId): StreamId | undefined {
   return stepped(id, 0, 0xff, -1);
 }
@@ -104,13 +104,13 @@ function stepped(id: StreamId, full: number, rest: number, by: 1 | -1): StreamId
   return next;
 }
 
-/** The next id with the same milliseconds; undefined: there is none. */
+/** The next id with the same milliseconds. Returns undefined if there is none. */
 export function sequenceAfter(id: StreamId): StreamId | undefined {
   const next = idAfter(id);
   return next !== undefined && isSameMs(next, id) ? next : undefined;
 }
 
-/** Writes the number in the text; false: it is no 64-bit number. */
+/** Writes the number in the text. Returns false if it is not a 64-bit number. */
 function parseHalf(id: Uint8Array, at: number, text: string): boolean {
   // As C's strtoull, which Redis uses too: leading blanks, a plus sign and leading zeros are allowed.
   const digits = /^\s*\+?([0-9]+)$/.exec(text)?.[1];
@@ -136,19 +136,19 @@ function parseId(text: string, missing: MissingSequence): StreamId | undefined {
   return id;
 }
 
-/** Word i as an id; undefined: it is none. */
+/** Argument i as an id. Returns undefined if it is not one. */
 export function tryIdAt(args: Args, i: number): StreamId | undefined {
   return parseId(args.text(i), 'least');
 }
 
-/** Word i as an id; without a sequence number it is 0. Throws `CommandError`. */
+/** Argument i as an id; without a sequence number it is 0. Throws `CommandError`. */
 export function idAt(args: Args, i: number): StreamId {
   const id = tryIdAt(args, i);
   if (id === undefined) throw new CommandError(INVALID_ID);
   return id;
 }
 
-/** As `idAt`; `-` and `+` are the lowest and the highest id. Throws `CommandError`. */
+/** Like `idAt`; `-` and `+` are the lowest and the highest id. Throws `CommandError`. */
 export function idOrEdgeAt(args: Args, i: number, missing: MissingSequence = 'least'): StreamId {
   const text = args.text(i);
   if (text === '-') return LEAST_ID;
@@ -164,7 +164,7 @@ export interface WantedId {
   readonly sequenceGiven: boolean;
 }
 
-/** Word i as the id of a new entry. Throws `CommandError`. */
+/** Argument i as the id of a new entry. Throws `CommandError`. */
 export function wantedIdAt(args: Args, i: number): WantedId {
   const text = args.text(i);
   if (!text.endsWith('-*')) return { id: idAt(args, i), sequenceGiven: true };

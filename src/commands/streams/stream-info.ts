@@ -160,7 +160,7 @@ function fullInfo(view: View, stream: Stream, count: number): Reply {
   ]);
 }
 
-/** Number of entries that the group has not received yet; null: unknown. */
+/** Returns the number of entries that the group has not received yet, or null if that is unknown. */
 function lagOf({ stream, entriesRead, lastId }: Group): Reply {
   if (stream.added === 0 || stream.length === 0) return 0;
   const firstId = stream.firstId();

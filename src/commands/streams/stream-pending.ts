@@ -86,7 +86,7 @@ export const pendingStreamCommands: readonly Command[] = [
   }),
 ];
 
-/** The group in words 1 and 2, which must exist. Throws `Miss`, `CommandError`. */
+/** The group in arguments 1 and 2, which must exist. Throws `Miss`, `CommandError`. */
 function groupAt(view: View, args: Args): Group {
   const stream = streamAt(view, args);
   const group = stream === undefined ? undefined : Group.find(stream, args.at(2));
@@ -166,7 +166,7 @@ interface ClaimOptions {
   minIdleMs: number;
   /** The new time of delivery of the claimed entries. */
   deliveredMs: number;
-  /** Their new number of deliveries; undefined: one more. */
+  /** Their new delivery count. If undefined, the count is incremented. */
   deliveries: number | undefined;
   force: boolean;
   justId: boolean;
@@ -223,7 +223,7 @@ function claimOptions(view: View, args: Args, from: number, group: Group): Claim
   return options;
 }
 
-/** The reply for a claimed entry; undefined: it is not claimed; null: the entry no longer exists. */
+/** Returns the reply for a claimed entry, undefined if it is not claimed, or null if the entry no longer exists. */
 function claimOne(
   view: View,
   group: Group,

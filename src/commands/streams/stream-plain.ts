@@ -190,7 +190,7 @@ function append(view: View, args: Args, stream: Stream, options: AddOptions): St
   return id;
 }
 
-/** The id of a new entry after the last one; undefined: there is none with these milliseconds. */
+/** The id of a new entry after the last one. Returns undefined if there is none with these milliseconds. */
 function newId(lastId: StreamId, wanted: WantedId | undefined, nowMs: number): StreamId | undefined {
   if (wanted === undefined) return nowMs > msOfId(lastId) ? idOf(nowMs, 0) : idAfter(lastId);
   if (wanted.sequenceGiven || !isSameMs(wanted.id, lastId)) return wanted.id;
@@ -200,7 +200,7 @@ function newId(lastId: StreamId, wanted: WantedId | undefined, nowMs: number): S
 interface Interval {
   readonly first: StreamId;
   readonly last: StreamId;
-  /** Number of entries; undefined: all. */
+  /** Number of entries, or undefined for all. */
   readonly count: number | undefined;
 }
 

@@ -252,8 +252,8 @@ function lengthOf(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * The idempotent id for IDMPAUTO: a hash of the fields and values from word `first` on. As in Redis, the order of the
- * pairs does not matter. The result is stored, so it must never change.
+ * The idempotent id for IDMPAUTO: a hash of the fields and values from argument `first` on. As in Redis, the order of
+ * the pairs does not matter. The result is stored, so it must never change.
  */
 export function contentIdOf(args: Args, first: number): Uint8Array {
   const pairs: (readonly [Uint8Array, Uint8Array])[] = [];

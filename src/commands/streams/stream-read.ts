@@ -23,9 +23,9 @@ import { namesConsumer } from './stream-events.ts';
 export interface ReadOptions {
   /** Maximum number of entries per stream. */
   readonly count: number;
-  /** How long to wait, in ms, 0: for ever; undefined: not at all. */
+  /** How long to wait, in ms. 0 means forever, and undefined means not at all. */
   readonly blockMs: number | undefined;
-  /** For XREADGROUP: indexes of the words with group and consumer. */
+  /** For XREADGROUP: indexes of the arguments with group and consumer. */
   readonly group: { readonly nameAt: number; readonly consumerAt: number } | undefined;
   readonly noAck: boolean;
   /** For CLAIM: pending entries that have been idle for this long are delivered before new ones. */
@@ -35,10 +35,10 @@ export interface ReadOptions {
   readonly keyCount: number;
 }
 
-/** Read entries after this id; undefined: entries that the group has not delivered yet (`>`). */
+/** The id after which to read, or undefined for the entries that the group has not delivered yet (`>`). */
 export type ReadStart = StreamId | undefined;
 
-/** The keys of XREAD and XREADGROUP: the first half of the words after STREAMS. */
+/** The keys of XREAD and XREADGROUP: the first half of the arguments after STREAMS. */
 const READ_KEYS: KeyFinder = {
   range: { first: 0, last: 0, step: 0 },
   find(args) {
@@ -85,7 +85,7 @@ function read(view: View, args: Args): Reply {
   return readStreams(view, args, options, startsOf(view, args, options)) ?? NULL_ARRAY;
 }
 
-/** Parses the words of XREAD or XREADGROUP. Throws `CommandError`. */
+/** Parses the arguments of XREAD or XREADGROUP. Throws `CommandError`. */
 export function readOptions(args: Args): ReadOptions {
   const isGroup = optionName(args, 0) === 'XREADGROUP';
   let count = 0;
@@ -194,7 +194,7 @@ function groupOf(args: Args, i: number, stream: Stream | undefined, groupAt: num
   );
 }
 
-/** The entries to read from the streams; undefined: there are none. Throws `Miss`, `CommandError`. */
+/** The entries to read from the streams. Returns undefined if there are none. Throws `Miss`, `CommandError`. */
 function readStreams(view: View, args: Args, options: ReadOptions, starts: readonly ReadStart[]): Reply | undefined {
   const { group, keysAt, keyCount } = options;
   const streams: [Reply, Reply][] = [];
@@ -211,7 +211,7 @@ function readStreams(view: View, args: Args, options: ReadOptions, starts: reado
   return streams.length === 0 ? undefined : new EntriesReply(streams);
 }
 
-/** The entries after an id; undefined: there are none. */
+/** The entries after an id. Returns undefined if there are none. */
 function behind(stream: Stream | undefined, start: StreamId, count: number): Reply[] | undefined {
   if (stream === undefined || stream.length === 0 || compareBytes(start, stream.lastId) >= 0) return undefined;
   const first = idAfter(start);

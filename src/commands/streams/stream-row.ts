@@ -49,7 +49,7 @@ const NEW_META = new Uint8Array(META_BYTES);
 
 export class Stream {
   readonly elements: Elements;
-  /** undefined: nobody has asked for it. */
+  /** Undefined until it is first needed. */
   private last: StreamId | undefined = undefined;
 
   constructor(elements: Elements) {
@@ -97,12 +97,12 @@ export class Stream {
     this.last = id;
   }
 
-  /** An entry in its stored form, valid until the turn ends. Throws `Miss`. */
+  /** An entry in its stored form, valid until the tick ends. Throws `Miss`. */
   entry(id: StreamId): Uint8Array | undefined {
     return this.elements.get(ELEMENT, id);
   }
 
-  /** Deletes an entry for XDEL; true: it existed. Throws `Miss`. */
+  /** Deletes an entry for XDEL. Returns true if it existed. Throws `Miss`. */
   delete(id: StreamId): boolean {
     if (!this.remove(id)) return false;
     this.change((meta) => {
@@ -111,7 +111,7 @@ export class Stream {
     return true;
   }
 
-  /** Deletes an entry for trimming, which does not count as a deletion; true: it existed. Throws `Miss`. */
+  /** Deletes an entry for trimming, which does not count as a deletion. Returns true if it existed. Throws `Miss`. */
   remove(id: StreamId): boolean {
     if (!this.elements.delete(ELEMENT, id)) return false;
     if (this.length === 0 || compareBytes(id, this.start) <= 0) this.startAfter(id);
@@ -124,7 +124,10 @@ export class Stream {
     if (ids.length > 0) this.startAfter(ids.at(-1) as StreamId);
   }
 
-  /** Deletes the first `count` entries if their ids are in memory, as they will be once a stream has been trimmed for a while; false: they are not. */
+  /**
+   * Deletes the first `count` entries if their ids are in memory, as they will be once a stream has been trimmed for a
+   * while. Returns false if they are not.
+   */
   dropQueued(count: number): boolean {
     const { elements, start } = this;
     const { base, staged, dropped } = elements;
@@ -199,7 +202,7 @@ export class Stream {
     return this.edge(false) ?? LEAST_ID;
   }
 
-  /** A copy of the last entry's id; undefined: the stream is empty. Throws `Miss`. */
+  /** A copy of the last entry's id. Returns undefined if the stream is empty. Throws `Miss`. */
   lastEntryId(): StreamId | undefined {
     if (this.length === 0) return undefined;
     if (this.entry(this.lastId) !== undefined) return this.lastId;
@@ -238,7 +241,7 @@ export class Stream {
   }
 }
 
-/** The stream in the key of word i; undefined: the key does not exist. Throws `Miss`, `CommandError`. */
+/** The stream in the key of word i. Returns undefined if the key does not exist. Throws `Miss`, `CommandError`. */
 export function streamAt(view: View, args: Args, i = 1): Stream | undefined {
   const row = typedRowAt(view, args, i, rowType.STREAM);
   return row.live ? new Stream(view.elements(row)) : undefined;
@@ -251,7 +254,7 @@ export function existingStreamAt(view: View, args: Args, i = 1): Stream {
   return stream;
 }
 
-/** As `streamAt`; a missing key becomes an empty stream. */
+/** Like `streamAt`; a missing key becomes an empty stream. */
 export function streamToFill(view: View, args: Args, i = 1): Stream {
   const row = typedRowAt(view, args, i, rowType.STREAM);
   if (row.live) return new Stream(view.elements(row));

@@ -29,7 +29,7 @@ const NODE_ENTRIES = 100;
 /** Entries that `~` deletes without a LIMIT, as in Redis. */
 const DEFAULT_LIMIT = 100 * NODE_ENTRIES;
 
-/** A stream with up to this many entries is trimmed in one turn. */
+/** A stream with up to this many entries is trimmed in one tick. */
 const LOOKED_THROUGH = 2000;
 
 const TWO_STRATEGIES = 'ERR syntax error, MAXLEN and MINID options at the same time are not compatible';
@@ -51,17 +51,17 @@ export interface TrimOptions {
 
 export interface AddOptions extends TrimOptions {
   noMakeStream: boolean;
-  /** undefined: the next id. */
+  /** The requested id. If undefined, the next id is generated. */
   wanted: WantedId | undefined;
-  /** For IDMP and IDMPAUTO: indexes of the words with the producer and, for IDMP, the idempotent id. */
+  /** For IDMP and IDMPAUTO: indexes of the arguments with the producer and, for IDMP, the idempotent id. */
   idempotent: { readonly producerAt: number; readonly iidAt: number | undefined } | undefined;
-  /** Index of the first word after the id. */
+  /** Index of the first argument after the id. */
   end: number;
 }
 
 /**
- * Parses the words of XADD from word 2 to the id, or those of XTRIM to the end. `isReplayed`: another server has run the
- * command, and has replaced `*` by the id that it chose. Throws `CommandError`.
+ * Parses the arguments of XADD from argument 2 to the id, or those of XTRIM to the end. `isReplayed`: another server
+ * has run the command, and has replaced `*` by the id that it chose. Throws `CommandError`.
  */
 export function addOrTrimOptions(args: Args, isAdd: boolean, isReplayed = false): AddOptions {
   const options: AddOptions = {
@@ -105,7 +105,7 @@ export function addOrTrimOptions(args: Args, isAdd: boolean, isReplayed = false)
   return options;
 }
 
-/** Parses IDMP or IDMPAUTO at word i; returns the index of its last word. */
+/** Parses IDMP or IDMPAUTO at argument i; returns the index of its last argument. */
 function producerAt(args: Args, i: number, name: 'IDMP' | 'IDMPAUTO', options: AddOptions): number {
   if (options.idempotent !== undefined) throw new CommandError(TWO_PRODUCERS);
   if (args.length(i + 1) === 0) throw new CommandError(`ERR syntax error, ${name} requires a non-empty producer ID`);
@@ -115,7 +115,7 @@ function producerAt(args: Args, i: number, name: 'IDMP' | 'IDMPAUTO', options: A
   return iidAt ?? i + 1;
 }
 
-/** Parses MAXLEN or MINID at word i; returns the index of its last word. */
+/** Parses MAXLEN or MINID at argument i; returns the index of its last argument. */
 function strategyAt(args: Args, i: number, name: 'MAXLEN' | 'MINID', options: AddOptions): number {
   if (trims(options)) throw new CommandError(TWO_STRATEGIES);
   const sign = i + 2 < args.count ? args.text(i + 1) : '';
@@ -163,7 +163,7 @@ interface Surplus {
 }
 
 /**
- * As `trim`, on a live row; finding the place to cut a large stream may take several turns. Throws `Miss`,
+ * Like `trim`, on a live row; finding the place to cut a large stream may take several ticks. Throws `Miss`,
  * `LongChange`.
  */
 export function trimInTurns(view: View, row: Row, options: TrimOptions): number {
@@ -232,7 +232,7 @@ function firstLeft(stream: Stream, count: number): StreamId {
   return id;
 }
 
-/** As `trim`, if consumer groups matter: they lose deleted entries too, or entries that one of them needs stay. */
+/** Like `trim`, if consumer groups matter: they lose deleted entries too, or entries that one of them needs stay. */
 function trimReferenced(stream: Stream, options: TrimOptions): number {
   const { maxLength, minId, policy, limit } = options;
   const groups = Group.all(stream);

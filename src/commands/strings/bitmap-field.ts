@@ -170,7 +170,7 @@ function farOperand(operand: bigint, { bits }: FieldType): bigint {
   return bits < 64 && most - operand >= 1n << 63n ? operand + (1n << 64n) : operand;
 }
 
-/** `value` as stored in the type; undefined: it overflows, and OVERFLOW is FAIL. */
+/** `value` as stored in the type. Returns undefined if it overflows, and OVERFLOW is FAIL. */
 function fit(value: bigint, { signed, bits }: FieldType, overflow: Overflow): bigint | undefined {
   const wrapped = signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
   if (wrapped === value || overflow === 'WRAP') return wrapped;

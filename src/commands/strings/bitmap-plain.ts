@@ -87,7 +87,7 @@ function getBit(view: View, args: Args, { maxBulkBytes }: Context): Reply {
   return row.live ? bitAt(view.string(row), offset) : 0;
 }
 
-/** The range in the words of BITCOUNT or BITPOS, with ends as given (they may be negative). */
+/** The range in the arguments of BITCOUNT or BITPOS, with ends as given (they may be negative). */
 interface BitRange {
   readonly first: number;
   readonly last: number;

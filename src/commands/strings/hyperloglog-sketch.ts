@@ -88,13 +88,13 @@ export class Sketch {
     return this.bytes[ENCODING_AT] === DENSE;
   }
 
-  /** Adds an element; true: a register changed. Throws `CommandError` if the sketch is damaged. */
+  /** Adds an element. Returns true if a register changed. Throws `CommandError` if the sketch is damaged. */
   add(element: Uint8Array): boolean {
     hashed.place(element);
     return this.raise(hashed.register, hashed.rank);
   }
 
-  /** Raises a register to a rank; true: it was lower. Throws `CommandError`. */
+  /** Raises a register to a rank. Returns true if it was lower. Throws `CommandError`. */
   raise(index: number, rank: number): boolean {
     if (this.isDense) return this.raiseDense(index, rank);
     if (rank <= MAX_SPARSE_RANK) {
@@ -105,7 +105,7 @@ export class Sketch {
     return this.raiseDense(index, rank);
   }
 
-  /** The cardinality stored in the string; undefined: it is stale. */
+  /** The cardinality stored in the string. Returns undefined if it is stale. */
   cached(): number | bigint | undefined {
     const { bytes } = this;
     if (((bytes[STALE_AT] as number) & STALE) !== 0) return undefined;
@@ -190,7 +190,7 @@ export class Sketch {
     return true;
   }
 
-  /** Whether the register was lower; undefined: the sparse form would become too long. */
+  /** Whether the register was lower. Returns undefined if the sparse form would become too long. */
   private raiseSparse(index: number, rank: number): boolean | undefined {
     const { bytes } = this;
     let before = HEADER_BYTES;
@@ -213,7 +213,7 @@ export class Sketch {
     return this.substitute(at, runs, before) ? true : undefined;
   }
 
-  /** Replaces the run at `at` with these runs; false: that would be too long. */
+  /** Replaces the run at `at` with these runs. Returns false if that would be too long. */
   private substitute(at: number, runs: readonly number[], before: number): boolean {
     const { bytes } = this;
     const end = at + runBytes(bytes[at] as number);

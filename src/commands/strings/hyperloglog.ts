@@ -80,7 +80,7 @@ export const hyperloglogCommands: readonly Command[] = [
   },
 ];
 
-/** The sketch in a row; undefined: there is none. Throws `Miss`, `CommandError`. */
+/** The sketch in a row. Returns undefined if there is none. Throws `Miss`, `CommandError`. */
 function sketchOf(view: View, row: Row): Sketch | undefined {
   if (!row.live) return undefined;
   const bytes = view.string(row);

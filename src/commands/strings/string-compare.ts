@@ -65,7 +65,7 @@ export function isComparison(name: string): name is Comparison {
 }
 
 /**
- * Whether the comparison with word `at` holds; a missing row equals nothing. Requires: the row is missing or a
+ * Whether the comparison with argument `at` holds; a missing row equals nothing. Requires: the row is missing or a
  * string. Throws `Miss`, `CommandError`.
  */
 export function comparisonHolds(view: View, row: Row, comparison: Comparison, args: Args, at: number): boolean {

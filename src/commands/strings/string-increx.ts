@@ -84,7 +84,7 @@ const FLOATS: Arithmetic<LongDouble> = {
 /** Each option may be given once; those with the same name here exclude each other. */
 type Slot = 'increment' | 'LBOUND' | 'UBOUND' | 'SATURATE' | 'expiry' | 'ENX';
 
-/** The index of the word of each option that is given. */
+/** The index of the argument of each option that is given. */
 type Options = Partial<Record<Slot, number>>;
 
 /** Returns undefined for an unknown option, and for one whose value is missing. */
@@ -118,7 +118,7 @@ function isNamed(args: Args, at: number | undefined, name: string): boolean {
   return at !== undefined && optionName(args, at) === name;
 }
 
-/** The value of the option in word `at`. */
+/** The value of the option in argument `at`. */
 function numberAt<T>(arithmetic: Arithmetic<T>, args: Args, at: number, what: string): T {
   const value = arithmetic.parse(args.at(at + 1));
   if (value === undefined) throw new CommandError(`ERR ${what} ${arithmetic.invalid}`);

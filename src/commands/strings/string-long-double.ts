@@ -41,7 +41,7 @@ export function isFinite(value: LongDouble): boolean {
   return value.infinity === 0;
 }
 
-/** The number in `text`, parsed like C's strtold; undefined: not all of it is a number, it is NaN, or out of range. */
+/** Parses `text` like C's strtold. Returns undefined if it is not wholly a number, is NaN, or is out of range. */
 export function parseLongDouble(text: string): LongDouble | undefined {
   if (text.length === 0 || text.length > MAX_TEXT_LENGTH) return undefined;
   const named = /^([+-]?)inf(?:inity)?$/i.exec(text);
@@ -79,7 +79,7 @@ function inRange(value: LongDouble): LongDouble | undefined {
   return value.infinity !== 0 || value.mantissa === 0n ? undefined : value;
 }
 
-/** a + b; undefined: the result is NaN (∞ − ∞). */
+/** a + b. Returns undefined if the result is NaN (∞ − ∞). */
 export function addLongDouble(a: LongDouble, b: LongDouble): LongDouble | undefined {
   if (a.infinity !== 0 || b.infinity !== 0) {
     if (a.infinity !== 0 && b.infinity !== 0 && a.infinity !== b.infinity) return undefined;

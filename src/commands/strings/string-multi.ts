@@ -19,7 +19,7 @@ const PAIRS: KeyRange = { first: 1, last: -1, step: 2 };
 /** Highest number of keys for MSETEX (a C int). */
 const NUMKEYS_MAX = 2_147_483_647;
 
-/** The keys of MSETEX: word 1 has their number, and each is followed by its value. */
+/** The keys of MSETEX: argument 1 has their number, and each is followed by its value. */
 const COUNTED_PAIRS: KeyFinder = {
   range: { first: 0, last: 0, step: 0 },
   find(args) {
@@ -127,7 +127,7 @@ function setManyIfAbsent(view: View, args: Args): Reply {
   return 1;
 }
 
-/** The number of keys in word 1; 0 if it is invalid. */
+/** The number of keys in argument 1; 0 if it is invalid. */
 function numkeysOf(args: Args): number {
   const count = parseSafeInteger(args.bytes, args.starts[1] as number, args.ends[1] as number);
   return count >= 1 && count <= NUMKEYS_MAX ? count : 0;

@@ -8,11 +8,11 @@ import { type Comparison, isComparison } from './string-compare.ts';
 export interface StringOptions {
   /** NX and XX. */
   readonly existence: 'any' | 'absent' | 'present';
-  /** IFEQ and similar options; `comparisonAt`: index of the word to compare with. */
+  /** IFEQ and similar options; `comparisonAt`: index of the argument to compare with. */
   readonly comparison: Comparison | undefined;
   readonly comparisonAt: number;
   readonly get: boolean;
-  /** How the row expires afterwards; `timed`: at the time in word `timeAt`, in `unit`. */
+  /** How the row expires afterwards; `timed`: at the time in argument `timeAt`, in `unit`. */
   readonly expiry: 'none' | 'timed' | 'keep' | 'persist';
   readonly unit: ExpiryUnit | undefined;
   readonly timeAt: number;
@@ -21,7 +21,7 @@ export interface StringOptions {
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
 /**
- * Parses the options from word `from` on. Only one condition and one expiry are allowed; the same one may be
+ * Parses the options from argument `from` on. Only one condition and one expiry are allowed; the same one may be
  * repeated, as in Redis, and the last one counts. Throws `CommandError`.
  */
 export function stringOptions(args: Args, from: number, command: 'set' | 'getex' | 'msetex'): StringOptions {
@@ -38,7 +38,7 @@ export function stringOptions(args: Args, from: number, command: 'set' | 'getex'
   return options;
 }
 
-/** Parses the option at word i; returns the index of its last word. */
+/** Parses the option at argument i; returns the index of its last argument. */
 function readOption(options: Writable<StringOptions>, args: Args, i: number, command: string): number {
   const name = optionName(args, i);
   if (command !== 'getex' && (name === 'NX' || name === 'XX')) {

@@ -18,12 +18,12 @@ export function stringDoc(summary: string, since: string, complexity = 'O(1)'): 
   return { summary, since, group: 'string', complexity };
 }
 
-/** The row of the key in word i. Throws `Miss`. */
+/** The row of the key in argument i. Throws `Miss`. */
 export function rowAt(view: View, args: Args, i: number): Row {
   return view.rowIn(args.bytes, args.starts[i] as number, args.ends[i] as number);
 }
 
-/** As `rowAt`; a live row of another type is an error. Throws `Miss`, `CommandError`. */
+/** Like `rowAt`; a live row of another type is an error. Throws `Miss`, `CommandError`. */
 export function stringRowAt(view: View, args: Args, i: number): Row {
   const row = rowAt(view, args, i);
   if (row.live && row.type !== rowType.STRING) throw new CommandError(WRONG_TYPE);

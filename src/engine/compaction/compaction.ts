@@ -25,7 +25,7 @@ export interface CompactJob {
   readonly directory: string;
   /** Newest first. */
   readonly runs: readonly InputRun[];
-  /** Nothing stands below the level that is written, anywhere in the range of the inputs. */
+  /** Whether no deeper level has records in the key range of the inputs. */
   readonly bottommost: boolean;
   readonly snapshots: readonly number[];
   /** The tables below those that will be written: where they end and how large they are, ascending. */
@@ -37,11 +37,11 @@ export interface CompactJob {
   readonly numbers: number;
   readonly format: TableFormat;
   readonly createdMs: number;
-  /** State for the owner's filter, cloned into the thread; undefined: nothing is filtered. */
+  /** State for the caller's filter, cloned into the thread. Undefined if nothing is filtered. */
   readonly filterState: unknown;
   /** Bytes written per second at most; 0: no limit. */
   readonly bytesPerSecond: number;
-  /** The first word turns non-zero when the job is to be given up. */
+  /** The first word becomes nonzero when the job is cancelled. */
   readonly cancel: Int32Array | undefined;
 }
 
@@ -143,7 +143,7 @@ class RunScan implements StoredRecord {
   }
 }
 
-/** Damage in an input, to be told from damage in an output. */
+/** Damage in an input, as opposed to damage in an output. */
 class DamagedInput extends Error {
   override readonly name = 'DamagedInput';
   readonly table: number;
@@ -235,7 +235,7 @@ class Pace {
     this.#stopped = stopped;
   }
 
-  /** Called for every record, with its length; true: stop. */
+  /** Called for every record, with its length. Returns true if the job should stop. */
   isOver(bytes: number, output: TableOutput): boolean {
     this.#bytes += bytes;
     if (++this.#records < SLICE_RECORDS && this.#bytes < SLICE_BYTES) return false;
@@ -262,7 +262,7 @@ class Pace {
   }
 }
 
-/** Tells when a table overlaps too much of the level below it. */
+/** Detects when an output table overlaps too much of the level below it. */
 class GrandparentLimit {
   readonly #job: CompactJob;
   #next = 0;
@@ -272,7 +272,10 @@ class GrandparentLimit {
     this.#job = job;
   }
 
-  /** Passes the grandparents that end at or before the key; true: cut before it. */
+  /**
+   * Skips the grandparent tables that end at or before the key. Returns true if the output should be cut before the
+   * key.
+   */
   isReached(key: Uint8Array, start: number, end: number): boolean {
     const { grandparents, grandparentBytes } = this.#job;
     for (; this.#next < grandparents.length; this.#next++) {
@@ -338,7 +341,7 @@ export function runCompaction(
   }
 }
 
-/** False: it was stopped. */
+/** Returns false if it was stopped. */
 function mergeRecords(
   merge: RunMerge,
   sieve: RecordSieve,

@@ -145,7 +145,7 @@ export function runFlush(
   }
 }
 
-/** False: it was stopped. */
+/** Returns false if it was stopped. */
 function writeRecords(
   offsets: Uint32Array,
   record: ArenaRecord,

@@ -4,7 +4,7 @@
  * Leveled compaction, as in LevelDB and RocksDB: level 0 is due by its number of tables, a deeper level by its size
  * against a target that grows tenfold per level. One table at a time moves down, round robin by key, merged with the
  * tables it overlaps. If no level is over its target, tables that are worth rewriting for other reasons are taken:
- * those with many tombstones, or old enough for the owner's filter to see them again.
+ * those with many tombstones, or old enough for the caller's filter to see them again.
  *
  * Damaged tables are excluded: nothing may be merged with them, nor end up below a newer one of them. Tables that are
  * stuck for that reason gather in level 0 and are merged within it (RocksDB's "intra-L0"), by similar size, so that
@@ -29,7 +29,7 @@ export interface PickerOptions {
   readonly tableBytes: number;
   /** Part of a table's records that are tombstones at which it is worth rewriting. */
   readonly tombstonePart: number;
-  /** A table this old is rewritten, so that the owner's filter sees its records; 0: never. */
+  /** A table this old is rewritten, so that the caller's filter sees its records; 0: never. */
   readonly maxAgeMs: number;
 }
 
@@ -50,7 +50,7 @@ export interface PickerInput {
   /** Tables that must not be touched: damaged ones and those of a running compaction. */
   readonly excluded: ReadonlySet<number>;
   readonly nowMs: number;
-  /** Smallest live snapshot; undefined: there is none. */
+  /** Smallest live snapshot. Undefined if there is none. */
   readonly oldestSnapshot: number | undefined;
 }
 
@@ -95,7 +95,7 @@ export function debtBytes(version: Version, options: PickerOptions): number {
   return debt;
 }
 
-/** The most urgent compaction; undefined: there is nothing to do. */
+/** The most urgent compaction. Returns undefined if there is nothing to do. */
 export function pickCompaction(input: PickerInput): Choice | undefined {
   const { version, options } = input;
   const due: { level: number; score: number }[] = [];
@@ -112,7 +112,10 @@ export function pickCompaction(input: PickerInput): Choice | undefined {
   return pickSingles(input);
 }
 
-/** A compaction of everything in `level` into the next one, for compacting by hand; undefined: there is nothing. */
+/**
+ * A compaction of everything in `level` into the next one, for compacting by hand. Returns undefined if there is
+ * nothing.
+ */
 export function pickWholeLevel(input: PickerInput, level: number): Choice | undefined {
   const tables =
     level === 0

@@ -5,16 +5,16 @@
  * snapshots, so only the newer one can ever be read. Stripe i ends at the i-th smallest snapshot; the last one is
  * open and holds what readers of the present see.
  *
- * A record is dropped if and only if its stripe has a newer record of its key or a range tombstone over it; or if it
- * is a tombstone in the first stripe and nothing older can exist below ("bottommost"). There the sequences of the
- * first stripe become 0, which everybody may see and which takes no bytes. The owner's filter may turn records that
- * no snapshot sees into tombstones, but never drops them at once: an older record further down must not reappear.
+ * A record is dropped if and only if its stripe has a newer record of its key or a range tombstone over it; or if it is
+ * a tombstone in the first stripe and nothing older can exist below ("bottommost"). There the sequences of the first
+ * stripe become 0, which every reader may see and which takes no bytes. The caller's filter may turn records that no
+ * snapshot sees into tombstones, but never drops them at once: an older record further down must not reappear.
  */
 
 import { RangeTombstones, type TombstoneFragment } from '../table/range-tombstones.ts';
 import { kind, type Kind, type StoredRecord } from '../log/record.ts';
 
-/** The owner's rule about a live record, key[keyStart, keyEnd) and value[valueStart, valueEnd). */
+/** The caller's rule about a live record, key[keyStart, keyEnd) and value[valueStart, valueEnd). */
 export type Filter = (
   key: Uint8Array,
   keyStart: number,
@@ -30,7 +30,7 @@ export interface SieveOptions {
   readonly snapshots: readonly number[];
   /** All range tombstones among the records, and those known to be newer. */
   readonly tombstones: RangeTombstones;
-  /** Nothing older than the records stands anywhere for any of their keys. */
+  /** Whether no older record exists anywhere for any of these keys. */
   readonly bottommost: boolean;
   readonly filter: Filter | undefined;
 }

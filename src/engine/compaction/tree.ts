@@ -3,7 +3,7 @@
  * in threads on files; this module decides what runs next, and makes a version of the results.
  *
  * Invariants:
- * - What readers see (`versions.current`) is what the manifest has durably, or older by edits under way.
+ * - What readers see (`versions.current`) is what the manifest has durably, or older by edits in progress.
  * - A file number is used once; the manifest has a larger one before a table with that number counts.
  * - At most one flush and one compaction run at a time; the tables of the compaction are in `#busy`.
  * - After a failed change of the manifest nothing is changed any more, unless the disk was only full.
@@ -55,7 +55,7 @@ export type TreeOptions = {
   readonly manifest: ManifestStore;
   /** Module that the threads run (engine-thread.ts). */
   readonly threadModule: string;
-  /** State for the owner's filter, requested before each compaction. */
+  /** State for the caller's filter, requested before each compaction. */
   readonly filterState: () => unknown;
   readonly format: TableFormat;
   readonly picker: PickerOptions;
@@ -79,7 +79,7 @@ type JobThread = Thread<EngineJob, EngineResult>;
 /** What can be read of a damaged table, in a new one that the store does not have yet. */
 export interface SavedTable {
   readonly damaged: TableMeta;
-  /** Undefined: nothing can be read. */
+  /** Undefined if nothing can be read. */
   readonly saved: TableMeta | undefined;
   readonly lost: readonly LostKeys[];
 }
@@ -190,7 +190,7 @@ export class Tree {
     this.compactIfDue();
   }
 
-  /** Lets the flush thread touch new memory; if that fails, whoever uses the memory does it. */
+  /** Lets the flush thread take the page faults of new memory. If that fails, they happen at first use. */
   touch(job: TouchJob): void {
     this.#flusher()
       .run(job)
@@ -392,8 +392,8 @@ export class Tree {
   }
 
   /**
-   * Copies what can be read of a damaged table. Until `replace` or `abandon` is called with the result, the table stays where
-   * it is. undefined: the store no longer has it.
+   * Copies what can be read of a damaged table. Until `replace` or `abandon` is called with the result, the table stays
+   * where it is. Returns undefined if the store no longer has it.
    */
   async salvage(number: number): Promise<SavedTable | undefined> {
     const { directory, format, clock } = this.#options;
@@ -448,7 +448,7 @@ export class Tree {
     );
   }
 
-  /** Deletes the files of tables that nobody reads any more; the next open deletes what remains. */
+  /** Deletes the files of tables that have no readers left; the next open deletes what remains. */
   #unlink(numbers: readonly number[]): void {
     if (this.#closed || numbers.length === 0) return;
     const { directory, log } = this.#options;

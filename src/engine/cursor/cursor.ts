@@ -31,7 +31,7 @@ export type MergeCursorOptions = {
   readonly reverse: boolean;
   /** Deleted keys that one step may skip. */
   readonly mostPassed: number;
-  /** Resolves in the next turn. */
+  /** Resolves in the next tick. */
   readonly rest: () => Promise<void>;
   readonly onClose: () => void;
 };
@@ -135,7 +135,7 @@ export class MergeCursor implements Cursor {
     }
   }
 
-  /** Does the pending seek or step of every source. False: at least one missed. */
+  /** Does the pending seek or step of every source. Returns false if at least one missed. */
   #settle(): boolean {
     let settled = true;
     for (let i = 0; i < this.#sources.length; i++) {

@@ -192,7 +192,7 @@ export class MergeIterator implements Source {
     return true;
   }
 
-  /** A visible range tombstone of a newer source that covers where `source` stands. */
+  /** Returns a visible range tombstone of a newer source that covers the current key of `source`. */
   #coveringFragment(source: Source, age: number): TombstoneFragment | undefined {
     for (const holder of this.#covering) {
       if (holder.age >= age) return undefined;
@@ -230,7 +230,7 @@ export class MergeIterator implements Source {
     return this.#replaceFirst((this.#sources[this.#heap[0] as number] as Source).step(), undefined);
   }
 
-  /** Restores the heap after its first source has moved. False: the source has missed. */
+  /** Restores the heap after its first source has moved. Returns false if the source has missed. */
   #replaceFirst(found: Lookup, seekKey: Uint8Array | undefined): boolean {
     const age = this.#heap[0] as number;
     if (found === lookup.FOUND) {
@@ -247,7 +247,7 @@ export class MergeIterator implements Source {
     return false;
   }
 
-  /** Repeats the call of the source that has missed. False: it misses again. */
+  /** Repeats the call of the source that has missed. Returns false if it misses again. */
   #settle(): boolean {
     const source = this.#sources[this.#owing] as Source;
     const found = this.#owingSeek === undefined ? source.step() : source.seek(this.#owingSeek);

@@ -21,11 +21,11 @@
  *         32       records (record.ts)
  * ```
  *
- * All numbers are little-endian. A group is what one turn of the event loop wrote, and is valid if and only if its
- * generation is the header's, its offset is where it stands, its first sequence is the one after the last record
+ * All numbers are little-endian. A group is what one tick of the event loop wrote, and is valid if and only if its
+ * generation is the header's, its offset is its actual position, its first sequence is the one after the last record
  * before it, and its checksum holds. Generation and offset keep remains of earlier lives and misdirected writes from
- * being taken for groups; the generation is random so that a value cannot be made to look like one.
- * How damage is told from a torn tail: recovery.ts.
+ * being taken for groups; the generation is random so that a value cannot be made to look like one. recovery.ts
+ * distinguishes damage from a torn tail.
  *
  * The memory is a SharedArrayBuffer: the WAL writes from it and the thread that flushes reads it, without a copy.
  *
@@ -66,7 +66,7 @@ export class Arena {
   readonly generation: number;
   readonly firstSequence: number;
 
-  /** `memory`: the capacity in bytes, or memory that nobody else uses, with a length that is a multiple of 8. */
+  /** `memory`: the capacity in bytes, or memory that is not otherwise in use, with a length that is a multiple of 8. */
   constructor(memory: number | SharedArrayBuffer, number: number, generation: number, firstSequence: number) {
     this.buffer = typeof memory === 'number' ? new SharedArrayBuffer((memory + 7) & ~7) : memory;
     assert(this.buffer.byteLength <= MAX_ARENA_BYTES, 'the arena must not exceed its size limit');

@@ -68,7 +68,7 @@ export function recordAt(words: Uint32Array, offset: number): RecordPlace {
   };
 }
 
-/** A record where it stands: in a table, in a memtable or in a block that was read. */
+/** A record in place: in a table, in a memtable or in a block that was read. */
 export interface StoredRecord {
   readonly keyBytes: Uint8Array;
   readonly keyStart: number;

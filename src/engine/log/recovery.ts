@@ -1,18 +1,17 @@
 /**
- * Recovery: reads the WALs back into memtables and decides what a bad group means.
+ * Recovery: reads the WAL files back into memtables, and decides what an invalid group means.
  *
- * The groups of a file are read up to the first one that is not valid (arena.ts says what valid is). That place is
+ * The groups of a file are read up to the first invalid one (arena.ts defines validity). That position is:
+ * - the end of the file, if no valid group of this generation follows it;
+ * - damage, if a later group, in this or a later file, shows that bytes after it were durable. The open then fails with
+ *   an error that names file and offset, since truncating would silently drop acknowledged writes;
+ * - otherwise a torn tail: bytes that no sync had covered, and that a crash kept in part. It is truncated and logged.
+ *   Later files, which cannot have been acknowledged either, are discarded.
  *
- * - the end of the file, if no valid group of this generation stands behind it;
- * - damage, if a group behind it, or in a later WAL, says that bytes behind it were durable: the open stops with an
- *   error that names file and offset, since cutting would drop acknowledged writes in silence;
- * - a torn tail otherwise: bytes that no sync had covered and that a crash kept in part. It is cut and reported, and
- *   later WALs, which nobody can have relied on either, are cut whole.
- *
- * A torn tail is overwritten with zeros before the file is written to again, so that a leftover group after a shorter
- * new one cannot come back. What was read but not known to be durable is written again and synced: after a failed
- * sync the operating system may show bytes that it will never write ("fsyncgate"), and everything counts as durable
- * from here on. A group that fails its check is read again first, so that one bad transfer does not cut anything.
+ * A torn tail is overwritten with zeros before the file is written again, so that a leftover group after a shorter new
+ * one cannot come back. Bytes that were read but not known to be durable are written again and synced. After a failed
+ * sync the operating system may show bytes that it will never write ("fsyncgate"), and from here on everything counts
+ * as durable. A group that fails its check is first read again, so that one bad transfer truncates nothing.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -237,12 +236,12 @@ function looksBegun(arena: Arena, at: number, end: number): boolean {
 
 type Claim = { durableOffset: number; olderDurable: boolean };
 
-/** What the valid groups that start in [from, end) say about durability; undefined: there are none. */
+/** What the valid groups that start in [from, end) say about durability. Returns undefined if there are none. */
 function strongestClaim(arena: Arena, from: number, end: number): Claim | undefined {
   let claim: Claim | undefined;
   const { words, generation } = arena;
   for (let at = from; at + GROUP_HEADER_BYTES <= end; at += 4) {
-    // As `claimsToBeGroup`, which is asked for every word of a file here.
+    // This inlines `claimsToBeGroup`, since it runs for every word of a file.
     if (words[(at >> 2) + 3] !== at || words[(at >> 2) + 2] !== generation || !hasChecksum(arena, at, end)) continue;
     const word = at >> 2;
     claim ??= { durableOffset: 0, olderDurable: false };

@@ -8,8 +8,8 @@
  * zeros a chunk ahead, which also detects a full disk before anything is applied.
  *
  * `always`: one commit at a time writes and syncs everything that has gathered; meanwhile the next group grows.
- * `everysec`: the group is written when the turn ends, and synced in the background every second. A sync that takes
- * more than two seconds is late, and the owner of the WAL delays writers until it is done. `no`: only written.
+ * `everysec`: the group is written when the tick ends, and synced in the background every second. A sync that takes
+ * more than two seconds is late, and the caller delays writers until it is done. `no`: only written.
  *
  * Invariants:
  * - Bytes are written to a file in order; `durable ≤ written ≤ secured`.
@@ -217,7 +217,7 @@ export class Wal {
     if (file.size() > this.#zeros.length) file.truncate(this.#zeros.length);
   }
 
-  /** Closes the open group and passes it on. Called at the end of a turn. */
+  /** Closes the open group and passes it on. Called at the end of a tick. */
   endGroup(): void {
     if (this.#commit !== undefined) return;
     this.#closeGroup(0);
@@ -231,7 +231,7 @@ export class Wal {
     }
   }
 
-  /** The current file gets no more groups; the last one is written at the end of the turn. */
+  /** The current file gets no more groups; the last one is written at the end of the tick. */
   endFile(): void {
     this.#closeGroup(0);
   }
@@ -316,8 +316,8 @@ export class Wal {
   }
 
   /**
-   * Writes what is queued, neighbouring groups with one write; without a sync, that is as durable as it gets. False:
-   * it failed, for good.
+   * Writes what is queued, neighbouring groups with one write; without a sync, that is as durable as it gets. Returns
+   * false if it failed, for good.
    */
   #writeQueue(): boolean {
     const queue = this.#queue;

@@ -6,8 +6,8 @@
  * values   n, n × { name | value }
  * ```
  *
- * Both are valid if and only if they can be read to the end and the counters agree with the tables; their checksum is the
- * business of the file that they stand in.
+ * Both are valid if and only if they can be read to the end and the counters agree with the tables; the file that
+ * contains them has the checksum.
  */
 
 import { textOf, utf8 } from '../../util/bytes.ts';

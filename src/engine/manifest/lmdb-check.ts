@@ -29,7 +29,10 @@ const NODE_OVERFLOW = 1;
 /** Deeper than any tree of 2^32 pages. */
 const MAX_DEPTH = 32;
 
-/** An error in the structure of an LMDB file; undefined: none, or the format has a version that only LMDB knows. */
+/**
+ * Describes an error in the structure of an LMDB file. Returns undefined if there is none, or the format version is
+ * unknown.
+ */
 export function lmdbDamage(bytes: Uint8Array): string | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   try {

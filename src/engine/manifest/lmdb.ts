@@ -17,7 +17,7 @@
  * stops the open.
  *
  * On a full disk LMDB gives its transaction up before it touches a meta page, and takes the next one (tried on a full
- * tmpfs): the change is refused with ENOSPC once a look has shown that the old record still stands.
+ * tmpfs): the change is refused with ENOSPC once a look has shown that the old record is still there.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -52,8 +52,8 @@ const VALUE = 'value/';
 const TWO_32 = 0x1_0000_0000;
 
 /**
- * A transaction is durable when its promise settles. Batching by turn would make a promise of its own for each turn's
- * writes, which fails with them and which nobody can listen to.
+ * A transaction is durable when its promise settles. Batching by tick would make a promise of its own for each tick's
+ * writes, which fails with them and whose rejection cannot be handled.
  */
 const DURABLY = { overlappingSync: false, noSync: false, eventTurnBatching: false } as const;
 
@@ -150,7 +150,7 @@ export class LmdbManifest implements ManifestStore {
     try {
       this.#database.transactionSync(() => this.#database.putSync(key, recordOf(key, value)));
     } catch {
-      // `setValue` tells a full disk from a failed one.
+      // `setValue` distinguishes a full disk from a failed one.
       return false;
     }
     this.#values.set(name, copyOf(value));
@@ -179,7 +179,7 @@ export class LmdbManifest implements ManifestStore {
     const before = this.#stored(key);
     try {
       await this.#database.transaction(() => {
-        // Each write has a promise of its own that fails with the transaction, and nobody else listens to it.
+        // Each write has a promise of its own that fails with the transaction, and that has no other handler.
         for (const write of change()) write.catch(() => {});
       });
       await this.#database.flushed;
@@ -216,7 +216,7 @@ function recordOf(key: string, value: Uint8Array): Buffer {
   return Buffer.from(concatBytes(value, sum));
 }
 
-/** ENOSPC, and EDQUOT of Linux and of macOS: LMDB tells the bare number. */
+/** ENOSPC, and the EDQUOT of Linux and of macOS. LMDB reports only the number. */
 const NO_SPACE: ReadonlySet<unknown> = new Set([28, 122, 69]);
 
 function isNoSpace(error: unknown): boolean {

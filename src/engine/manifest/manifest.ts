@@ -1,7 +1,7 @@
 /**
- * The manifest: the durable word on which tables are the store, plus a few small named values (node identity, highest
- * stamp, clock ceiling, topology epoch). This file has the contract and the encoding of its records; where they stand
- * is told in manifest/lmdb.ts and manifest/file.ts. test/engine/manifest-contract.ts is the contract as a test suite.
+ * The manifest: the durable record of which tables make up the store, plus a few small named values (node identity,
+ * highest stamp, clock ceiling, topology epoch). This file has the contract and the encoding of its records;
+ * manifest/lmdb.ts and manifest/file.ts store them. test/engine/manifest-contract.ts is the contract as a test suite.
  *
  * ```
  * table     level | number | bytes | tail bytes | records | tombstones | smallest, largest sequence | created ms |
@@ -9,8 +9,8 @@
  * counters  next file number | oldest WAL | flushed sequence | number of tables | sum of the checksums of the tables mod 2^32
  * ```
  *
- * Numbers are varints, byte strings have their length before them (varint.ts). The last two counters tell that no table
- * record is missing or left over.
+ * Numbers are varints, byte strings have their length before them (varint.ts). The last two counters prove that no
+ * table record is missing or left over.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -47,9 +47,9 @@ export interface ManifestStore {
   /** As of the last commit that is durable. */
   readonly state: ManifestState;
   /**
-   * Makes an edit durable as a whole; commits take effect in the order of their calls. Rejects with a `DiskError` ENOSPC
-   * when the disk is full: then nothing has changed, and it may be tried again. After any other rejection it may or may
-   * not have taken effect, and nothing can be changed any more: the caller must not go on writing.
+   * Makes an edit durable as a whole; commits take effect in the order of their calls. Rejects with a `DiskError`
+   * ENOSPC when the disk is full: then nothing has changed, and it may be tried again. After any other rejection it may
+   * or may not have taken effect, and nothing can be changed any more: the caller must stop writing.
    */
   commit(edit: VersionEdit): Promise<void>;
   /** All named values as of the last durable change. */

@@ -7,7 +7,7 @@
  *          8   u64  generation
  *          16  u32  length of the content
  *          20  u32  CRC32C of bytes 0 to 20 and of the content
- *          24  the content; what stands behind it is left from a longer one
+ *          24  the content; any bytes after it are left from a longer one
  * ```
  *
  * Numbers are little-endian. A file is valid if these bytes, the version, the length and the checksum are right; an
@@ -66,7 +66,7 @@ export class SlotFile {
     this.#written = this.#kept;
   }
 
-  /** Writes the content to the other file, which is the current one from then on, for whoever opens the files. */
+  /** Writes the content to the other file, which then becomes the current one. */
   async write(content: Uint8Array): Promise<void> {
     this.#written = 1 - this.#kept;
     const header = new Uint8Array(HEADER_BYTES);

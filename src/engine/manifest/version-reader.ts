@@ -119,7 +119,7 @@ export class VersionReader {
   }
 
   /**
-   * Loads everything that a `get` of this key misses; the blocks stay until the second turn end from then. Parts
+   * Loads everything that a `get` of this key misses; the blocks stay until the second tick end from then. Parts
    * already loaded are held until the last is there; otherwise a small cache could evict one for the other forever.
    */
   async fetch(key: Uint8Array, sequence: number): Promise<void> {
@@ -175,7 +175,7 @@ export class VersionReader {
     return inputs.length === 0 ? NO_RECORDS : new MergeIterator({ inputs, sequence, reverse, end });
   }
 
-  /** Hash of the prefix shared by all keys in [lower, upper); undefined: they have none in common. */
+  /** Hash of the prefix shared by all keys in [lower, upper). Returns undefined if they have none in common. */
   #prefixHash(lower: Uint8Array | undefined, upper: Uint8Array | undefined): number | undefined {
     const { prefix } = this.#cache;
     if (prefix === undefined || lower === undefined || upper === undefined) return undefined;

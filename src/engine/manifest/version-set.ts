@@ -1,5 +1,5 @@
 /**
- * The versions that somebody still reads, and what becomes of tables that none of them uses.
+ * The versions that still have readers, and what becomes of tables that none of them uses.
  *
  * Versions are numbered in the order in which they became current. A table is in all versions from the one that added
  * it to the one before the one that dropped it. Invariants: `current` is alive; `#living` has the numbers of the

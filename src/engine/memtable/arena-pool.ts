@@ -1,9 +1,9 @@
 /**
  * Reuses the memory of flushed memtables.
  *
- * V8 does not count shared memory when it decides whether to collect, and every thread that has seen it holds on to
- * it until its own next collection: without a pool a steady load kept a dozen dropped arenas. The arrays of an index
- * do count, and caused a full collection with each memtable. Invariant: nobody reads memory in the pool.
+ * V8 does not count shared memory when it decides whether to collect, and every thread that has seen it holds on to it
+ * until its own next collection: without a pool a steady load kept a dozen dropped arenas. The arrays of an index do
+ * count, and caused a full collection with each memtable. Invariant: memory in the pool has no readers.
  */
 
 import { IndexMemory } from './memtable.ts';

@@ -6,8 +6,8 @@
  *
  * Invariants:
  * - `newest` is the memtable flushed last: no table has anything newer about its keys.
- * - Memory is returned to the pool once: when the memtable is not `newest`, no cursor uses it, and two more turns
- *   have ended, since what a look-up has found in it is valid for the rest of its turn.
+ * - Memory is returned to the pool once: when the memtable is not `newest`, no cursor uses it, and two more ticks have
+ *   ended, since what a look-up has found in it is valid for the rest of its tick.
  */
 
 import type { Timers } from '../../env/env.ts';
@@ -20,7 +20,7 @@ export class FlushedMemtables {
   readonly #timers: Timers;
   /** Those whose memory is not in the pool yet. */
   readonly #held = new Set<Memtable>();
-  /** Number of readers that need found data to stay valid beyond their turn. */
+  /** Number of readers that need found data to stay valid beyond their tick. */
   #keepers = 0;
   /** Memtables to reclaim once there are none. */
   #kept: Memtable[] = [];
@@ -45,8 +45,7 @@ export class FlushedMemtables {
   }
 
   /**
-   * Returns the memory of a memtable to the pool if nobody can read it any more; to be called when a cursor has left
-   * it.
+   * Returns the memory of a memtable to the pool if it can no longer be read; to be called when a cursor has left it.
    */
   reclaim(memtable: Memtable): void {
     if (memtable === this.newest || memtable.readers > 0 || !this.#held.delete(memtable)) return;
@@ -54,7 +53,7 @@ export class FlushedMemtables {
     else this.#letGo(memtable);
   }
 
-  /** Keeps data found in memtables valid beyond the turn, until `unkeep`. */
+  /** Keeps data found in memtables valid beyond the tick, until `unkeep`. */
   keep(): void {
     this.#keepers++;
   }

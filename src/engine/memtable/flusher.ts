@@ -107,7 +107,7 @@ export class Flusher {
     const waiters = this.#waiters;
     this.#waiters = [];
     for (const waiter of waiters) waiter.reject(error);
-    // A permanent failure: the owner was told already.
+    // The failure is permanent, and has already been reported.
     if (this.#closed || (error instanceof EngineError && error.code !== 'corruption')) return;
     const { log, timers, onChange, onFull } = this.#options;
     log.error('failed to flush a memtable; will retry', { cause: String(error) });

@@ -4,10 +4,9 @@
  * Hashes four bytes a step, with two multiplications, one of them by the secret: with only one, two keys that differ
  * in the top bits of two neighbouring words would collide whatever the secret.
  *
- * The lowest bits of a key's last byte are left out and choose among NEIGHBOURS adjacent slots. So successive keys,
- * as the positions of a list or numbered names, share a cache line, and whoever reads them in order waits for memory
- * once and not for each. With more neighbours there would be fewer waits, but more full lines that overflow into the
- * next.
+ * The lowest bits of a key's last byte are left out and choose among NEIGHBOURS adjacent slots. So successive keys, as
+ * the positions of a list or numbered names, share a cache line, so reading them in order waits for memory once and not
+ * for each. With more neighbours there would be fewer waits, but more full lines that overflow into the next.
  */
 
 /** Keeps clients from choosing keys that collide. */
@@ -26,7 +25,7 @@ export class KeyHash {
     this.#multiplier = multiplier | 1;
   }
 
-  /** Of the key bytes[start, start + length). */
+  /** Hashes the key bytes[start, start + length). */
   of(bytes: Uint8Array, start: number, length: number): number {
     const multiplier = this.#multiplier;
     let hash = this.#seed ^ length;
@@ -46,7 +45,7 @@ export class KeyHash {
     return ended(hash, last, bits, multiplier);
   }
 
-  /** As `of`, of a key that begins with a word. */
+  /** Like `of`, for a key that is aligned to a word. */
   ofWords(words: Uint32Array, start: number, length: number): number {
     const multiplier = this.#multiplier;
     let hash = this.#seed ^ length;

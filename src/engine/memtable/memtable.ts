@@ -10,8 +10,8 @@
  * - `sequence` of a record = `arena.firstSequence` + the number of records before it in the arena.
  * - Every key has exactly one hash slot; the chain behind it descends in sequence.
  * - `#lastOffset` is 0 or what slot `#lastSlot` holds.
- * - A record is overwritten only while its group is open, if it is the newest of its key, and if nobody sees it who
- *   would not see its replacement: so the new record may have the old one's sequence.
+ * - A record is overwritten only while its group is open, if it is the newest of its key, and if every reader that sees
+ *   it would also see its replacement: so the new record may have the old one's sequence.
  * - Every key is either pending or in `SortedKeys`, never both.
  * - The hash table is at most seven eighths full.
  */
@@ -51,7 +51,7 @@ const BYTES_PER_SLOT = 64;
 const SOFT_LOAD = 0.7;
 const HARD_LOAD = 0.875;
 
-/** Room above the soft limit for the records that the store's owner adds when the memtable is frozen. */
+/** Room above the soft limit for the records that the caller adds when the memtable is frozen. */
 const FREEZE_RESERVE = 1.25;
 
 const PREFIXES = 0x1_0000;
@@ -319,7 +319,7 @@ export class Memtable {
     return this.getHashed(this.hash(key, 0, keyLength), key, keyLength, found);
   }
 
-  /** As `get`, of a key whose `hash` is known. */
+  /** Like `get`, for a key whose `hash` is known. */
   getHashed(hash: number, key: Uint8Array, keyLength: number, found: Found): Answer {
     const offset = this.#newest(hash, key, 0, keyLength);
     if (offset === 0 && this.rangeDeletes.length === 0) return answer.UNKNOWN;
@@ -327,8 +327,8 @@ export class Memtable {
   }
 
   /**
-   * Touches the memory that look-ups of these hashes will read. The reads do not depend on each other, so the
-   * processor does them in parallel. True: some keys are not here; those are left in `expected`.
+   * Touches the memory that look-ups of these hashes will read. The reads do not depend on each other, so the processor
+   * does them in parallel. Returns true if some keys are not here; those are left in `expected`.
    */
   touch(expected: ExpectedHashes): boolean {
     const { hashes, places, count } = expected;
@@ -357,7 +357,7 @@ export class Memtable {
     return absent > 0;
   }
 
-  /** As `get`, seeing only records up to `limit`. */
+  /** Like `get`, seeing only records up to `limit`. */
   getAt(limit: number, key: Uint8Array, keyLength: number, found: Found): Answer {
     const offset = this.#visible(this.#newest(this.hash(key, 0, keyLength), key, 0, keyLength), limit);
     return this.#answer(offset, key, 0, keyLength, limit, found);
@@ -472,8 +472,8 @@ export class Memtable {
   }
 
   /**
-   * Sorts up to `budget` pending keys with prefixes in [from, to]. True: all are sorted. Cursors opened earlier are
-   * not affected, since newer keys are beyond their sequence.
+   * Sorts up to `budget` pending keys with prefixes in [from, to]. Returns true if all are sorted. Cursors opened
+   * earlier are not affected, since newer keys are beyond their sequence.
    */
   sortPending(from: number, to: number, budget: number): boolean {
     if (this.#pendingCount === 0) return true;

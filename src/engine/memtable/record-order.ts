@@ -253,10 +253,9 @@ export type ArenaContents = {
 };
 
 /**
- * Sorts the records of an arena (format in arena.ts) that somebody can still see. A record shadowed by a newer one of
+ * Sorts the records of an arena (format in arena.ts) that a reader can still see. A record shadowed by a newer one of
  * its key in the same stripe (record-sieve.ts) is left out before the sort: if few keys are written, that is most
- * records, and the chain behind each record shows which. For the flush thread; `offsets` are valid until the next
- * call.
+ * records, and the chain behind each record shows which. For the flush thread; `offsets` are valid until the next call.
  */
 export function orderRecords(contents: ArenaContents): OrderedRecords {
   const { buffer, end, recordCount, firstSequence, snapshots } = contents;

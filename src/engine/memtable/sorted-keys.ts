@@ -213,7 +213,7 @@ export class SortedKeys {
     this.#fill(this.#directory, index, offset);
   }
 
-  /** As `blockFor`, for a key that is not below block `from`. */
+  /** Like `blockFor`, for a key that is not below block `from`. */
   #blockFrom(from: number, bytes: Uint8Array, start: number, end: number): number {
     const next = from + 1;
     if (next >= this.#blocks.length) return from;

@@ -9,7 +9,7 @@ import type { Source } from '../cursor/source.ts';
 import { lookup } from '../store.ts';
 import type { Lookup } from '../store.ts';
 
-/** Keys sorted within the turn, about 1 µs each; more are sorted in slices of this size, one per turn. */
+/** Keys sorted within the tick, about 1 µs each; more are sorted in slices of this size, one per tick. */
 const SORT_SLICE_KEYS = 1024;
 
 export type MemtableSourceOptions = {
@@ -140,7 +140,7 @@ export class MemtableSource implements Source {
     return this.#ready;
   }
 
-  /** Sorts one slice per turn until one more slice is enough. */
+  /** Sorts one slice per tick until one more slice is enough. */
   load(): Promise<void> {
     return new Promise((resolve) => {
       const slice = (): void => {

@@ -8,10 +8,10 @@
  * block that was dropped from the small queue leaves a ghost; if it comes back soon it enters the main queue at once.
  *
  * Invariants: `bytes` is the sum of the sizes of the blocks in both queues; a block in a queue has its bytes; a ghost
- * has none. Blocks loaded for a reader that waits are pinned: they stay until the second turn end after the load,
- * whatever the budget says, so that a reader that runs again finds what it missed. Blocks that somebody holds stay too.
- * The frame of a dropped block is used again after the second turn end from then, so what a look-up has found is valid
- * for the rest of its turn.
+ * has none. Blocks loaded for a reader that waits are pinned: they stay until the second tick end after the load,
+ * whatever the budget says, so that a reader that runs again finds what it missed. Blocks that a reader holds stay too.
+ * The frame of a dropped block is used again after the second tick end from then, so what a look-up has found is valid
+ * for the rest of its tick.
  */
 
 import type { Timers } from '../../env/env.ts';
@@ -25,7 +25,7 @@ const OVERHEAD_BYTES = 200;
 /** Part of the budget for blocks that were not hit often enough yet. */
 const SMALL_PART = 0.1;
 
-/** Frames may take a little more than the budget: those of dropped blocks are used again a turn later. */
+/** Frames may take a little more than the budget: those of dropped blocks are used again a tick later. */
 const FRAMES_PART = 1.25;
 const FRAMES_EXTRA_BYTES = 4 << 20;
 
@@ -40,7 +40,7 @@ type Place = (typeof place)[keyof typeof place];
 export class CachedBlock {
   /** Undefined in a ghost. */
   bytes: Uint8Array | undefined = undefined;
-  /** The frame that holds `bytes`; undefined: they have memory of their own. */
+  /** The frame that holds `bytes`. Undefined if they have memory of their own. */
   frame: Frame | undefined = undefined;
   /** The block as an index, where it is a partition of one. */
   index: KeyIndex | undefined = undefined;
@@ -110,12 +110,12 @@ export class BlockCache {
   #turn = 0;
   #turnsToCount = 0;
   readonly #frames: BlockFrames;
-  /** Frames of blocks dropped in this turn, and in the previous one. */
+  /** Frames of blocks dropped in this tick, and in the previous one. */
   #leaving: Frame[] = [];
   #left: Frame[] = [];
   /** Number of readers that need the frames of dropped blocks unchanged. */
   #keepers = 0;
-  /** Of the frames that were dropped since. */
+  /** The size of the frames that were dropped since then. */
   keptBytes = 0;
   readonly #atTurnEnd = (): void => this.#turnEnd();
 
@@ -140,14 +140,14 @@ export class BlockCache {
   }
 
   /**
-   * Memory for a block of this length: passed to `insert` once it is read, or else to `giveBack`. Undefined: the
-   * block needs memory of its own.
+   * Memory for a block of this length: passed to `insert` once it is read, or else to `giveBack`. Returns undefined if
+   * the block needs memory of its own.
    */
   frameFor(length: number): Frame | undefined {
     return this.#frames.take(length);
   }
 
-  /** Requires: nobody has seen its contents. */
+  /** Requires: no reader has seen its contents. */
   giveBack(frame: Frame): void {
     this.#frames.give(frame);
   }
@@ -172,7 +172,7 @@ export class BlockCache {
     this.#shrink();
   }
 
-  /** Keeps a block until `letGo`, and from then on until the second turn end. */
+  /** Keeps a block until `letGo`, and from then on until the second tick end. */
   hold(block: CachedBlock): void {
     block.holds++;
   }
@@ -182,7 +182,7 @@ export class BlockCache {
     this.#pin(block);
   }
 
-  /** As `letGo`, for a reader that will not come back. */
+  /** Like `letGo`, for a reader that will not come back. */
   leave(block: CachedBlock): void {
     block.holds--;
   }
@@ -218,7 +218,7 @@ export class BlockCache {
     }
   }
 
-  /** Takes the oldest block of the small queue; true: it stayed because it is pinned. */
+  /** Takes the oldest block of the small queue. Returns true if it stayed because it is pinned. */
   #shiftSmall(): boolean {
     const block = this.#small.shift();
     if (block === undefined || block.bytes === undefined) return false;
@@ -262,7 +262,7 @@ export class BlockCache {
     this.#countTurns();
   }
 
-  /** Releases a block's memory; what a look-up has found in it stays valid for the rest of the turn. */
+  /** Releases a block's memory; what a look-up has found in it stays valid for the rest of the tick. */
   #empty(block: CachedBlock): void {
     const { frame } = block;
     block.bytes = undefined;
@@ -275,14 +275,14 @@ export class BlockCache {
     this.#countTurns();
   }
 
-  /** Counts turn ends as long as something is pinned. */
+  /** Counts tick ends as long as something is pinned. */
   #countTurns(): void {
     const idle = this.#turnsToCount === 0;
     this.#turnsToCount = 3;
     if (idle) this.#timers.atTurnEnd(this.#atTurnEnd);
   }
 
-  /** Keeps found data valid beyond the turn until `unkeep`: frames of dropped blocks are not reused. */
+  /** Keeps found data valid beyond the tick until `unkeep`: frames of dropped blocks are not reused. */
   keep(): void {
     this.#keepers++;
   }
@@ -302,7 +302,7 @@ export class BlockCache {
       for (const frame of free) this.#frames.give(frame);
       free.length = 0;
     }
-    // What this drops needs further turn ends.
+    // What this drops needs further tick ends.
     if (this.#turnsToCount === 0) this.#shrink();
     else this.#timers.atTurnEnd(this.#atTurnEnd);
   }

@@ -5,9 +5,9 @@
  * allocated, its pages are faulted in one by one, and the garbage collector is driven by what has been allocated. Frames
  * cost none of that once the cache is full.
  *
- * Invariants: a frame is free, in its slab's list, or taken; a slab with a free frame is in the list of open slabs
- * for its size; `reservedBytes` is the sum of all slabs and never above `limitBytes`, `takenBytes` that of the taken
- * frames. A frame may be overwritten as soon as it is given back: block-cache.ts waits until nobody can read it.
+ * Invariants: a frame is free, in its slab's list, or taken; a slab with a free frame is in the list of open slabs for
+ * its size; `reservedBytes` is the sum of all slabs and never above `limitBytes`, `takenBytes` that of the taken
+ * frames. A frame may be overwritten as soon as it is given back: block-cache.ts waits until it can no longer be read.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -70,7 +70,7 @@ export class BlockFrames {
     this.#scrub = scrub;
   }
 
-  /** A frame of this length; undefined: it is too long, or no memory is left. */
+  /** A frame of this length. Returns undefined if it is too long, or no memory is left. */
   take(length: number): Frame | undefined {
     if (length > MAX_FRAME_BYTES || length === 0) return undefined;
     const size = Math.ceil(length / STEP_BYTES);
@@ -89,7 +89,7 @@ export class BlockFrames {
     return frame;
   }
 
-  /** Requires: the frame was taken, and nobody reads or writes it any more. */
+  /** Requires: the frame was taken, and is no longer in use. */
   give(frame: Frame): void {
     const { slab } = frame;
     assert(frame.bytes !== NOTHING, 'a block frame must be released only once');

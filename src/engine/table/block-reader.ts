@@ -23,7 +23,8 @@ export class BlockHit {
 }
 
 /**
- * Looks for the newest record of key[0, keyLength) whose sequence is at most `sequence`. True: `hit` describes it.
+ * Looks for the newest record of key[0, keyLength) whose sequence is at most `sequence`. Returns true if it
+ * is found; `hit` then describes it.
  *
  * Keys are not reconstructed on the way: it is enough to know how many leading bytes of the key match the previous
  * record. A record that shares more than that with the previous one is on the same side of the key; one that shares
@@ -245,7 +246,7 @@ export class BlockCursor {
 
   /**
    * In a backward walk, at the last record of a key: moves to the key's newest record whose sequence is at most
-   * `sequence`; `previous` then leaves the key. False: there is none.
+   * `sequence`; `previous` then leaves the key. Returns false if there is none.
    */
   newestOfKey(sequence: number): boolean {
     const last = this.#position;
@@ -296,7 +297,7 @@ export class BlockCursor {
   }
 
   /**
-   * Reads the next key part; the key before it stands at keyBytes[previousStart, previousEnd). The key is put together at
+   * Reads the next key part; the previous key is at keyBytes[previousStart, previousEnd). The key is put together at
    * `previousEnd`, or, with 0 and 0, in place over the key before. Returns the tag.
    */
   #readKey(previousStart: number, previousEnd: number): number {

@@ -11,14 +11,15 @@
  * restart   offset of a key part u32 | offset of its payload u32, both from the start of the block
  * ```
  *
- * Fixed-width numbers are little-endian; payloads stand in the order of the key parts. Records are ordered by key
+ * Fixed-width numbers are little-endian; payloads are in the order of the key parts. Records are ordered by key
  * ascending (unsigned bytes), then by sequence descending. A restart point is a key part with `shared` = 0; one comes
- * after at least 16 records, and only at the first record of a key. Hence all records of a key stand in one restart
- * interval, `unshared` = 0 means "the same key again", and a search steps from the last restart point whose key is ≤ what
- * it looks for. All records of a key are in one block, so an index of keys alone (key-index.ts) leads to every record.
+ * after at least 16 records, and only at the first record of a key. Hence all records of a key are in one restart
+ * interval, `unshared` = 0 means "the same key again", and a search steps from the last restart point whose key is ≤
+ * what it looks for. All records of a key are in one block, so an index of keys alone (key-index.ts) leads to every
+ * record.
  *
- * Keys stand apart from values because a search then touches two or three cache lines of keys instead of one for each
- * record that it steps over.
+ * Keys are stored apart from values because a search then touches two or three cache lines of keys instead of one for
+ * each record that it steps over.
  *
  * The first record is a restart point; a block has at least one record.
  */

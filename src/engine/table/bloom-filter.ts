@@ -1,7 +1,7 @@
 /**
- * Bloom filters in cache lines: all bits of a key stand in one line of 64 bytes, so a look-up touches one line of
- * memory. (Putze, Sanders, Singler, "Cache-, hash- and space-efficient Bloom filters", 2007; the way to draw the bits
- * from one multiplied word is RocksDB's FastLocalBloom.)
+ * Bloom filters in cache lines: all bits of a key are in one line of 64 bytes, so a look-up touches one line of memory.
+ * (Putze, Sanders, Singler, "Cache-, hash- and space-efficient Bloom filters", 2007; the way to draw the bits from one
+ * multiplied word is RocksDB's FastLocalBloom.)
  *
  * ```
  * filter   lines 64 bytes × n | bits per key set k u8
@@ -71,7 +71,7 @@ export function buildFilter(hashes: Uint32Array, count: number, bitsPerKey: numb
   return filter;
 }
 
-/** False: no key with this hash was added to filter[start, end). */
+/** Returns false if no key with this hash was added to filter[start, end). */
 export function mayContain(filter: Uint8Array, start: number, end: number, hash: number): boolean {
   const lines = (end - start - 1) / LINE_BYTES;
   const line = start + Math.floor((hash * lines) / 0x1_0000_0000) * LINE_BYTES;

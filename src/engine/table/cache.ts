@@ -2,9 +2,9 @@
  * The table cache: a `Table` for every live table, a bounded number of open files, and a memory budget for tails
  * (filters and indexes). It loads what readers missed.
  *
- * Invariants: there is one `Table` per number; concurrent loads of the same thing are one read; `tailBytes` is the
- * sum over the tables whose tail is in memory. Tails are evicted by the clock algorithm; a tail that was just loaded
- * stays until the second turn end, even over budget.
+ * Invariants: there is one `Table` per number; concurrent loads of the same thing are one read; `tailBytes` is the sum
+ * over the tables whose tail is in memory. Tails are evicted by the clock algorithm; a tail that was just loaded stays
+ * until the second tick end, even over budget.
  */
 
 import type { Clock, Disk, DiskFile, Timers } from '../../env/env.ts';
@@ -53,7 +53,7 @@ const SPARE_BUFFERS = 8;
 interface Piece {
   readonly offset: number;
   readonly length: number;
-  /** Of several `blocks` copies are kept; of the others the memory itself. */
+  /** For `blocks`, the cache keeps copies. For the other kinds it keeps the buffer itself. */
   readonly kind: 'block' | 'blocks' | 'index';
   /**
    * `count`: how many bytes were read. `frame`: the memory of `bytes`, if it is a frame; returns true if it keeps
@@ -178,8 +178,8 @@ export class TableCache {
   }
 
   /**
-   * Like `load`, but blocking, if reads are fast at present (read-pace.ts). False: nothing was done. Throws where
-   * `load` rejects.
+   * Like `load`, but blocking, if reads are fast at present (read-pace.ts). Returns false if nothing was done. Throws
+   * where `load` rejects.
    */
   loadNow(table: Table, missing: number, readAheadBytes = 0): boolean {
     const startUs = this.pace.begin();
@@ -223,7 +223,7 @@ export class TableCache {
 
   /**
    * The usual case of `loadNow`, with as few allocations as possible: a single block whose tail and index are in
-   * memory. False: it is another case, or something is wrong; the general way finds out.
+   * memory. Returns false if it is another case, or something is wrong; the general way finds out.
    */
   #readBlock(table: Table, ordinal: number): boolean {
     const { tail } = table;
@@ -269,7 +269,7 @@ export class TableCache {
     return this.#blocksPiece(table, missing, readAheadBytes);
   }
 
-  /** Marks a table as damaged, also if somebody else has found the damage. */
+  /** Marks a table as damaged. It is also used for damage that another thread has found. */
   quarantine(number: number, damage: EngineError): void {
     const table = this.#tables.get(number);
     if (table !== undefined) this.#quarantine(table, damage);
@@ -277,7 +277,7 @@ export class TableCache {
 
   #quarantine(table: Table, damage: EngineError): void {
     if (table.damage !== undefined) return;
-    // The error tells the client what helps.
+    // The error names the remedy, since clients see it.
     table.damage = new EngineError(
       'corruption',
       `${damage.message}; stop the server and run \`kvorum repair\``,

@@ -88,7 +88,7 @@ export class RangeTombstones {
     return index < 0 ? -1 : newestVisible(this.fragments[index] as TombstoneFragment, sequence);
   }
 
-  /** The parts within [lower, upper); an absent bound is no bound. */
+  /** The parts within [lower, upper); an undefined bound is open. */
   clip(lower: Uint8Array | undefined, upper: Uint8Array | undefined): RangeTombstones {
     const clipped: TombstoneFragment[] = [];
     for (const { start, end, sequences } of this.fragments) {

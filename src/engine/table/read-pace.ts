@@ -2,10 +2,9 @@
  * Decides whether a missing block is read at once, blocking the event loop, or in the background.
  *
  * Data in the operating system's cache takes 5 to 15 µs; through the thread pool it would take 40 to 100 µs, and the
- * caller would have to start over. Data on the disk may take milliseconds. There is no way to know in advance, but
- * the last reads are a hint: after a slow one, reads go to the background for a proportional time, so that slow reads
- * take at most one part in `PATIENCE` of the event loop's time. And a turn never spends more than `TURN_BUDGET_US` on
- * reads.
+ * caller would have to start over. Data on the disk may take milliseconds. There is no way to know in advance, but the
+ * last reads are a hint: after a slow one, reads go to the background for a proportional time, so that slow reads take
+ * at most one part in `PATIENCE` of the event loop's time. And a tick never spends more than `TURN_BUDGET_US` on reads.
  *
  * If a read was slow although nothing was fetched from a device, something else delayed it: on a busy machine a
  * thread loses the processor for milliseconds now and then. That says nothing about the next read, so it is ignored.
@@ -29,7 +28,7 @@ const USUAL_US = 10;
 const PATIENCE = 20;
 
 /**
- * Above this the time in the background grows with the square: after a block of 10 ms it is a second, so that turns
+ * Above this the time in the background grows with the square: after a block of 10 ms it is a second, so that ticks
  * that long stay rare. Shorter ones may be more frequent: with 500 here, a disk that took a millisecond now and then
  * had half of all reads made in the background, and a get cost 29 µs instead of 9.
  */
@@ -75,7 +74,7 @@ export class ReadPace {
     let tookUs = nowUs - startUs;
     if (tookUs > SLOW_US && !this.#hasFetched()) tookUs = USUAL_US;
     if (this.#spentUs === 0) this.#timers.atTurnEnd(this.#newTurn);
-    // At least 1, so that the turn's end is asked for once.
+    // At least 1, so that the tick's end is asked for once.
     this.#spentUs += Math.max(1, tookUs);
     if (tookUs <= SLOW_US) return;
     const background = tookUs * PATIENCE * Math.max(1, tookUs / VERY_SLOW_US);

@@ -46,9 +46,9 @@ export interface TableTail {
   readonly twoLevel: boolean;
   readonly blockCount: number;
   readonly properties: Properties;
-  /** Name of the rule by which prefixes are in the filter (`KeyPrefix`); undefined: the filter has none. */
+  /** Name of the rule by which prefixes are in the filter (`KeyPrefix`). Undefined if the filter has none. */
   readonly prefix: string | undefined;
-  /** As `decodeRangeTombstones` takes them; undefined: there are none. */
+  /** As `decodeRangeTombstones` takes them. Undefined if there are none. */
   readonly rangeTombstones: Uint8Array | undefined;
 }
 
@@ -174,7 +174,7 @@ export class Table {
     return at * PARTITION_BLOCKS + partition.firstNotBelow(key, start, end);
   }
 
-  /** A partition of the index; undefined: see `missing`. */
+  /** A partition of the index. Returns undefined, and sets `missing`, if it is not in memory. */
   partition(number: number): KeyIndex | undefined {
     const cached = this.partitions[number];
     if (cached === undefined || cached.index === undefined) {
@@ -186,7 +186,7 @@ export class Table {
     return cached.index;
   }
 
-  /** The block with this ordinal; undefined: see `missing`. */
+  /** The block with this ordinal. Returns undefined, and sets `missing`, if it is not in memory. */
   block(ordinal: number): Uint8Array | undefined {
     const cached = this.blocks[ordinal];
     if (cached === undefined || cached.bytes === undefined) {

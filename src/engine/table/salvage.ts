@@ -28,9 +28,9 @@ export interface SalvageOptions {
 
 /** Records that are lost, or deletions: older records of these keys may have reappeared. */
 export interface LostKeys {
-  /** The keys above this one; undefined: from the first of the table. */
+  /** The lost keys are above this one. If undefined, they start at the table's first key. */
   readonly after: Uint8Array | undefined;
-  /** And up to this one; undefined: to the last of the table. */
+  /** The lost keys go up to this one. If undefined, they go to the table's last key. */
   readonly upTo: Uint8Array | undefined;
   /** What is lost of them. */
   readonly what: 'records' | 'range tombstones';
@@ -38,7 +38,7 @@ export interface LostKeys {
 }
 
 export interface Salvaged {
-  /** The new table, durable; undefined: nothing was readable. */
+  /** The new table, durable. Undefined if nothing was readable. */
   readonly meta: TableMeta | undefined;
   readonly lost: readonly LostKeys[];
 }

@@ -36,7 +36,7 @@ export interface TableSourceOptions {
   readonly uppers: KeyIndex;
   readonly sequence: number;
   readonly reverse: boolean;
-  /** Hash of the one prefix to which all keys of the walk belong; undefined: there is none. */
+  /** Hash of the one prefix to which all keys of the walk belong. Undefined if there is none. */
   readonly prefixHash: number | undefined;
 }
 
@@ -156,7 +156,7 @@ export class TableSource implements Source {
     this.#hold(table, missed);
   }
 
-  /** Loads what was missing with a blocking read. False: it must be awaited. */
+  /** Loads what was missing with a blocking read. Returns false if it must be awaited. */
   #loadNow(): boolean {
     const table = this.#missedTable;
     if (table === undefined) return false;
@@ -304,7 +304,7 @@ export class TableSource implements Source {
     this.#growReadAhead();
   }
 
-  /** Opens block `#ordinal` of this table; false: it is missing, which has been noted. */
+  /** Opens block `#ordinal` of this table. Returns false if it is missing, which has been noted. */
   #openBlock(table: Table): boolean {
     const bytes = table.block(this.#ordinal);
     if (bytes === undefined) {

@@ -18,8 +18,8 @@
  * All numbers are little-endian; every piece but the footer has the trailer shown at `piece`, which its length
  * includes. Data blocks (block.ts) follow each other without gaps. The index (key-index.ts) refers to the data blocks
  * or, with two levels, to partitions of 512 entries that do. The filter (bloom-filter.ts) has the hash of every key
- * and, if the store's owner gave an extractor, of every key prefix. Range tombstones and properties are blocks;
- * `TableMeta` describes the properties.
+ * and, if the caller gave an extractor, of every key prefix. Range tombstones and properties are blocks; `TableMeta`
+ * describes the properties.
  *
  * The checksum of a piece is CRC32C(payload, encoding) XOR a word made from table number and offset, so a block
  * written to or read from the wrong place counts as damage. A file is a table only if its footer is valid and has

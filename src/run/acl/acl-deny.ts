@@ -13,7 +13,9 @@ export interface DenyingServer {
   readonly aclLog: AclLog;
 }
 
-/** The error if the client may not make this call; undefined: it may. `name`: the full name, as `config|get`. */
+/**
+ * The error if the client may not make this call. Returns undefined if it may. `name`: the full name, as `config|get`.
+ */
 export function deny(
   server: DenyingServer,
   client: Client,
@@ -29,7 +31,7 @@ export function deny(
   return new ErrorReply(`NOPERM this user has no permissions to access one of the ${denial.reason}s used as arguments`);
 }
 
-/** As `deny`, for a call by a script of the client. */
+/** Like `deny`, for a call by a script of the client. */
 export function denyScript(
   server: DenyingServer,
   client: Client,

@@ -49,7 +49,10 @@ const CHANNEL_WORDS: Readonly<Record<string, { readonly last: number; readonly l
 };
 
 class Permissions {
-  /** Full names of what is allowed, and commands with a first argument (`select|0`); undefined: everything. */
+  /**
+   * The full names of the allowed commands, and of commands with a first argument (`select|0`). Undefined allows
+   * everything.
+   */
   private allowed: Set<string> | undefined = new Set();
   /** Command rules in the order given since the last `+@all` or `-@all`; redundant ones are left out. */
   private rules: string[] = [];
@@ -86,7 +89,7 @@ class Permissions {
     return this.keys.some(({ pattern, reads }) => reads && isAll(pattern));
   }
 
-  /** Applies one rule; false: it is not about permissions. Throws `CommandError` for an invalid one. */
+  /** Applies one rule. Returns false if it is not about permissions. Throws `CommandError` for an invalid one. */
   apply(rule: string, names: CommandNames): boolean {
     const lower = rule.toLowerCase();
     if (lower === 'allkeys') this.addKey('*', true, true);
@@ -186,7 +189,7 @@ class Permissions {
     return allowed;
   }
 
-  /** The command rules as words. */
+  /** The command rules as text. */
   get commandText(): string {
     return [this.beganWithAll ? '+@all' : '-@all', ...this.rules].join(' ');
   }
@@ -205,7 +208,7 @@ class Permissions {
     return [this.keyText, channels, this.commandText].filter((word) => word !== '').join(' ');
   }
 
-  /** Why a call is not allowed; undefined: it is. */
+  /** Why a call is not allowed. Returns undefined if it is. */
   denial(name: string, command: Command<never>, args: Args): Denial | undefined {
     // HELLO and AUTH, which are possible before any password, cannot be refused to anybody.
     const isAllowed = this.allowed === undefined || this.allowed.has(name) || command.flags.includes('no_auth');
@@ -282,10 +285,10 @@ function commandOfCall(call: string): string {
   return call.slice(0, call.indexOf('|'));
 }
 
-/** The full names that a rule's word stands for, by the table they were looked up in. */
+/** Caches the full command names that each rule expands to, per command table. */
 const found = new WeakMap<CommandNames, Map<string, readonly string[]>>();
 
-/** The full names that a rule, without its sign, stands for. Throws `CommandError`. */
+/** The full names that a rule, without its sign, expands to. Throws `CommandError`. */
 function namesOf(word: string, names: CommandNames): readonly string[] {
   let known = found.get(names);
   if (known === undefined) found.set(names, (known = new Map()));
@@ -302,7 +305,7 @@ function lookUpNames(word: string, names: CommandNames): string[] {
     return [...names].filter(([, command]) => categoriesOf(command).includes(category)).map(([name]) => name);
   }
   if (!names.has(word) && !ABSENT_COMMANDS.has(word)) throw unknown;
-  // A container stands for all its subcommands.
+  // A container command includes all its subcommands.
   return [...names.keys()].filter((name) => name === word || name.startsWith(`${word}|`));
 }
 
@@ -326,7 +329,7 @@ export class AclUser {
     this.root = new Permissions(hasAllChannels);
   }
 
-  /** Applies one word of ACL SETUSER. Throws `CommandError` if it is invalid. */
+  /** Applies one argument of ACL SETUSER. Throws `CommandError` if it is invalid. */
   apply(rule: string, names: CommandNames): void {
     const lower = rule.toLowerCase();
     // Valkey shows the latter with each user that may select every database, as all may here.
@@ -386,7 +389,10 @@ export class AclUser {
     return this.root.isEverything;
   }
 
-  /** Why a call is not allowed; undefined: it is. Of several selectors, the one that got furthest tells. */
+  /**
+   * Returns why a call is not allowed, or undefined if it is. With several selectors, the reason comes from the one
+   * that got furthest.
+   */
   denial(name: string, command: Command<never>, args: Args): Denial | undefined {
     let worst = this.root.denial(name, command, args);
     for (const selector of this.selectors) {
@@ -415,7 +421,9 @@ export class AclUser {
   }
 }
 
-/** Joins the words of each selector in parentheses, which may arrive in several, into one. Throws `CommandError`. */
+/**
+ * Joins the arguments of each selector in parentheses, which may arrive in several, into one. Throws `CommandError`.
+ */
 export function joinSelectors(words: readonly string[]): string[] {
   const joined: string[] = [];
   let open: string | undefined;

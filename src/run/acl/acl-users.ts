@@ -85,13 +85,13 @@ export class AclUsers {
     if (password !== '') user.passwords.add(passwordHash(bytesOfText(password)));
   }
 
-  /** The user with this name and password; undefined: there is none, or it is off. */
+  /** The user with this name and password. Returns undefined if there is none, or it is off. */
   login(name: string, password: Uint8Array): AclUser | undefined {
     const user = this.users.get(name);
     if (user === undefined || !user.isOn) return undefined;
     if (user.isOpen) return user;
     let isRight = false;
-    // Compares with every password, so that the time does not tell which one is right.
+    // Compares with every password, so that the timing does not reveal which one is right.
     for (const hash of user.passwords) if (isPassword(password, hash)) isRight = true;
     return isRight ? user : undefined;
   }
@@ -121,8 +121,8 @@ export class AclUsers {
   }
 
   /**
-   * Stores users where there are none yet, before the node serves anybody and before its rows are shared; false: there
-   * are some.
+   * Stores users where there are none yet, before the node serves clients and before its rows are shared. Returns false
+   * if there are some.
    */
   async store(users: readonly AclUser[]): Promise<boolean> {
     const { keyspace, env } = this.server;
@@ -203,7 +203,7 @@ export class AclUsers {
   }
 }
 
-/** `default` as long as nobody has restricted it. */
+/** Returns the user `default` as it is before any restriction. */
 function openUser(names: CommandNames): AclUser {
   const user = new AclUser(DEFAULT_USER);
   for (const rule of ['on', 'nopass', '~*', '&*', '+@all']) user.apply(rule, names);

@@ -1,6 +1,6 @@
 /**
  * Clients that wait for rows (BLPOP and others). A command that finds nothing is parked; after every commit that
- * changed a row somebody waits for, the waiters of that row are served in order of arrival, in the same turn.
+ * changed a row that a client waits for, the waiters of that row are served in order of arrival, in the same tick.
  *
  * ```
  * run finds nothing ─▶ park ─▶ table ─▶ a commit changed the row ─▶ `only` this row is tried ─▶ reply
@@ -11,7 +11,7 @@
  *
  * Invariants:
  * - A waiter ends once; then it has left the table and has no timer. `client.isWaiting` is true exactly until then.
- * - Whether the client is still connected is checked in the turn in which an element is taken for it, so nothing is
+ * - Whether the client is still connected is checked in the tick in which an element is taken for it, so nothing is
  *   taken for a client known to be gone.
  * - A waiter tries one row at a time, the one that has changed, as in Redis.
  */
@@ -64,7 +64,7 @@ interface WaitingServer {
 /** Tries rows that are shared with other nodes (cluster-waits.ts). */
 export interface SharedWaits {
   readonly isShared: boolean;
-  /** Parks the command and tries its rows; undefined: these words do not wait, or are invalid. */
+  /** Parks the command and tries its rows. Returns undefined if these arguments do not wait, or are invalid. */
   start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined;
   /** Returns a promise if the command has to wait for a blocking read that arrived before it. */
   holdsBack(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined;
@@ -89,7 +89,7 @@ export class Waiter {
   readonly client: Client;
   readonly command: AnyCommand;
   readonly blocks: Blocking;
-  /** A copy of its words. */
+  /** A copy of its arguments. */
   args: Args;
   readonly database: number;
   /** The level that its command asks for, if above a majority. */
@@ -104,7 +104,7 @@ export class Waiter {
   isTrying = false;
   /** Rows that changed while another one was tried. */
   missed: string[] = [];
-  /** The index of the word that names each row; undefined: not needed yet. */
+  /** The index of the argument that names each row. It is built when first needed. */
   placeByRow: Map<string, number> | undefined = undefined;
   /** The reply with which it ends if the present try brings nothing. */
   ending: Reply | undefined = undefined;
@@ -125,7 +125,7 @@ export class Waiter {
     this.answer = (reply) => options.answer(reply);
   }
 
-  /** Indexes of the words that name the rows it waits for. */
+  /** Indexes of the arguments that name the rows it waits for. */
   get places(): readonly number[] {
     return this.blocks.rows?.(this.args) ?? keyIndexes(this.command, this.args);
   }
@@ -161,7 +161,8 @@ export class BlockedClients {
   }
 
   /**
-   * Parks a command that found nothing; undefined: these words do not wait. `args` are copied. Throws `CommandError`.
+   * Parks a command that found nothing. Returns undefined if these arguments do not wait. `args` are copied. Throws
+   * `CommandError`.
    */
   park(client: Client, command: AnyCommand, args: Args, view: View): Promise<Reply> | undefined {
     const { blocks } = command;
@@ -211,7 +212,7 @@ export class BlockedClients {
     this.serve();
   }
 
-  /** CLIENT UNBLOCK; false: the client does not wait. */
+  /** CLIENT UNBLOCK. Returns false if the client does not wait. */
   unblock(client: Client, withError: boolean): boolean {
     const waiting = this.byClient.get(client);
     if (waiting === undefined) return false;
@@ -261,7 +262,10 @@ export class BlockedClients {
     this.isServing = false;
   }
 
-  /** Index of the waiter's word that names this row; undefined: none does any more, since databases were swapped. */
+  /**
+   * Index of the waiter's argument that names this row. Returns undefined if none does any more, since databases were
+   * swapped.
+   */
   placeOf(waiter: Waiter, name: string): number | undefined {
     if (waiter.placeByRow === undefined) {
       const { places } = waiter;

@@ -2,14 +2,14 @@
  * Clients that wait for rows shared with other nodes.
  *
  * ```
- * start ─▶ wait in the table ─▶ ask owners to tell of changes ─▶ try each row, from left to right
- * told that a row is now of the type that is waited for ─▶ the first waiter of the row tries it, then the next ─▶ reply
+ * start ─▶ wait in the table ─▶ subscribe to changes at the replicas ─▶ try each row, from left to right
+ * notified that a row now has the awaited type ─▶ the first waiter of the row tries it, then the next ─▶ reply
  * the poll of a row is due ─▶ its type is read; if it fits, the same
  * ```
  *
  * A try is the command on this row alone, as a change at the row's coordinator: so an element is taken only once, and
- * pushers are not disturbed (a read that met their change half way would have to settle it). Guarantees:
- * - No wake-up is lost: a row is polled while somebody waits for it, after 100 ms and then ever less often, down to
+ * pushers are not disturbed (a read that found their write half done would have to complete it). Guarantees:
+ * - No wake-up is lost: a row is polled while a client waits for it, after 100 ms and then ever less often, down to
  *   once a second, even if notices are lost. A lost notice only costs that time.
  * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes.
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
@@ -57,7 +57,7 @@ const KEYS_AT_ONCE = 500;
 /** Rows polled after one such look; the others wait for the next. */
 const MAX_POLLS = 1_000;
 
-/** How often owners are asked again to tell of changes; they remember it for LEASE_MS. */
+/** How often the subscriptions at the replicas are renewed. Replicas keep them for LEASE_MS. */
 const RENEW_MS = 3_000;
 export const LEASE_MS = 10_000;
 
@@ -90,7 +90,7 @@ export class ClusterWaits implements SharedWaits {
   private readonly startingPoints = new StartingPoints();
   private timer: Timer | undefined = undefined;
 
-  /** `want`: asks the owners of rows to tell of their changes for LEASE_MS. */
+  /** `want` subscribes to changes of rows at their replicas, for LEASE_MS. */
   constructor(options: { server: Server; rows: ClusterRun; want(rows: readonly RowName[]): void }) {
     this.server = options.server;
     this.blocked = options.server.blocked;
@@ -200,7 +200,7 @@ export class ClusterWaits implements SharedWaits {
     try {
       return command.blocks?.timeoutMs(args);
     } catch {
-      // The command itself reports the error in its words.
+      // The command itself reports the error in its arguments.
       return undefined;
     }
   }
@@ -247,13 +247,13 @@ export class ClusterWaits implements SharedWaits {
     this.blocked.serve();
   }
 
-  /** The type of the row named by word `at`; undefined: it cannot be told now. */
+  /** Returns the type of the row named by argument `at`, or undefined if it cannot be read now. */
   private async typeOf({ client, args }: Waiter, at: number): Promise<RowType | undefined> {
     const type = await this.rows.runUncounted(client, Args.of('type', args.at(at)));
     return type instanceof SimpleString ? typeOfName(type.text) : undefined;
   }
 
-  /** Whether a row of this type may have something for the waiter, or an error that it has to be told. */
+  /** Whether a row of this type may have data for the waiter, or an error that it must get. */
   private fits(waiter: Waiter, type: RowType): boolean {
     const { blocks } = waiter;
     if (type === blocks.type) return true;
@@ -262,10 +262,10 @@ export class ClusterWaits implements SharedWaits {
     return false;
   }
 
-  /** Tries the row named by word `at`. False: there was nothing. */
+  /** Tries the row named by argument `at`. Returns false if there was nothing. */
   private async tryWord(waiter: Waiter, at: number, isFirst: boolean): Promise<boolean> {
     const { client, blocks, args } = waiter;
-    // From here on an element may be taken: whether the client is still connected is checked in this turn.
+    // From here on an element may be taken: whether the client is still connected is checked in this tick.
     if (!this.isWaiting(waiter)) return true;
     const startUs = this.server.env.clock.monotonicUs();
     const reply = await this.rows.runUncounted(client, blocks.only(args, at), waiter.beyond);
@@ -334,7 +334,7 @@ export class ClusterWaits implements SharedWaits {
     });
   }
 
-  /** Polls the rows that are due, and asks their owners again to tell of changes. */
+  /** Polls the rows that are due, and renews the subscriptions at their replicas. */
   private look(): void {
     const { table } = this.blocked;
     if (table.count === 0 || !this.isShared) {

@@ -27,7 +27,7 @@ export class StartingPoints {
     }
   }
 
-  /** Settles when the reads of these rows that are under way now have ended. Returns undefined if there are none. */
+  /** Settles when the reads of these rows that are in progress now have ended. Returns undefined if there are none. */
   whenRead(rows: readonly RowName[]): Promise<void> | undefined {
     const reads = rows.flatMap((row) => [...(this.reads.get(row) ?? [])]);
     return reads.length === 0 ? undefined : Promise.allSettled(reads).then(() => undefined);

@@ -57,7 +57,7 @@ export class WaitTable<W> {
     }
   }
 
-  /** True: it was waiting. */
+  /** Returns true if it was waiting. */
   remove(waiter: W): boolean {
     const rows = this.rowsOf.get(waiter);
     if (rows === undefined) return false;
@@ -85,7 +85,7 @@ export class WaitTable<W> {
     if (this.byRow.has(row)) this.ready.add(row);
   }
 
-  /** Takes the next row to try; undefined: none is ready, or all that are ready are held. */
+  /** Takes the next row to try. Returns undefined if none is ready, or all that are ready are held. */
   nextReady(): string | undefined {
     for (const row of this.ready) {
       if (this.held.has(row)) continue;

@@ -46,7 +46,7 @@ export class CommandStat {
   /** Refused before it ran, and answered with an error. */
   rejected = 0;
   failed = 0;
-  /** Of the calls that were slow enough for the slow log. */
+  /** The total time of the calls that were slow enough for the slow log. */
   slowUs = 0;
   /** Shared by all commands that were never timed. */
   private times = NO_TIMES;

@@ -1,4 +1,4 @@
-/** Which words of a command are secrets, never shown by MONITOR, SLOWLOG or the log. */
+/** Which arguments of a command are secrets, never shown by MONITOR, SLOWLOG or the log. */
 
 import type { Args } from '../../commands/args.ts';
 
@@ -29,7 +29,7 @@ function range(from: number, to: number): Set<number> {
   return indexes;
 }
 
-/** The words after each `option` from word `from` on. */
+/** The arguments after each `option` from argument `from` on. */
 function afterOption(args: Args, from: number, option: string, count: number): Set<number> {
   const indexes = new Set<number>();
   for (let i = from; i < args.count; i++) {

@@ -21,10 +21,10 @@ import { replyWireBytes, requestWireBytes } from './wire-bytes.ts';
 export const SAMPLED_OF = 64;
 const WINDOW_SECONDS = 10;
 
-/** Keys told apart in a window, and in a session of HOTKEYS. */
+/** The number of distinct keys tracked in a window, and in a session of HOTKEYS. */
 const KEPT_KEYS = 256;
 const KEPT_IN_SESSION = 4_096;
-/** Keys told apart beyond those that `hotkeys-top-k` shows: they may still overtake them. */
+/** Extra keys tracked beyond those that `hotkeys-top-k` shows, since they may still overtake them. */
 const WATCHED_SPARE = 256;
 
 export interface SessionOptions {
@@ -87,7 +87,7 @@ export class HotKeys {
     this.always.after(command, args, database);
   }
 
-  /** Of the last ten seconds, highest first. */
+  /** Returns the hottest keys of the last ten seconds, hottest first. */
   hottest(count: number): HotKey[] {
     return this.always.hottest(count);
   }
@@ -115,12 +115,12 @@ export class HotKeys {
     if (watched !== undefined) this.watched = { ...watched, window: new KeyWindow(this.env, watched.options) };
   }
 
-  /** What Valkey's HOTKEYS GET shows; undefined: it is not asked for. */
+  /** Returns what Valkey's HOTKEYS GET shows, or undefined if `hotkeys-top-k` is not set. */
   watchedKeys(): HotKey[] | undefined {
     return this.watched?.window.hottest(this.watched.count);
   }
 
-  /** Of all uses of keys, 0 to 1; 0 where the key that is used most is used too little to be hot. */
+  /** The hottest key's share of all key uses, from 0 to 1. It is 0 if that key is used too little to be hot. */
   get hottestShare(): number {
     const [hottest] = this.hottest(1);
     return hottest === undefined || hottest.perSecond < HOT_PER_SECOND ? 0 : hottest.share;

@@ -2,8 +2,8 @@
  * How often each key is used, for OBJECT FREQ: a number from 0 to 255 as Redis keeps it with every key under an LFU policy.
  * It grows the more slowly the higher it is, and falls by one a minute.
  *
- * Here keys are on disk, so the numbers stand in a sketch of fixed size: each key has a cell in every row, and the lowest
- * of them is its number. Keys that share cells may show too much, never too little.
+ * Here keys are on disk, so the numbers are kept in a sketch of fixed size: each key has a cell in every row, and the
+ * lowest of them is its number. Keys that share cells may show too much, never too little.
  */
 
 import type { Args } from '../../commands/args.ts';

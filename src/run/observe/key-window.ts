@@ -13,11 +13,11 @@ export interface KeyWindowOptions {
   /** One command of so many is looked at, on average. */
   readonly sampledOf: number;
   readonly seconds: number;
-  /** Keys told apart in a window. */
+  /** The number of distinct keys tracked in a window. */
   readonly kept: number;
   /**
-   * Looks at every command when a window begins, and at fewer the more were looked at: so a quiet node has enough of them to
-   * tell a hot key from chance, and a busy one does not pay for it.
+   * Looks at every command when a window begins, and at fewer the more were looked at: so a quiet node has enough of
+   * them to distinguish a hot key from chance, and a busy one does not pay for it.
    */
   readonly isThinning?: boolean;
 }
@@ -26,7 +26,7 @@ export interface HotKey {
   readonly key: string;
   readonly database: number;
   readonly perSecond: number;
-  /** Of all uses of keys, 0 to 1. */
+  /** The key's share of all key uses, from 0 to 1. */
   readonly share: number;
 }
 
@@ -34,10 +34,10 @@ export interface HotKey {
 const THINNING = 16;
 
 interface Counted {
-  /** Each use counts as much as the commands that it stands for on average. */
+  /** Each use counts as much as the commands that it represents on average. */
   readonly keys: TopKeys;
   readonly startUs: number;
-  /** Commands looked at, and those that they stand for: on average, and in fact. */
+  /** Commands looked at, and those that they represent: on average, and in fact. */
   samples: number;
   expected: number;
   commands: number;
@@ -72,7 +72,7 @@ export class KeyWindow {
     for (const i of keyIndexes(command, args)) window.keys.add(database, args.at(i), averageStep);
   }
 
-  /** Of the last full window, highest first. */
+  /** Returns the hottest keys of the last full window, hottest first. */
   hottest(count: number): HotKey[] {
     this.turn();
     const { last } = this;
@@ -105,7 +105,7 @@ export class KeyWindow {
     // Nothing was asked for long: what was hot then is not any more.
     this.last = seconds < 2 * this.options.seconds ? { ...this.window, seconds } : undefined;
     this.window = this.begun();
-    // The step that was under way may be that of a busy node, and would outweigh all else on one that is quiet now.
+    // The step that was in progress may be that of a busy node, and would outweigh all else on one that is quiet now.
     if (this.options.isThinning === true) this.next();
   }
 }

@@ -10,7 +10,7 @@ import { SimpleString } from '../../commands/reply.ts';
 export class MonitorFeed {
   private readonly watchers = new Set<Client>();
 
-  /** Checked before each command, so that nothing is done if nobody watches. */
+  /** Checked before each command, so that nothing is done if no client is in MONITOR. */
   get active(): boolean {
     return this.watchers.size > 0;
   }
@@ -61,7 +61,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\b': '\\b',
 };
 
-/** A word in double quotes, with escapes for what is not printable ASCII. */
+/** An argument in double quotes, with escapes for what is not printable ASCII. */
 export function quoted(word: Uint8Array): string {
   const escaped = latin1(word).replace(/[^ !#-[\]-~]/g, (character) => {
     return ESCAPES[character] ?? `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;

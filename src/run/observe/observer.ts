@@ -8,7 +8,7 @@ import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ErrorReply, Reply } from '../../commands/reply.ts';
 
-/** The time of a command that `worked` has told, here or at another node. */
+/** Marks a command whose time `worked` has already reported, on this or another node. */
 export const TOLD = -1;
 
 export interface CommandObserver {

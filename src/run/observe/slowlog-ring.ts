@@ -2,7 +2,7 @@
 
 import type { Args } from '../../commands/args.ts';
 
-/** As in Redis: further words, and further bytes of a word, are only counted. */
+/** As in Redis: further arguments, and further bytes of an argument, are only counted. */
 const MAX_WORDS = 32;
 const MAX_WORD_BYTES = 128;
 
@@ -30,7 +30,7 @@ export class Slowlog {
     this.trim();
   }
 
-  /** Keeps the command if it was slow enough. `hidden`: indexes of words that are secret. */
+  /** Keeps the command if it was slow enough. `hidden`: indexes of arguments that are secret. */
   record(args: Args, entry: Omit<SlowlogEntry, 'id' | 'words'>, hidden: ReadonlySet<number>): void {
     if (this.thresholdUs < 0 || entry.durationUs < this.thresholdUs) return;
     this.kept.push({ ...entry, id: this.nextId++, words: shortened(args, hidden) });

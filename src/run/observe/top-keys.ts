@@ -18,7 +18,7 @@ const MARK = ':';
 export class TopKeys {
   private readonly kept: number;
   private readonly sums = new Map<string, number>();
-  /** Of all keys, forgotten ones too. */
+  /** The total over all keys, including evicted ones. */
   total = 0;
 
   constructor(kept: number) {

@@ -1,4 +1,4 @@
-/** Bytes of a request and of its reply as RESP2 writes them, for what HOTKEYS tells of the network. */
+/** The size of a request and of its reply in RESP2, for the network figures of HOTKEYS. */
 
 import type { Args } from '../../commands/args.ts';
 import { ErrorReply, MapReply, type Reply, SetReply, SimpleString } from '../../commands/reply.ts';

@@ -25,7 +25,7 @@ export const eventClass = {
   E: 8192,
 } as const satisfies Readonly<Record<EventLetter | 'K' | 'E', number>>;
 
-/** The classes that `A` stands for. */
+/** The classes that `A` includes. */
 const LETTERS_OF_A = 'g$lshzxetd';
 
 /** The bits for the letters of `notify-keyspace-events`; 0 if they select no event. */

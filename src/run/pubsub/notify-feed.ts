@@ -11,7 +11,7 @@
  * all events of a cluster one subscribes at every node. An event is published at most once, and not at all if its
  * node ends between commit and publication.
  *
- * Invariant: while nobody asks for events, or nobody listens, this costs one check.
+ * Invariant: while events are disabled or have no subscribers, this costs one check.
  */
 
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';

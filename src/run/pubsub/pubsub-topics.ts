@@ -54,7 +54,7 @@ export class Topics<S extends Subscriber> {
     return this.of(kind).size;
   }
 
-  /** True: it was not subscribed yet. */
+  /** Returns true if it was not subscribed yet. */
   subscribe(subscriber: S, kind: TopicKind, name: Uint8Array): boolean {
     const text = latin1(name);
     const own = (subscriber.subscriptions ??= new Subscriptions()).of(kind);
@@ -66,7 +66,7 @@ export class Topics<S extends Subscriber> {
     return true;
   }
 
-  /** `name`: as latin1 text. True: it was subscribed. */
+  /** `name`: as latin1 text. Returns true if it was subscribed. */
   unsubscribe(subscriber: S, kind: TopicKind, name: string): boolean {
     const { subscriptions } = subscriber;
     if (subscriptions?.of(kind).delete(name) !== true) return false;

@@ -4,10 +4,10 @@
  *
  * ```
  * a read of a tracking client ─▶ the key remembers the client ─▶ the key changes: `invalidate`, once, and is forgotten
- * BCAST: a key with one of the client's prefixes changes ─▶ `invalidate`, with all such keys of a turn
+ * BCAST: a key with one of the client's prefixes changes ─▶ `invalidate`, with all such keys of a tick
  * ```
  *
- * In a cluster of several nodes the owners of the rows report changes, some milliseconds later
+ * In a cluster of several nodes the replicas of the rows report changes, some milliseconds later
  * (repl/feeds/change-follower.ts). A client's own changes are then reported like those of others, NOLOOP or not, and if
  * changes may have been missed it is told to forget everything.
  *
@@ -44,7 +44,7 @@ export interface SharedChanges {
 
 interface Prefix {
   readonly clients: Set<Client>;
-  /** Keys that have changed in this turn, and the client that changed them. */
+  /** Keys that have changed in this tick, and the client that changed them. */
   readonly changed: Map<string, Client | undefined>;
 }
 
@@ -125,7 +125,7 @@ export class TrackingFeed {
     if (command.flags.includes('readonly') && command.runs === undefined) this.noteKeysOf(client, command, args);
   }
 
-  /** As `note`, of a command that runs at other nodes too: of a script all keys that it declares. */
+  /** Like `note`, for a command that also runs on other nodes. For a script it notes all declared keys. */
   noteShared(client: Client, command: AnyCommand, args: Args): void {
     if (command.runs === 'queue')
       for (const queued of client.queue ?? []) this.note(client, queued.command, queued.args);
@@ -194,7 +194,7 @@ export class TrackingFeed {
     this.send(client, keys, client === by);
   }
 
-  /** Sends what BCAST clients wait for at the end of the turn. */
+  /** Sends what BCAST clients wait for at the end of the tick. */
   private plan(): void {
     if (this.isFlushPlanned) return;
     this.isFlushPlanned = true;
@@ -240,7 +240,7 @@ export class TrackingFeed {
     }
   }
 
-  /** In a cluster a read is under way for some time: what comes meanwhile may be about what it is going to show. */
+  /** In a cluster a read is in progress for some time: what comes meanwhile may be about what it is going to show. */
   private push({ connection }: Client, push: PushReply, isOwn: boolean): void {
     if (isOwn || this.shared?.isShared === true) connection.pushBehind(push);
     else connection.push(push);

@@ -1,10 +1,10 @@
 /**
- * The script that takes too long for one turn. It pauses now and then, and other commands run between its slices, unless they would change
- * what it has seen (keyspace/rows/paused-view.ts): those wait. After `busy-reply-threshold` all are told `BUSY` as in Redis, except for
- * commands with the flag `allow_busy`.
+ * The script that takes too long for one tick. It pauses now and then, and other commands run between its slices,
+ * unless they would change what it has seen (keyspace/rows/paused-view.ts): those wait. After `busy-reply-threshold`
+ * all commands get `BUSY` as in Redis, except for commands with the flag `allow_busy`.
  *
  * ```
- * handler throws Resting ─▶ begin ─▶ the turn ends ─▶ the handler goes on ─▶ Resting … ─▶ its reply ─▶ end
+ * handler throws Resting ─▶ begin ─▶ the tick ends ─▶ the handler goes on ─▶ Resting … ─▶ its reply ─▶ end
  *                                        └─ other commands; SCRIPT KILL, FUNCTION KILL, KV.KILL, the end of the node
  * ```
  *
@@ -98,7 +98,9 @@ export class BusyScript {
     for (const goOn of waiters) goOn();
   }
 
-  /** Settles at the next `wake`. Whoever goes on asks `isOn` again, since one that waited before it may have begun a script. */
+  /**
+   * Resolves at the next `wake`. The caller must check `isOn` again, since an earlier waiter may have started a script.
+   */
   whenWoken(): Promise<void> {
     return this.isOn ? new Promise((resolve) => this.waiters.push(resolve)) : Promise.resolve();
   }

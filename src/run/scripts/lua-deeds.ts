@@ -1,8 +1,8 @@
 /**
  * What a script has done outside of Lua, so that its second run can get the same results (lua-run.ts).
  *
- * The words of the first commands are kept as they came; those of all others lie in a flat list, since an array for each
- * would live until the script ends, and in a loop collecting them would take longer than running the commands.
+ * The arguments of the first commands are kept as they came; those of all others lie in a flat list, since an array for
+ * each would live until the script ends, and in a loop collecting them would take longer than running the commands.
  */
 
 import { LuaTable, type LuaValue } from '../../lua/values.ts';
@@ -19,21 +19,21 @@ class TableResult {
   }
 }
 
-/** Deeds whose words are kept as they came: as many as most scripts have. */
+/** Deeds whose arguments are kept as they came: as many as most scripts have. */
 const FIRST = 32;
 
-/** More equal words are not looked for. */
+/** More equal arguments are not looked for. */
 const MAX_SAME = 2 ** 12;
 
 export class Deeds {
   private readonly first: (readonly LuaValue[])[] = [];
   /**
-   * For each later deed the number of its words times `MAX_SAME`, plus how many of the first are those of the deed before it; then
-   * the other words.
+   * For each later deed the number of its arguments times `MAX_SAME`, plus how many of the first are those of the deed
+   * before it; then the other arguments.
    */
   private readonly words: LuaValue[] = [];
   private readonly results: (LuaValue | TableResult)[] = [];
-  /** The words of the deed that was added or repeated last. */
+  /** The arguments of the deed that was added or repeated last. */
   private last: readonly LuaValue[] = [];
   /** Deeds that were repeated, and where in `words` the next one is. */
   private repeated = 0;
@@ -71,7 +71,7 @@ export class Deeds {
     return this.repeated < this.results.length;
   }
 
-  /** Whether the next deed had these words. Requires: isRepeating. */
+  /** Whether the next deed had these arguments. Requires: isRepeating. */
   isNext(words: readonly LuaValue[]): boolean {
     const { at, last } = this;
     const whole = this.first[this.repeated];

@@ -2,7 +2,7 @@
  * Runs scripts and functions (src/lua) over the view of the command that called them.
  *
  * ```
- * plain form ─▶ done, mostly                       ┌──────── next turn ────────┐
+ * plain form ─▶ done, mostly                       ┌──────── next tick ────────┐
  *     └─ takes long, calls too deep, coroutines ─▶ pausable form ─▶ throws Resting ─▶ resume
  * ```
  *
@@ -56,7 +56,7 @@ export interface Script {
   readonly chunk: Chunk;
 }
 
-/** Words of a command, as bytes or as latin1 text. */
+/** Arguments of a command, as bytes or as latin1 text. */
 type Words = readonly (string | Uint8Array)[];
 
 /** A script or function with its arguments. */
@@ -77,7 +77,7 @@ interface LuaRun {
 export class Resting {
   readonly run: LuaRun;
   readonly state: LuaRunState;
-  /** undefined: it has to start over. */
+  /** Undefined if it has to start over. */
   readonly scheduler: Scheduler | undefined;
   /** What it waits for, if it has not only paused to let others run. */
   readonly awaited: (() => Promise<void>) | undefined;
@@ -107,14 +107,14 @@ export class Resting {
   }
 }
 
-/** What earlier runs of a script or function tell about the next one. */
+/** What earlier runs of a script or function predict about the next one. */
 interface Habit {
   /** It has needed the pausable form for another reason than time, and begins with it. */
   isPausable: boolean;
   /** After a run that took long in the plain form so many begin with the other: twice as many each time that it happens again. */
   longRuns: number;
   longRunsLeft: number;
-  /** Of a run that was abandoned: the next one repeats it. */
+  /** The random seed of an abandoned run, which the next run reuses. */
   seed: number | undefined;
 }
 
@@ -134,9 +134,9 @@ export class LuaHost {
   private readonly writer = new WordWriter();
   /** The running script. */
   private state: LuaRunState | undefined = undefined;
-  /** Of a run that is over, for the next one. */
+  /** The state of a finished run, kept for reuse. */
   private spare: LuaRunState | undefined = undefined;
-  /** Of scripts and functions whose last runs were not plain. */
+  /** The habits of scripts and functions whose last runs needed the pausable form. */
   private readonly habits = new WeakMap<object, Habit>();
   private lastSeed: number;
 
@@ -268,7 +268,7 @@ export class LuaHost {
     return state;
   }
 
-  /** As `newState`, for a run after which nobody refers to the state. */
+  /** Like `newState`, for a run whose state is not used afterwards. */
   private takeState(world: ScriptWorld | undefined, seed: number): LuaRunState {
     const { spare } = this;
     if (spare === undefined) return this.newState(world, seed);
@@ -318,7 +318,7 @@ export class LuaHost {
     }
   }
 
-  /** Begins anew in the pausable form. */
+  /** Restarts the script in the pausable form. */
   private startOver(begun: LuaRun, state: LuaRunState): Reply {
     const { what, seed } = begun;
     if (!state.isPausable) state.startOver(seed);

@@ -2,8 +2,8 @@
  * Limits the memory of a script: one that takes too much ends with an error, instead of ending the node.
  *
  * Long strings are counted when they are made. After every LOOK_BYTES, and every few milliseconds, the memory of the
- * process is measured, with a garbage collection if needed to tell live data from garbage. Each run starts at zero.
- * Only `RangeError`s are thrown; scripts may catch them.
+ * process is measured, with a garbage collection if needed to distinguish live data from garbage. Each run starts at
+ * zero. Only `RangeError`s are thrown; scripts may catch them.
  */
 
 import { usableHeapBytes } from '../../keyspace/rows/heap-guard.ts';

@@ -25,11 +25,11 @@ export interface ScriptWorld {
   /** Whether it has run a command that writes. */
   readonly hasWritten: boolean;
   /**
-   * Runs a command; errors are replies. `name`: word 0, as latin1 text. The words are valid until the next call, their bytes until the script's changes
-   * are committed. Throws whatever must end the script: a `Miss`.
+   * Runs a command; errors are replies. `name`: argument 0, as latin1 text. The arguments are valid until the next
+   * call, their bytes until the script's changes are committed. Throws whatever must end the script: a `Miss`.
    */
   call(words: Args, resp: 2 | 3, name: string): Reply;
-  /** Whether the script's user may run a command; undefined: there is no such command. */
+  /** Whether the script's user may run a command. Returns undefined if there is no such command. */
   mayCall(words: Args): boolean | undefined;
   log(level: number, text: string): void;
 }
@@ -44,7 +44,7 @@ export const AGAIN: unique symbol = Symbol('again');
 export interface ScriptRun {
   /** The protocol version of the replies that the script gets. */
   resp: 2 | 3;
-  /** Runs a command, as the script's own words. `{err=}` if it fails; otherwise nil unless the result `isTaken`. */
+  /** Runs a command, as the script's own arguments. `{err=}` if it fails; otherwise nil unless the result `isTaken`. */
   call(words: readonly LuaValue[], isTaken: boolean): LuaValue | typeof AGAIN;
   mayCall(words: readonly LuaValue[]): boolean | undefined;
   log(level: number, text: string): void;
@@ -60,7 +60,7 @@ export function raise(text: string): never {
   throw new LuaError(marked('err', `ERR ${text}`), run.site);
 }
 
-/** What Redis makes of an error that the script does not catch: a table that tells its place. */
+/** Converts an uncaught error to what Redis makes of it: a table that includes its source position. */
 export function withPlace({ value, site }: LuaError): LuaTable {
   const table = value instanceof LuaTable ? value : marked('err', `ERR ${plainText(value)}`);
   const sites = sitesOf(site);
@@ -212,13 +212,13 @@ export function redisLibrary(script: () => ScriptRun, { call, pcall }: CommandFu
   });
 }
 
-/** A double as C converts it to an `int`; what is no number counts as 0. */
+/** A double as C converts it to an `int`; a non-number counts as 0. */
 function wholeOf(value: LuaValue): number {
   const whole = Math.trunc(toNumber(value) ?? 0);
   return Math.abs(whole) < 2 ** 31 ? whole : -(2 ** 31);
 }
 
-/** Whether a command may have these words. */
+/** Whether a command may have these arguments. */
 export function areWords(values: readonly LuaValue[]): boolean {
   return values.every((value) => typeof value === 'string' || typeof value === 'number');
 }

@@ -44,7 +44,7 @@ export class LuaRunState implements ScriptRun {
     this.watch = watch;
   }
 
-  /** A run begins. Requires: the last one is over, and nobody refers to it. */
+  /** A run begins. Requires: the last one is over, and is no longer referenced. */
   begin(world: ScriptWorld | undefined, seed: number): void {
     this.world = world;
     this.resp = 2;
@@ -164,7 +164,7 @@ export class DeepCall extends Miss {
   }
 }
 
-/** `@user_script:1`; undefined: the site is in no chunk. */
+/** `@user_script:1`. Returns undefined if the site is in no chunk. */
 export function placeOf(site: number): string | undefined {
   const sites = sitesOf(site);
   return sites === undefined ? undefined : `${sites.source.replaceAll(/[\r\n]/g, ' ')}:${siteAt(site)?.line}`;

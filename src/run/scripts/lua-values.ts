@@ -77,7 +77,7 @@ export function luaValueOf(reply: Reply, resp: 2 | 3): LuaValue {
   return reply instanceof MapReply ? flatList(reply.entries) : luaValueOf(asResp2(reply), resp);
 }
 
-/** A map as RESP2 shows it: keys and values in turn. */
+/** A map as RESP2 shows it: keys and values, alternating. */
 function flatList(entries: readonly (readonly [Reply, Reply])[]): LuaTable {
   const list: LuaValue[] = [undefined];
   for (const [key, value] of entries) list.push(luaValueOf(key, 2), luaValueOf(value, 2));

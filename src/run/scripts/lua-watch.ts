@@ -1,10 +1,10 @@
 /**
  * Looks after a running script: how long it may run before it pauses or ends, and how much memory it takes.
  *
- * The plain form cannot pause. If the script may, it changes its form after PLAIN_MS of the processor's time, since on a
- * busy machine the other form would only make everybody wait for longer; otherwise it is ended when its time
- * is up. In the pausable form it pauses after each SLICE_MS, except within a metamethod or the function of a `tostring`:
- * if such a call lasts for STUCK_MS, the script is ended.
+ * The plain form cannot pause. If the script may, it changes its form after PLAIN_MS of the processor's time, since on
+ * a busy machine the other form would only make all clients wait longer; otherwise it is ended when its time is up. In
+ * the pausable form it pauses after each SLICE_MS, except within a metamethod or the function of a `tostring`: if such
+ * a call lasts for STUCK_MS, the script is ended.
  */
 
 import type { Clock } from '../../env/env.ts';
@@ -58,7 +58,7 @@ export class ScriptWatch implements Watch {
   private wasRefused = false;
   private measuredUs = 0;
   private startUs = 0;
-  /** The processor's time after BRIEF_US; undefined: it was shorter so far. */
+  /** The CPU time measured after BRIEF_US, or undefined if the script has not run that long yet. */
   private cpuUs: number | undefined = undefined;
 
   constructor(options: WatchOptions) {
@@ -84,7 +84,7 @@ export class ScriptWatch implements Watch {
     return this.options.clock.monotonicUs();
   }
 
-  /** It goes on: in a slice, or in its other form within the same turn. Returns the time. */
+  /** Called when the script continues, in a new slice or in its other form within the same tick. Returns the time. */
   resume(isPausable: boolean): number {
     this.isPausable = isPausable;
     this.memory.isActive = true;

@@ -1,4 +1,4 @@
-/** The words of a command that a script runs. */
+/** The arguments of a command that a script runs. */
 
 import { EMPTY, JOINED_TEXT, type Latin1Buffer } from '../../util/bytes.ts';
 import { formatG } from '../../lua/number-text.ts';
@@ -8,7 +8,7 @@ import { writeWhole } from '../../util/integer-text.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 
-/** More than the word of any number. */
+/** Longer than the text of any number. */
 const NUMBER_BYTES = 32;
 
 const MAX_SAFE = 2 ** 53;
@@ -22,7 +22,7 @@ function wordOf(value: number): string {
 /** Places in scripts whose last commands are remembered; a power of two. */
 const SITES = 256;
 
-/** Larger commands are not remembered: their words would be kept from the garbage collector. */
+/** Larger commands are not remembered: their arguments would be kept from the garbage collector. */
 const REMEMBERED_BYTES = 1024;
 
 const NO_WORDS: readonly LuaValue[] = [];
@@ -32,14 +32,18 @@ class SiteWords {
   readonly args = new Args(EMPTY, 4);
   /** What `args` was made of. */
   values = NO_WORDS;
-  /** A bit for each word that has differed, until the chunk is full: comparing a text that was just joined takes as long as writing it. */
+  /**
+   * A bit for each argument that has differed, until the chunk is full: comparing a text that was just joined takes as
+   * long as writing it.
+   */
   varying = 0;
 }
 
 /**
- * Writes the words of one command after another into chunks. What a command stages may refer to its words until the
- * script's changes are committed, so chunks are never reused. Most words are those of the last command from the same place in the
- * script, and are not written again: so the words of a command lie anywhere in the chunk, in any order.
+ * Writes the arguments of one command after another into chunks. What a command stages may refer to its arguments until
+ * the script's changes are committed, so chunks are never reused. Most arguments are those of the last command from the
+ * same place in the script, and are not written again: so the arguments of a command lie anywhere in the chunk, in any
+ * order.
  */
 export class WordWriter {
   private chunk = Buffer.alloc(0) as Latin1Buffer;
@@ -48,7 +52,10 @@ export class WordWriter {
   private at = 0;
   private readonly sites: (SiteWords | undefined)[] = Array.from({ length: SITES }, () => undefined);
 
-  /** The words as an `Args` that is valid until the next call; undefined: they are no strings or numbers. `site`: as `run.site`. */
+  /**
+   * The arguments as an `Args` that is valid until the next call. Returns undefined if they are not strings or numbers.
+   * `site`: as `run.site`.
+   */
   write(values: readonly LuaValue[], site: number): Args | undefined {
     const known = (this.sites[site & (SITES - 1)] ??= new SiteWords());
     const { args, values: last } = known;
@@ -58,7 +65,7 @@ export class WordWriter {
     args.count = 0;
     for (let i = 0; i < values.length; i++) {
       const value = values[i];
-      // 0 and -0 are equal, but not the same word.
+      // 0 and -0 are equal, but not the same argument.
       if (i < last.length && (known.varying & (1 << i)) === 0) {
         if (value === last[i] && value !== 0) {
           args.count++;
@@ -76,7 +83,7 @@ export class WordWriter {
     return args;
   }
 
-  /** The chunk is full: all words go into the next one. */
+  /** The chunk is full: all arguments go into the next one. */
   private writeAnew(values: readonly LuaValue[], site: number): Args | undefined {
     const length = values.reduce((sum: number, value) => sum + roomFor(value), 0);
     this.chunk = Buffer.allocUnsafeSlow(Math.max(length, CHUNK_BYTES)) as Latin1Buffer;

@@ -42,7 +42,7 @@ export class RoamingScripts {
     try {
       return this.scripts.load(args.at(1)).sha;
     } catch (thrown) {
-      // It does not compile, as its caller will be told.
+      // The script does not compile. Its caller gets that error later.
       if (thrown instanceof CommandError) return '';
       throw thrown;
     }

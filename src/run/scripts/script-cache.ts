@@ -118,7 +118,7 @@ export class ScriptCache {
     }
   }
 
-  /** As `load`, for word `i` of a command. */
+  /** Like `load`, for argument `i` of a command. */
   loadWord(args: Args, i: number): CachedScript {
     const { last } = this;
     // EVAL mostly repeats the last script: comparing takes a tenth of the time of a hash.
@@ -145,7 +145,7 @@ export class ScriptCache {
     return script;
   }
 
-  /** As `load`, for SCRIPT LOAD: the script is never evicted. Throws `CommandError`. */
+  /** Like `load`, for SCRIPT LOAD: the script is never evicted. Throws `CommandError`. */
   keep(body: Uint8Array): CachedScript {
     const script = this.load(body);
     this.evictable.delete(script.sha);

@@ -27,7 +27,7 @@ const TIMED_SHARE = 32;
 /** How long the calls of a command take. Reading the clock takes as long as a short command: of many calls only some are timed. */
 export class CallPace {
   private calls = 0;
-  /** Of the last call that was timed. */
+  /** The duration of the last call that was timed. */
   tookUs = 0;
   /** Where in its script's trace the last call was noted. */
   notedAt = 0;
@@ -69,7 +69,7 @@ export class ScriptCommands {
     this.server = server;
   }
 
-  /** `name`: word 0, as latin1 text. undefined: there is no such command. */
+  /** `name`: argument 0, as latin1 text. Returns undefined if there is no such command. */
   find(args: Args, name: string): KnownCommand | undefined {
     return this.known.get(name) ?? this.lookUp(args, name);
   }

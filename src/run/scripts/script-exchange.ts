@@ -38,7 +38,7 @@ interface Scripts {
   find(sha: string): { readonly body: Uint8Array } | undefined;
   /** Throws `CommandError`. */
   load(body: Uint8Array): unknown;
-  /** As `load`, for a script that must not be evicted. */
+  /** Like `load`, for a script that must not be evicted. */
   keep(body: Uint8Array): unknown;
   flush(): void;
 }
@@ -54,7 +54,7 @@ export class ScriptExchange {
     this.scripts = scripts;
   }
 
-  /** Fetches the scripts that these commands name and this node lacks; undefined: there are none. */
+  /** Fetches the scripts that these commands name and this node lacks. Returns undefined if there are none. */
   bring(calls: Iterable<{ readonly command: AnyCommand; readonly args: Args }>): Promise<unknown> | undefined {
     let fetches: Promise<void>[] | undefined;
     for (const { command, args } of calls) {
@@ -104,7 +104,7 @@ export class ScriptExchange {
     try {
       this.scripts[how](script);
     } catch (thrown) {
-      // Whoever runs it is told why it does not compile.
+      // The compile error is reported when the script is run.
       if (!(thrown instanceof CommandError)) throw thrown;
     }
   }

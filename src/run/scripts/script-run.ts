@@ -117,7 +117,10 @@ export class ScriptRunner {
     }
   }
 
-  /** Resumes what has paused over this view, whatever has become of its name meanwhile; undefined: nothing has. Throws as `run`. */
+  /**
+   * Resumes the script that has paused on this view, even if it was removed from the cache meanwhile. Returns undefined
+   * if there is none. Throws like `run`.
+   */
   resume(view: View): Reply | undefined {
     const { rested } = this;
     if (rested?.view !== view) return undefined;
@@ -156,7 +159,7 @@ function giveWay(busy: BusyScript, view: View): void {
   if (busy.isOn && !busy.isOverdue(view)) throw new ScriptInTheWay(() => busy.whenWoken());
 }
 
-/** Whether a read of streams asks to wait. Invalid words are reported when it runs. */
+/** Whether a read of streams asks to wait. Invalid arguments are reported when it runs. */
 function wouldWait({ blocks }: AnyCommand, args: Args): boolean {
   try {
     return blocks?.timeoutMs(args) !== undefined;
@@ -242,7 +245,7 @@ class CallingScript implements ScriptWorld {
   ): void {
     const { monitors } = this.context.server;
     const { calls } = this.trace;
-    // Its words are the script's, and may be gone when the script has ended.
+    // Its arguments are the script's, and may be gone when the script has ended.
     const shown = monitors.active ? args.copy() : undefined;
     const noted = pace.notedAt < calls.length ? calls[pace.notedAt] : undefined;
     if (noted?.command === command && noted.tookUs === tookUs && noted.outcome === outcome && noted.args === shown) {
@@ -309,7 +312,7 @@ class CallingScript implements ScriptWorld {
           : command.run(view, args, context);
       // `null` is a reply.
       if (!(reply instanceof Promise)) return reply === undefined ? NOT_ALLOWED : reply;
-      // Nobody waits for it, so nobody would catch its error.
+      // The promise is not awaited, so its rejection must be handled here.
       reply.catch(() => undefined);
       return NOT_ALLOWED;
     } catch (thrown) {

@@ -1,4 +1,7 @@
-/** What a script has run, for MONITOR and the statistics: noted while it runs, told when its changes are committed. */
+/**
+ * Records the commands that a script runs, for MONITOR and the statistics. They are reported when its writes are
+ * committed.
+ */
 
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
@@ -18,10 +21,10 @@ interface TracedLine {
 export interface TracedCall {
   readonly command: AnyCommand;
   readonly stat: CommandStat;
-  /** Copied; undefined: nobody is in MONITOR. */
+  /** A copy of the arguments, or undefined if no client is in MONITOR. */
   readonly args: Args | undefined;
   readonly database: number;
-  /** Of each. */
+  /** The duration of each call. */
   readonly tookUs: number;
   /** Calls that were alike; one, if MONITOR is to show it. */
   times: number;
@@ -29,7 +32,7 @@ export interface TracedCall {
   readonly outcome: 'done' | 'failed' | 'rejected';
 }
 
-/** Whether nobody who waits for a reply could notice that these notes come later. */
+/** Whether these notes can be delivered late without a waiting client noticing. */
 export function areTraces(notes: readonly object[]): boolean {
   for (const note of notes) if (!('calls' in note)) return false;
   return true;

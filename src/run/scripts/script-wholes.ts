@@ -49,7 +49,7 @@ export function readsWhole({ access, keys, systemRow }: CommandRow): boolean {
   return access === 'read' && keys === undefined && systemRow === undefined;
 }
 
-/** The rows that a script is likely to read after it was told these keys. */
+/** Returns the rows that a script is likely to read after it got these keys as replies. */
 export function likelyRows(replies: readonly Reply[], rowOf: (key: Uint8Array) => RowName): RowName[] {
   const rows: RowName[] = [];
   for (const reply of replies) {

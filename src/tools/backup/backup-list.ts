@@ -6,7 +6,7 @@
  * { … }                                                  JSON, see `BackupList`
  * ```
  *
- * Valid if the first line has this form, the checksum holds and every field is there; anything else is no backup.
+ * Valid if the first line has this form, the checksum holds and every field is there; anything else is not a backup.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -45,7 +45,7 @@ export interface BackupList {
   readonly heldMs: number;
   /** Bytes of tables that the place did not have yet. */
   readonly sentBytes: number;
-  /** Slots of which it has fewer owners than a majority: their newest writes may be missing. */
+  /** Slots of which it has fewer replicas than a majority: their newest writes may be missing. */
   readonly unsureSlots: number;
   readonly nodes: readonly ListedNode[];
   /** The topology document, base64; absent: the node was alone. */

@@ -3,14 +3,14 @@
 import type { Disk } from '../../env/env.ts';
 import type { BackupPlace } from './place.ts';
 
-/** A folder of a store of objects that speaks S3. Each call tries again while the store is out of reach, for a while. */
+/** A folder of a store of objects that speaks S3. Each call tries again while the store is unreachable, for a while. */
 export interface Bucket {
   /** The objects whose names begin with `prefix`, by the rest of their names, with their sizes. */
   list(prefix: string): Promise<ReadonlyMap<string, number>>;
   read(name: string): Promise<Uint8Array>;
   /** The object is there as a whole, or not at all. */
   write(name: string, bytes: Uint8Array): Promise<void>;
-  /** As `write`, with the content of a file. */
+  /** Like `write`, with the content of a file. */
   upload(name: string, path: string): Promise<void>;
   /** Writes the content to a file. */
   download(name: string, path: string): Promise<void>;

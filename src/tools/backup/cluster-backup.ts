@@ -28,7 +28,7 @@ import { tablesOf, type TakenTables } from './taken-tables.ts';
 const QUIET_MS = 15_000;
 const QUIET_POLL_MS = 100;
 
-/** Nodes forget what nobody asks for within a minute (run/backups.ts). */
+/** Nodes release tables that are not asked for within a minute (run/backups.ts). */
 const KEEP_MS = 10_000;
 
 /** How long the others may take to notice that a node is dead, and how often they are asked. */
@@ -47,7 +47,7 @@ export interface ClusterBackupOptions {
   readonly at: readonly Address[];
   readonly login: Login;
   readonly place: BackupPlace;
-  /** Older backups than so many are removed; undefined: none. */
+  /** Older backups than so many are removed, if any. */
   readonly keep: number | undefined;
   /** Whether a backup is made that may lack the newest writes of some slots. */
   readonly force: boolean;
@@ -110,7 +110,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
 /** Until they are copied. */
 function keepAll(taken: readonly Taken[], timers: Timers): Timer {
   return timers.every(KEEP_MS, () => {
-    // Whoever does not answer shows when its turn comes.
+    // A node that does not answer is noticed when it is copied.
     for (const { link, name } of taken) link.call('KV.BACKUP', 'KEEP', name).catch(() => undefined);
   });
 }
@@ -179,8 +179,8 @@ function isGone({ status }: Member): boolean {
 }
 
 /**
- * Asks whether the node is there; undefined: it is. One that has just died may still be alive to the others, who get some
- * time to notice. Rejects if it lives, or will not take part.
+ * Asks whether the node is there. Returns undefined if it is. One that has just died may still be alive to the others,
+ * who get some time to notice. Rejects if it lives, or will not take part.
  */
 async function whyGone(asked: {
   readonly parts: ClusterBackupParts;
@@ -276,7 +276,7 @@ function listOf(made: {
   };
 }
 
-/** Somebody who keeps only the newest backups there may have removed a table that was not copied again. */
+/** Another backup with --keep may have removed a table that was not copied again. */
 async function refuseWhatWasRemoved(place: BackupPlace, name: string, list: BackupList): Promise<void> {
   const there = await place.list(TABLES);
   if (list.nodes.every(({ tables }) => tables.every(({ file }) => there.has(file)))) return;

@@ -10,7 +10,7 @@ export class FolderPlace implements BackupPlace {
   readonly name: string;
   private readonly disk: Disk;
 
-  /** Requires: nobody else writes there. */
+  /** Requires: no other process writes there. */
   constructor(disk: Disk, folder: string) {
     this.disk = disk;
     this.name = folder;

@@ -1,7 +1,7 @@
 /**
- * Puts the nodes' copies of the rows together: of each row the newest version that an owner has. A majority of the owners
- * had each acknowledged write, and a majority is in the backup, so that is the last acknowledged state or a later one.
- * Deleted rows are left out: no other copy exists that could bring them back.
+ * Puts the nodes' copies of the rows together: of each row the newest version that a replica has. A majority of the
+ * replicas had each acknowledged write, and a majority is in the backup, so that is the last acknowledged state or a
+ * later one. Deleted rows are left out: no other copy exists that could bring them back.
  */
 
 import { compareVersions } from '../../keyspace/versions/version.ts';
@@ -38,7 +38,7 @@ export async function mergeRows(
   }
 }
 
-/** The lowest key at which a source stands; puts all that stand there into `same`. */
+/** The lowest current key of any source; puts all sources that are at it into `same`. */
 function lowest(sources: readonly RowSource[], same: RowSource[]): Uint8Array | undefined {
   same.length = 0;
   let key: Uint8Array | undefined;
@@ -63,7 +63,7 @@ function isOfCluster(key: Uint8Array): boolean {
   return isMarkRow(latin1(key)) || LANE.every((byte, i) => key[3 + i] === byte);
 }
 
-/** A flush that only some owners have heard of counts, as any other write. */
+/** A flush that only some replicas have heard of counts, as any other write. */
 function isFlushed(sources: readonly RowSource[], newest: RowSource, key: Uint8Array): boolean {
   const slot = slotOfHead(key);
   const database = databaseOfHead(key);

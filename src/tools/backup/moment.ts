@@ -7,9 +7,10 @@
  * RELEASE   writes go on. Each node says whether all was still for the whole time
  * ```
  *
- * A write that was acknowledged before is in what a majority of its owners has taken, and one that a client sends
- * afterwards in none. So is a transaction: all of it, or nothing. If a node was not still for the whole time, or nodes know
- * different topologies, the same is done again. Nodes end the hold by themselves (`HOLD_MS`), should this process die.
+ * A write that was acknowledged before is in what a majority of its replicas has taken, and one that a client sends
+ * afterwards in none. So is a transaction: all of it, or nothing. If a node was not still for the whole time, or nodes
+ * know different topologies, the same is done again. Nodes end the hold by themselves (`HOLD_MS`), should this process
+ * die.
  */
 
 import { maxOf } from '../../util/arrays.ts';
@@ -84,7 +85,7 @@ async function tryMoment<L extends Asked>(
     return name === undefined ? [] : [{ link, name }];
   });
   const times = released.map((each) => (each.status === 'fulfilled' && each.value !== null ? Number(each.value) : -1));
-  // A slot may be about to change owners, and each node must have the rows of those that the backup names.
+  // A slot may be about to change replicas, and each node must have the rows of those that the backup names.
   const isSettled = new Set(answers.map(([, epoch]) => epoch)).size === 1;
   if (taken.length === links.length && times.every((us) => us >= 0) && isSettled) {
     return { atMs, heldMs: maxOf(times) / 1000, taken };

@@ -1,4 +1,4 @@
-/** A connection to one node of a cluster that is backed up: one question after another, whoever asks. */
+/** A connection to one node of a cluster that is backed up: it sends one request at a time, for all callers. */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { sleep, type Network, type Timers, messageOf } from '../../env/env.ts';
@@ -10,7 +10,7 @@ import type { Address } from '../address.ts';
 const PATIENCE_MS = 30_000;
 const DISK_PATIENCE_MS = 600_000;
 
-/** How often, and after which pause, a lost connection is made anew. */
+/** How often, and after which pause, a lost connection is made again. */
 const TRIES = 3;
 const RETRY_MS = 1_000;
 
@@ -39,17 +39,17 @@ export class NodeLink {
     return this.inTurn((client) => client.call(...words), 1, PATIENCE_MS);
   }
 
-  /** As `call`, for what a slow disk may delay. */
+  /** Like `call`, for what a slow disk may delay. */
   callDisk(...words: readonly string[]): Promise<Answer> {
     return this.inTurn((client) => client.call(...words), 1, DISK_PATIENCE_MS);
   }
 
-  /** As `call`, for a question that may be asked again when the connection is lost. */
+  /** Like `call`, for a question that may be asked again when the connection is lost. */
   read(...words: readonly string[]): Promise<BytesAnswer> {
     return this.inTurn((client) => client.callForBytes(...words), TRIES, PATIENCE_MS);
   }
 
-  /** As `read`, for what a slow disk may delay. */
+  /** Like `read`, for what a slow disk may delay. */
   readDisk(...words: readonly string[]): Promise<BytesAnswer> {
     return this.inTurn((client) => client.callForBytes(...words), TRIES, DISK_PATIENCE_MS);
   }

@@ -27,7 +27,7 @@ export interface BackupPlace {
   /** The path of a file on this machine with this content: the file itself, or a copy at `scratch`. */
   fetch(name: string, scratch: string): Promise<string>;
   remove(name: string): Promise<void>;
-  /** Bytes that still fit; undefined: nobody knows. */
+  /** Bytes that still fit. Returns undefined if that is unknown. */
   freeBytes(): number | undefined;
   /** Removes what is left in `incoming`, and lets others in. */
   close(): void;

@@ -16,7 +16,7 @@ const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 /** Bytes of cells in one batch. */
 const BATCH_BYTES = 1 << 18;
 
-/** Bytes written in one turn: the log is written when it ends. */
+/** Bytes written in one tick: the log is written when it ends. */
 const TURN_BYTES = 1 << 20;
 
 const NOTHING = new Head();
@@ -45,7 +45,7 @@ export class RestoredRows {
     this.cells = store.newBatch();
   }
 
-  /** Copies the row at which the source stands, with its version, and its lock, if it has one. */
+  /** Copies the source's current row, with its version, and its lock, if it has one. */
   async copy(source: RowSource): Promise<void> {
     const { head } = source;
     const name = source.key as Uint8Array;

@@ -16,7 +16,7 @@ export class RowSource {
   /** Slots whose rows count: of others it may have what was left behind. */
   readonly owns: (slot: number) => boolean;
   readonly head = new Head();
-  /** The head key of the row where it stands; valid, like `head`, until it moves. undefined: it is at its end. */
+  /** The head key of the current row; valid, like `head`, until it moves. Undefined if it is at its end. */
   key: Uint8Array | undefined = undefined;
   private readonly cursor: Cursor;
 

@@ -38,7 +38,7 @@ export function hasClusterBackups({ disk }: ToolParts, source: string): boolean 
   if (isBucket(source)) return true;
   const path = resolve(source);
   const isPlace = [BACKUPS, TABLES].every((directory) => disk.exists(`${path}/${directory}`));
-  // Somebody may keep such folders in a data directory.
+  // A user may keep such folders in a data directory.
   return isPlace && dataFiles(disk, path).manifests.length === 0;
 }
 

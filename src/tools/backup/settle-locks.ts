@@ -1,6 +1,6 @@
 /**
- * Ends the transactions that were under way when a node of the former cluster died: a backup has the locks on their rows,
- * and what was decided (keyspace/state/row-lock.ts). What was committed is written, and every lock removed.
+ * Ends the transactions that were in progress when a node of the former cluster died: a backup has the locks on their
+ * rows, and what was decided (keyspace/state/row-lock.ts). What was committed is written, and every lock removed.
  */
 
 import { lookup, type Store } from '../../engine/store.ts';
@@ -55,7 +55,7 @@ export class LockEnding {
     }
   }
 
-  /** False: something is to be fetched. */
+  /** Returns false if something is to be fetched. */
   private async tryToEnd(row: RowName): Promise<boolean> {
     const { rows, store } = this;
     const read = (): boolean => rows.lookUpWhole(row) !== lookup.MISS && rows.readHere();

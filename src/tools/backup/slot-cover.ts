@@ -1,4 +1,4 @@
-/** Which slots a backup has for certain: those of which it has a majority of the owners. */
+/** Which slots a backup has for certain: those of which it has a majority of the replicas. */
 
 import { slotRanges } from '../../repl/owner/slot-list.ts';
 import type { Topology } from '../../cluster/topology.ts';

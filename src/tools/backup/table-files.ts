@@ -20,7 +20,7 @@ export function tableFileName(node: string, table: TableMeta): string {
   return `${node.slice(0, NODE_DIGITS)}-${table.number}-${checksum.toString(16).padStart(8, '0')}.sst`;
 }
 
-/** A disk on which the tables of a store seem to stand in `directory`, wherever they are. */
+/** A disk on which the tables of a store appear to be in `directory`, wherever they are. */
 export class TableFiles implements Disk {
   readonly directory = '/tables';
   private readonly disk: Disk;

@@ -11,9 +11,9 @@ export interface TakenTables extends Taken {
   readonly node: string;
   readonly version: string;
   readonly clockCeiling: number;
-  /** It has not got back yet what it may have forgotten in a crash: it does not count as an owner. */
+  /** It has not got back yet what it may have forgotten in a crash: it does not count as a replica. */
   readonly mayLackWrites: boolean;
-  /** The topology document; undefined: the node is alone. */
+  /** The topology document. Undefined if the node is alone. */
   readonly topology: Uint8Array | undefined;
   readonly placed: readonly Placed[];
 }

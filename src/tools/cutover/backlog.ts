@@ -36,7 +36,7 @@ export function checkFollows({ masters, target }: Goal, names: readonly Address[
   throw new Error(`${target.address} follows ${source}, and not ${names.map(formatHostPort)[0]}`);
 }
 
-/** Describes what the target still lacks; undefined: nothing. Throws if waiting cannot help. */
+/** Describes what the target still lacks, or returns undefined if it has caught up. Throws if waiting cannot help. */
 export function backlogOf({ masters, target, rounds }: Goal, info: Info): string | undefined {
   checkLink({ address: target.address, info });
   const state = linkStateOf(info);

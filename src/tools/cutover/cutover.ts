@@ -166,7 +166,7 @@ class Cutover {
       this.gates.map(async ({ link }) => ({ address: link.address, info: await infoOf(link) })),
     );
     const target = { address: this.target.address, info: await infoOf(this.target) };
-    // The round that is under way may have passed a key before its last write.
+    // The round that is in progress may have passed a key before its last write.
     return { masters, target, rounds: numberIn(target.info, 'rounds') + 2 };
   }
 

@@ -89,7 +89,7 @@ export class WriteGate {
     if (!wasSet && reply instanceof NodeError && !/unknown|syntax/i.test(reply.message)) throw reply;
   }
 
-  /** Returns why the server cannot be closed in this way; undefined: it is closed. */
+  /** Returns why the server cannot be closed in this way. Returns undefined if it is closed. */
   private async requireReplicas(): Promise<string | undefined> {
     const setting = await this.setting();
     if (setting === undefined) return 'it does not allow CONFIG GET';

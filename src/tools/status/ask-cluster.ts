@@ -117,7 +117,7 @@ async function withNode<T>(
   try {
     return await inTime(timers, TIMEOUT_MS, async () => {
       server = await ServerClient.connect(network, { ...at, connectMs: TIMEOUT_MS, tls: login.tls });
-      // Nobody would close it any more, and it would keep this process.
+      // Otherwise it would stay open, and keep this process alive.
       if (isOver) server.close();
       await server.login(login);
       return ask(server);

@@ -37,7 +37,7 @@ const SLOW_MS = 100;
 /** Commands of one kind that take this share of a node's time are felt by all of its clients. */
 const HOLDING_SHARE = 0.05;
 
-/** Whoever makes backups makes one a day. */
+/** Backups are assumed to be daily. */
 const OLD_BACKUP_HOURS = 48;
 
 /** `nowMs`: since 1970. */

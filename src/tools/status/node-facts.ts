@@ -47,19 +47,19 @@ export interface HotKey {
   readonly key: string;
   readonly database: number;
   readonly perSecond: number;
-  /** Of all uses of keys at this node, 0 to 1. */
+  /** The key's share of all key uses on this node, from 0 to 1. */
   readonly share: number;
 }
 
 /**
- * What came of asking a node: it `answers`, `refuses` (with an error), is `silent` (takes a connection and says nothing),
- * `absent` (nobody takes one), or `replaced` (another node answers there).
+ * What came of asking a node: it `answers`, `refuses` (with an error), is `silent` (takes a connection and says
+ * nothing), `absent` (refuses connections), or `replaced` (another node answers there).
  */
 export type Contact = 'answers' | 'refuses' | 'silent' | 'absent' | 'replaced';
 
 export interface NodeFacts {
   readonly address: string;
-  /** undefined: the node is alone. */
+  /** Undefined if the node is alone. */
   readonly member: Member | undefined;
   /** The fields of INFO; none if the node did not answer. */
   readonly info: ReadonlyMap<string, string>;
@@ -99,7 +99,7 @@ export function hasSuccessor(node: NodeFacts, nodes: readonly NodeFacts[]): bool
   return !isThere(node) && nodes.some((other) => other.address === node.address && isThere(other));
 }
 
-/** Other nodes lose a node that answers nobody for so long. */
+/** Other nodes consider a node down if it is unresponsive for this long. */
 const LOSING_MS = 1_000;
 
 /** Whether slow commands explain that others do not reach a node that answers. */
@@ -192,7 +192,10 @@ function splitAt(word: string, mark: string): [string, string] {
 const SHOWN_WORDS = 4;
 const SHOWN_LETTERS = 60;
 
-/** What this program asks itself, and other programs that watch: slow only where all is slow, and nobody's fault. */
+/**
+ * What this program asks itself, and other programs that watch: these are slow only if everything is, so they are never
+ * blamed.
+ */
 const WATCHING = new Set(['info', 'ping', 'hello', 'client', 'cluster', 'slowlog', 'kv.members', 'kv.hotkeys']);
 
 /** Their second word, a script or its name, says more than the first. */

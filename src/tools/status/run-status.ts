@@ -47,7 +47,7 @@ interface StatusLine {
   /** As they are written after a command, with a leading space; empty without TLS. */
   readonly tlsOptions: string;
   readonly json: boolean;
-  /** undefined: once. */
+  /** If undefined, the status is shown once. */
   readonly everySeconds: number | undefined;
 }
 

@@ -55,7 +55,7 @@ export class ClusterSource {
     return this.slots.staleKeys > 0 || this.slots.staleSlots.size > 0;
   }
 
-  /** A full copy begins: each slot is held by its present owner. */
+  /** A full copy begins: each slot is held by its present master. */
   reset(feeds: readonly SourceFeed[]): void {
     this.slots = new MovingSlots();
     this.readFailure = undefined;

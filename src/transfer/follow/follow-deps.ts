@@ -1,4 +1,4 @@
-/** What following a source needs of the node, and the errors that decide how it goes on. */
+/** What following a source needs of the node, and the errors that decide how it continues. */
 
 import type { Dispatcher } from '../../run/dispatch.ts';
 import type { Server } from '../../run/server-state.ts';

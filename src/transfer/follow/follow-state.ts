@@ -1,6 +1,6 @@
 /**
- * `DIR/replicaof.json`: which source this node follows, so that it goes on after a restart. After a clean stop the file
- * also has the place in each stream. After a crash it is unknown what was applied, and a new copy is made.
+ * `DIR/replicaof.json`: which source this node follows, so that it continues after a restart. After a clean stop the
+ * file also has the place in each stream. After a crash it is unknown what was applied, and a new copy is made.
  */
 
 import { dirname } from 'node:path';

@@ -51,7 +51,7 @@ export class Follower implements LocalCopy {
   readonly source: Endpoint;
   isPartial: boolean;
   isComplete: boolean;
-  /** Following has stopped with an error, and does not go on by itself. */
+  /** Following has stopped with an error, and does not continue by itself. */
   isHalted = false;
   /** At most one of them is set. */
   stream: StreamFollower | undefined = undefined;
@@ -96,7 +96,7 @@ export class Follower implements LocalCopy {
 
   /**
    * Stops receiving, and applies what was received. If that fails, `isHalted` is set. `completesRound`: a round that is
-   * under way runs to its end.
+   * in progress runs to its end.
    */
   async finish(completesRound: boolean): Promise<void> {
     this.isEnding = true;

@@ -77,7 +77,7 @@ export class SourceConnections {
     throw failure;
   }
 
-  /** Rejects all requests, those under way and later ones. */
+  /** Rejects all requests, those in progress and later ones. */
   close(): void {
     this.isClosed = true;
     this.disconnect();

@@ -23,7 +23,7 @@ const LF = 0x0a;
 
 /** Where a replica is in the stream of a source. */
 export interface StreamPlace {
-  /** Of the history of writes: 40 hex digits. */
+  /** The replication id: 40 hex digits. */
   readonly id: string;
   readonly offset: number;
 }
@@ -35,7 +35,7 @@ export interface LinkEvents {
   begins(place: StreamPlace): DiskFile;
   /** The RDB file is complete. */
   received(bytes: number): void;
-  /** The stream goes on where it was; the history may have a new id. */
+  /** The stream continues where it was; the history may have a new id. */
   continues(id: string | undefined): void;
   stream(bytes: Uint8Array): void;
 }
@@ -52,7 +52,7 @@ export interface LinkOptions {
   readonly listeningPort: number;
   /** Accepts an RDB file of unknown length, from a source that does not write to its disk. */
   readonly takesDiskless: boolean;
-  /** Undefined: the link only finds out whether the source accepts PSYNC. */
+  /** Undefined if the link only finds out whether the source accepts PSYNC. */
   readonly events: LinkEvents | undefined;
 }
 
@@ -82,7 +82,7 @@ export class SourceLink {
     this.ended.catch(() => undefined);
   }
 
-  /** Connects and asks for the stream from `place` on; undefined: from the beginning. */
+  /** Connects and asks for the stream from `place` on, or from the beginning if that is undefined. */
   async open(place: StreamPlace | undefined): Promise<void> {
     const { address, listeningPort, takesDiskless } = this.options;
     await Promise.race([this.connect(), this.ended]);

@@ -37,7 +37,7 @@ const MAX_STALE_KEYS = 100_000;
 /** The file that is being loaded is no longer wanted. */
 class Superseded extends Error {}
 
-/** The masters of a new copy (empty: the source is no cluster), or where an earlier run stopped. */
+/** The masters of a new copy (empty: the source is not a cluster), or where an earlier run stopped. */
 export type Start = { readonly masters: readonly ClusterShard[] } | { readonly places: readonly SavedPlace[] };
 
 export class StreamFollower {
@@ -204,7 +204,7 @@ export class StreamFollower {
     return true;
   }
 
-  /** Loads the files of these feeds, unless one of them begins anew meanwhile. */
+  /** Loads the files of these feeds, unless one of them begins again meanwhile. */
   private async load(feeds: readonly SourceFeed[]): Promise<void> {
     const { deps } = this;
     const streams = feeds.map(({ stream }) => stream as ReceivedStream);

@@ -26,7 +26,7 @@ const TICK_MS = 1_000;
 export interface TransferParts {
   readonly server: Server;
   readonly dispatcher: Pick<Dispatcher, 'execute' | 'table'>;
-  /** How to reach a source with `tls-replication`; undefined: without TLS. */
+  /** Returns the TLS identity for the source under `tls-replication`, or undefined for a plain connection. */
   readonly tls: () => TlsIdentity | undefined;
 }
 
@@ -111,7 +111,7 @@ export class Transfer implements TransferControl {
     const { follower } = this;
     if (follower === undefined) return;
     await follower.finish(false);
-    // The log is written at the end of the turn, and must have everything up to the places.
+    // The log is written at the end of the tick, and must have everything up to the places.
     await turnEnd(this.parts.server.env.timers);
     const { places } = follower;
     if (places !== undefined) this.file.write({ ...this.stateOf(follower), streams: places });
