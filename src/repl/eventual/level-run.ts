@@ -17,6 +17,7 @@
  * used for one ACCEPT at an owner only.
  */
 
+import { assert } from '../../util/assert.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -204,6 +205,7 @@ export class LevelRun {
   }
 
   end(run: Run): void {
+    assert(!run.isOver, 'a read or write at a consistency level ended twice');
     run.isOver = true;
     this.runs.delete(run);
   }
@@ -400,6 +402,8 @@ class WriteRun implements Run {
       this.task.failed(this.touched === 0 ? 'no-quorum' : 'uncertain');
       return;
     }
+    const isNew = this.tries === 0 || compareVersions(ballot, this.request.ballot) > 0;
+    assert(isNew, 'each attempt of an eventual write must have a higher version');
     this.tries++;
     this.tally = tallyOf(host.view.owners(slotOfRow(row)));
     this.written = 0;

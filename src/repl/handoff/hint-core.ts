@@ -18,6 +18,7 @@
  * A pure state machine: `step(event, nowMs)` returns effects.
  */
 
+import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -304,6 +305,7 @@ export class HintCore {
     const target = this.targetOf(id);
     const hint = target.hints.get(row);
     if (hint?.state !== 'sent') return;
+    assert(target.sent > 0 && target.sent <= this.limits.window, 'the number of hints in flight is out of range');
     target.sent--;
     const isSame = equalVersions(hint.version, version);
     const lacks = answer.kind === 'conflict' && compareVersions(answer.held, version) < 0;
@@ -344,12 +346,14 @@ export class HintCore {
     target.loose -= Number(hint.loose);
     target.bytes -= hint.bytes;
     this.allBytes -= hint.bytes;
+    assert(target.hints.size > 0 || (target.bytes === 0 && target.loose === 0), 'the totals of hints are inconsistent');
     this.effects.push({ kind: 'remove', target: id, row: hint.row });
   }
 
   private forget(id: MemberId): void {
     const target = this.targets.get(id);
     if (target === undefined) return;
+    assert(target.loose === 0, 'a hint that may be the only copy of a write must be redirected, not dropped');
     for (const hint of target.hints.values()) this.remove(id, target, hint);
     this.targets.delete(id);
   }

@@ -16,6 +16,7 @@
  * on the keys alone, so their rules hold unchanged.
  */
 
+import { assert } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { Timers } from '../../env/env.ts';
@@ -61,6 +62,7 @@ export class ParkedWrites {
 
   /** Calls `answer` once. The request's bytes need to be valid only during the call. */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
+    assert(request.isEventual === true, 'only a request below quorum may see or cause a parked write');
     if (request.kind === 'accept') this.write(request, epoch, answer);
     else if (request.kind === 'read') this.read(request, epoch, answer);
     else this.options.owner.ask(request, epoch, answer);

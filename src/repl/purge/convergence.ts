@@ -105,7 +105,7 @@ export class Convergence {
         if (version.stamp <= floor) old.push({ owner: owners[1 - side] as MemberId, row });
         if (has.stamp !== 0 && has.stamp <= floor) old.push({ owner: owners[side], row });
       },
-      rest: (workedMs) => sleep(env.timers, Math.max(1, workedMs)),
+      pause: (workedMs) => sleep(env.timers, Math.max(1, workedMs)),
     });
     return isListed && (await this.areOverwritten(old));
   }

@@ -10,6 +10,7 @@
  * Invariant: no floor goes down within a cluster, and none is in force before it is durable.
  */
 
+import { assert } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
@@ -72,8 +73,11 @@ export class SlotFloors {
   /** All members have agreed. False: this one has not, in all of the slots; nothing has changed. */
   async enforce(slots: readonly SlotRange[], floor: number): Promise<boolean> {
     if (!this.hasAgreed(slots, floor)) return false;
+    const { clusterId } = this;
     raise(this.confirmed, slots, floor);
     await this.write();
+    // A watermark of one cluster must not take effect in another that this node has joined meanwhile.
+    if (this.clusterId !== clusterId) return false;
     raise(this.inForce, slots, floor);
     return true;
   }
@@ -81,8 +85,12 @@ export class SlotFloors {
   private async write(): Promise<void> {
     const value = new Uint8Array(2 * BYTES + this.clusterId.length);
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      writeU64(value, 8 * slot, this.agreed[slot] as number);
-      writeU64(value, BYTES + 8 * slot, this.confirmed[slot] as number);
+      const agreed = this.agreed[slot] as number;
+      const confirmed = this.confirmed[slot] as number;
+      assert(confirmed <= agreed, 'a purge watermark was confirmed before this node agreed to it');
+      assert((this.inForce[slot] as number) <= confirmed, 'a purge watermark took effect before it was confirmed');
+      writeU64(value, 8 * slot, agreed);
+      writeU64(value, BYTES + 8 * slot, confirmed);
     }
     value.set(Buffer.from(this.clusterId, 'latin1'), 2 * BYTES);
     await this.values.setValue(SLOT_FLOORS, value);

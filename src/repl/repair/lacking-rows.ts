@@ -12,6 +12,7 @@
  * an owner and a row stand here once, with the newest version wanted.
  */
 
+import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -78,6 +79,7 @@ export class LackingRows {
       const entry = this.due.take(nowMs);
       if (entry === undefined) return undefined;
       if (entry.isOver) continue;
+      assert(!entry.isUnderWay, 'a row must not be repaired twice at the same time');
       entry.isUnderWay = true;
       this.underWay++;
       return { row: entry.row, version: entry.version, to: entry.to };
@@ -87,6 +89,7 @@ export class LackingRows {
 
   /** `isThere`: the owner has the version that was wanted, or a newer one. */
   brought({ row, to, version }: LackingRow, isThere: boolean, nowMs: number): void {
+    assert(this.underWay > 0 && this.underWay <= WINDOW, 'the number of row repairs in progress is out of range');
     this.underWay--;
     const entry = this.byOwner.get(to)?.get(row);
     if (entry?.isUnderWay !== true) return;
@@ -115,6 +118,7 @@ export class LackingRows {
   }
 
   private remove(entry: Entry): void {
+    assert(!entry.isOver, 'a lacking row was removed twice');
     entry.isOver = true;
     const rows = this.byOwner.get(entry.to);
     rows?.delete(entry.row);

@@ -13,6 +13,7 @@
  * `ListComparison` is pure; `compareLists` fetches its pages. Invariant: a row is told at most once, in the order of the names.
  */
 
+import { assert } from '../../util/assert.ts';
 import { type Clock, monotonicMs } from '../../env/env.ts';
 import type { ListedRow, RowList } from '../owner/slot-list.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -57,6 +58,7 @@ export class ListComparison {
   /** Takes the page that was wanted, and tells what can be told now. */
   take(side: Side, page: RowList): Difference[] {
     const list = this.sides[side];
+    assert(list.next === list.rows.length, 'a new page must not replace rows that have not been compared');
     list.rows = page.rows;
     list.next = 0;
     list.isComplete = page.complete;
@@ -99,7 +101,7 @@ export interface ComparedLists {
   page(side: Side, after: RowName | undefined): Promise<RowList | undefined>;
   found(difference: Difference): void;
   /** Awaited after each request, which has taken so long. */
-  rest(workedMs: number): Promise<void>;
+  pause(workedMs: number): Promise<void>;
 }
 
 /** Compares two lists to their ends. False: a page was missing; what differed until then was told. */
@@ -112,7 +114,7 @@ export async function compareLists(lists: ComparedLists): Promise<boolean> {
       if (page === undefined) return false;
       for (const difference of comparison.take(wanted[at] as Side, page)) lists.found(difference);
     }
-    await lists.rest(monotonicMs(lists.clock) - beganMs);
+    await lists.pause(monotonicMs(lists.clock) - beganMs);
   }
   return true;
 }

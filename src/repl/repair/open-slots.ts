@@ -17,6 +17,7 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { distinctOwners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { readSlots, slotRanges, writeSlots } from '../owner/slot-list.ts';
@@ -43,6 +44,10 @@ export class OpenSlots {
     return size;
   }
 
+  get isEmpty(): boolean {
+    return this.byMember.size === 0;
+  }
+
   get members(): readonly MemberId[] {
     return [...this.byMember.keys()];
   }
@@ -60,6 +65,14 @@ export class OpenSlots {
     let slots = this.byMember.get(member);
     if (slots === undefined) this.byMember.set(member, (slots = new Uint8Array(SLOT_COUNT)));
     slots[slot] = 1;
+  }
+
+  /** Opens those of the slots that the member owns or is gaining. Any other slot could never be compared. */
+  openOwned(member: MemberId, slots: Iterable<number>, topology: Topology | undefined): void {
+    for (const slot of slots) {
+      const owners = topology?.slots[slot]?.owners;
+      if (owners !== undefined && distinctOwners(owners).includes(member)) this.open(member, slot);
+    }
   }
 
   /** Opens every slot that this node shares with others. */

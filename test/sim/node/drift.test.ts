@@ -19,7 +19,7 @@ void test('a row that one owner lacks is found and brought; equal owners exchang
   for (const key of keys) assert.equal(await stage.ask(0, 'SET', key, 'v'), '+OK');
   await loop.advance(2_000);
   await compared(stage);
-  for (const machine of machines) assert.equal(repairOf(machine).comparison.counts.rowsDiffered, 0);
+  for (const machine of machines) assert.equal(repairOf(machine).entropy.ranges.counts.rowsDiffered, 0);
   const row = Buffer.from(headKey(0, Buffer.from('key7'))).toString('latin1');
   const version = { stamp: clusterOf(must(machines[1], 'a machine')).coordinator.newVersion().stamp, actor: 77 };
   // A majority has deleted it.
@@ -33,7 +33,7 @@ void test('a row that one owner lacks is found and brought; equal owners exchang
   const versions = await Promise.all([0, 1, 2].map((index) => stage.versionAt(index, 'key7')));
   assert.equal(new Set(versions).size, 1, 'all have the same');
   assert.equal(await stage.ask(2, 'GET', 'key7'), 'nil');
-  const differed = machines.map((machine) => repairOf(machine).comparison.counts.rowsDiffered);
+  const differed = machines.map((machine) => repairOf(machine).entropy.ranges.counts.rowsDiffered);
   assert.ok(
     differed.some((count) => count > 0 && count < 5),
     `only what differs is listed: ${differed.join()}`,
@@ -69,29 +69,26 @@ void test('KV.REPAIR directs the comparisons, and says whom they wait for', asyn
   const stage = await Stage.open({ nodes: 3, seed: 13 });
   const { loop, machines } = stage;
   await compared(stage);
-  const { comparison } = repairOf(must(machines[0], 'a machine'));
+  const { entropy } = repairOf(must(machines[0], 'a machine'));
   assert.match(String(await stage.ask(0, 'KV.REPAIR', 'START', '16384')), /^-ERR slots are numbers/);
   assert.match(String(await stage.ask(0, 'KV.REPAIR', 'START', '9-3')), /^-ERR slots are numbers/);
   assert.equal(await stage.ask(0, 'KV.REPAIR', 'PAUSE'), '+OK');
-  const before = comparison.counts.rangesCompared;
+  const before = entropy.ranges.counts.rangesCompared;
   await loop.advance(130_000);
-  assert.ok(comparison.counts.rangesCompared <= before + 1, 'nothing is compared');
-  assert.ok(comparison.oldestMs > 120_000);
+  assert.ok(entropy.ranges.counts.rangesCompared <= before + 1, 'nothing is compared');
+  assert.ok(entropy.oldestMs > 120_000);
   machines[2]?.end('killed');
   await loop.advance(2_000);
   assert.equal(await stage.ask(0, 'KV.REPAIR', 'START', '0-1023', '5000'), '+OK');
   await loop.advance(5_000);
-  const progress = must(comparison.progress, 'it is not over: an owner is away');
+  const progress = must(entropy.ranges.progress, 'it is not over: an owner is away');
   assert.deepEqual([progress.done, progress.total], [2, 4]);
-  const [first] = comparison.status();
-  assert.deepEqual(
-    first?.waitsFor.map(({ why }) => why),
-    ['absent'],
-  );
+  const [first] = repairOf(must(machines[0], 'a machine')).report().ranges;
+  assert.match(String(first?.waitsFor), /^\w+ absent$/);
   assert.match(String(await stage.ask(0, 'KV.REPAIR', 'STATUS')), /absent/);
   machines[2]?.start();
-  await stage.until(() => comparison.progress === undefined, 'the owner is back, and compared', 100);
-  await stage.until(() => comparison.oldestMs < 70_000, 'so is everything else', 100);
+  await stage.until(() => entropy.ranges.progress === undefined, 'the owner is back, and compared', 100);
+  await stage.until(() => entropy.oldestMs < 70_000, 'so is everything else', 100);
   assert.deepEqual(stage.violations, []);
 });
 

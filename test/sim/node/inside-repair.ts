@@ -41,8 +41,9 @@ export async function built(stage: Stage, machines: readonly Machine[] = stage.m
 /** Until everything was compared since. */
 export async function compared(stage: Stage): Promise<void> {
   await built(stage);
-  for (const machine of stage.machines) repairOf(machine).comparison.start(Array(SLOT_COUNT).keys());
-  const isDone = (): boolean => stage.machines.every((machine) => repairOf(machine).comparison.progress === undefined);
+  for (const machine of stage.machines) repairOf(machine).begin([{ from: 0, end: SLOT_COUNT }]);
+  const isDone = (): boolean =>
+    stage.machines.every((machine) => repairOf(machine).entropy.ranges.progress === undefined);
   await stage.until(isDone, 'everything is compared', 100);
 }
 

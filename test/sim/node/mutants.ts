@@ -286,7 +286,7 @@ export const mutants = {
   },
   endsMovesAtAMajority: {
     why: 'a move is over when a majority of the new owners has each row, and nobody looks whether the others get it',
-    file: 'repl/repair/anti-entropy.js',
+    file: 'repl/repair/list-job.js',
     find: 'if (ranges.length === 0)',
     replace: 'if (ranges.length >= 0)',
     nodes: 3,

@@ -1,0 +1,94 @@
+/**
+ * A member's side of a purge: it carries out the steps that the driver (purge.ts) sends. Every member takes part, since
+ * a member that is no replica of the slots may still store hints for them.
+ */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { distinctOwners } from '../../cluster/owners.ts';
+import type { Env } from '../../env/env.ts';
+import { ceilingVersion } from '../../keyspace/versions/version.ts';
+import type { HashTrees } from '../owner/hash-trees.ts';
+import type { Owner } from '../owner/owner.ts';
+import { ownsAll } from '../owner/owner-endpoint.ts';
+import { type SlotRange, slotRanges } from '../owner/slot-list.ts';
+import type { GoneRows } from './gone-rows.ts';
+import { type PurgeRequest, type StepAnswer, stepAnswer } from './purge.ts';
+import type { SlotFloors } from './slot-floors.ts';
+
+export interface PurgeStepsDeps {
+  readonly env: Pick<Env, 'log'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners'> & { readonly epoch: number };
+  readonly owner: Owner;
+  readonly floors: SlotFloors;
+  readonly trees: Pick<HashTrees, 'upset'>;
+  readonly gone: Pick<GoneRows, 'add'>;
+  /** Whether this node stores a hint for one of the slots with a stamp at or below `floor`. */
+  hasHints(floor: number, slots: readonly SlotRange[]): boolean;
+  /** Whether hints, repairs or copies of large collections are still due to arrive at this node. */
+  isBehind(): boolean;
+  /** Makes all earlier writes of this node durable. */
+  flush(): Promise<void>;
+}
+
+export class PurgeSteps {
+  private readonly deps: PurgeStepsDeps;
+
+  constructor(deps: PurgeStepsDeps) {
+    this.deps = deps;
+  }
+
+  /** Carries out FENCE, FLOOR or PURGE, provided that this node has the same topology epoch as the driver. */
+  async take({ step, floor, slots }: PurgeRequest, epoch: number): Promise<StepAnswer> {
+    const { env, view, owner, floors, trees, gone, hasHints, flush } = this.deps;
+    if (view.epoch !== epoch) return stepAnswer.NOT_NOW;
+    // All slots of a request have the same replicas.
+    const isReplica = slots.some(({ from }) => distinctOwners(view.owners(from)).includes(view.self));
+    const mayAnswer = (): boolean => !isReplica || ownsAll(owner, view.topology, slots, epoch);
+    if (!mayAnswer()) return stepAnswer.NOT_NOW;
+    try {
+      if (step === 'fence') {
+        floors.fence(slots, floor);
+        if (hasHints(floor, slots)) return stepAnswer.HAS_HINTS;
+        if (!(await this.refuseBallots(slots, floor, isReplica))) return stepAnswer.NOT_NOW;
+      } else if (step === 'purge') {
+        if (!(await floors.enforce(slots, floor))) return stepAnswer.NOT_NOW;
+        if (!isReplica) return stepAnswer.DONE;
+        for (const { from, end } of slots) for (let slot = from; slot < end; slot++) trees.upset(slot);
+        gone.add(slots);
+      } else if (!floors.hasAgreed(slots, floor)) {
+        // The rows on which the replicas were found to agree must survive a power failure.
+        if (isReplica) await flush();
+        if (mayAnswer()) await floors.agree(slots, floor);
+      }
+      return mayAnswer() ? stepAnswer.DONE : stepAnswer.NOT_NOW;
+    } catch (error) {
+      env.log.warn('a step of the tombstone purge failed; it will be retried', { reason: String(error) });
+      return stepAnswer.NOT_NOW;
+    }
+  }
+
+  /** Adopts the watermarks, by slot, that the other replicas reported while this node recovered those slots. */
+  async adopt(reported: ReadonlyMap<number, number>): Promise<void> {
+    const { floors, trees } = this.deps;
+    const byFloor = new Map<number, number[]>();
+    for (const [slot, floor] of reported) {
+      const slots = byFloor.get(floor);
+      if (slots === undefined) byFloor.set(floor, [slot]);
+      else slots.push(slot);
+    }
+    for (const [floor, slots] of byFloor) {
+      const ranges = slotRanges(slots.sort((a, b) => a - b));
+      await floors.agree(ranges, floor);
+      await floors.enforce(ranges, floor);
+      for (const slot of slots) trees.upset(slot);
+    }
+  }
+
+  /** Promises to refuse ballots at or below `floor` from now on. Returns false if this node cannot promise that yet. */
+  private async refuseBallots(slots: readonly SlotRange[], floor: number, isReplica: boolean): Promise<boolean> {
+    const { owner, isBehind } = this.deps;
+    if (!owner.refuseUpTo(slots, ceilingVersion(floor))) return false;
+    if (!isReplica) return true;
+    return !isBehind() && (await owner.journals.fence(slots, ceilingVersion(floor)));
+  }
+}

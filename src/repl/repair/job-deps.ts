@@ -1,0 +1,22 @@
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Env } from '../../env/env.ts';
+import type { AskMember } from '../reads/row-lists.ts';
+import type { LackingRow } from './lacking-rows.ts';
+import type { TreeRequest } from './tree-answers.ts';
+
+/** The number of rows in one page of a comparison. */
+export const PAGE_ROWS = 1_024;
+
+/** What a comparison job (list-job.ts, tree-job.ts) needs from the node and from the scheduler. */
+export interface JobDeps {
+  readonly env: Pick<Env, 'clock' | 'log'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self'>;
+  readonly ask: AskMember;
+  /** Sends a TREE request to a replica, which may be this node. Resolves to undefined if it gets no answer. */
+  askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
+  /** Reports a row that one of the two replicas lacks, or has in an older version. */
+  found(lacking: LackingRow): void;
+  /** Ends a step that took `workedMs`. Resolves when the scheduler grants the next one, after `waitMs` at the earliest. */
+  yieldStep(workedMs: number, waitMs?: number): Promise<void>;
+}

@@ -1,0 +1,147 @@
+/**
+ * Records when each range of slots was last compared with each of its other replicas, and which ranges an operator has
+ * requested with KV.REPAIR START. The scheduler takes its manual and periodic jobs from this table. The table is pure,
+ * and is not stored: after a restart every range is due.
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import type { Topology } from '../../cluster/topology.ts';
+import { minOf } from '../../util/arrays.ts';
+import type { SlotRange } from '../owner/slot-list.ts';
+
+/** The number of consecutive slots in a range. */
+export const RANGE_SLOTS = 1_024;
+
+const NEVER = Number.NEGATIVE_INFINITY;
+
+/** Why a range could not be compared. KV.REPAIR STATUS shows these words; "building" refers to the Merkle trees. */
+export type RangeBlocker = 'absent' | 'no answer' | 'moving' | 'building here' | 'building there';
+
+export interface RangeOutcome {
+  /** Undefined if every slot was compared. */
+  readonly blocker?: RangeBlocker;
+  /** Undefined if the job ended before it could count the rows. */
+  readonly rowsDiffered?: number;
+}
+
+/** The part of a range that this node shares with one peer. Times are monotonic, and -Infinity means never. */
+export interface SharedRange {
+  readonly member: MemberId;
+  /** The first slot of the range. */
+  readonly from: number;
+  /** The slots of which both nodes are replicas, in ascending order. */
+  readonly slots: readonly number[];
+  /** When the last complete comparison began. */
+  comparedMs: number;
+  triedMs: number;
+  rowsDiffered: number;
+  blocker: RangeBlocker | undefined;
+}
+
+/** The state of a range, over all its other replicas. */
+export interface RangeStatus {
+  readonly from: number;
+  /** The oldest of the last comparisons, or undefined if some replica has not been compared since this node started. */
+  readonly comparedMs: number | undefined;
+  /** The number of rows that differed in the last comparisons. */
+  readonly rowsDiffered: number;
+  readonly waitsFor: readonly { readonly member: MemberId; readonly why: RangeBlocker }[];
+}
+
+export class RangeTable {
+  all: readonly SharedRange[] = [];
+  /** Totals since this node started. */
+  readonly counts = { rangesCompared: 0, rowsDiffered: 0 };
+  /** The topology from which `all` was derived. */
+  private topology: Topology | undefined = undefined;
+  /** The first slots of the ranges that KV.REPAIR START has named, and the time of that command. */
+  private requested: { readonly starts: ReadonlySet<number>; readonly atMs: number } | undefined = undefined;
+
+  /** Derives the ranges from the topology. A range keeps its history if its slots are unchanged. */
+  follow(topology: Topology | undefined, self: MemberId): void {
+    if (topology === this.topology) return;
+    this.topology = topology;
+    const shared = new Map<string, { member: MemberId; from: number; slots: number[] }>();
+    for (const [slot, { owners }] of (topology?.slots ?? []).entries()) {
+      if (!owners.current.includes(self)) continue;
+      const from = startOf(slot);
+      for (const member of owners.current) {
+        if (member === self) continue;
+        const name = `${member}:${from}`;
+        const known = shared.get(name);
+        if (known === undefined) shared.set(name, { member, from, slots: [slot] });
+        else known.slots.push(slot);
+      }
+    }
+    const before = new Map(this.all.map((range) => [identityOf(range), range]));
+    const fresh = { comparedMs: NEVER, triedMs: NEVER, rowsDiffered: 0, blocker: undefined };
+    this.all = [...shared.values()].map((range) => before.get(identityOf(range)) ?? { ...range, ...fresh });
+    this.endRequestIfDone();
+  }
+
+  /** Requests a comparison of every range that has one of these slots. It replaces any earlier request. */
+  request(slots: readonly SlotRange[], nowMs: number): void {
+    const starts = new Set<number>();
+    for (const { from, end } of slots) for (let at = startOf(from); at < end; at += RANGE_SLOTS) starts.add(at);
+    this.requested = { starts, atMs: nowMs };
+    this.endRequestIfDone();
+  }
+
+  cancelRequest(): void {
+    this.requested = undefined;
+  }
+
+  /** Returns whether the operator's request still waits for this range. */
+  isRequested({ from, comparedMs }: SharedRange): boolean {
+    return this.requested?.starts.has(from) === true && comparedMs < this.requested.atMs;
+  }
+
+  /** The progress of the operator's request, or undefined if there is none or it is complete. */
+  get progress(): { readonly done: number; readonly total: number; readonly sinceMs: number } | undefined {
+    const { requested } = this;
+    if (requested === undefined) return undefined;
+    const wanted = this.all.filter(({ from }) => requested.starts.has(from));
+    const done = wanted.filter((range) => !this.isRequested(range)).length;
+    return { done, total: wanted.length, sinceMs: requested.atMs };
+  }
+
+  /** Records the outcome of a job that began at `startedMs`. */
+  record(range: SharedRange, startedMs: number, { blocker, rowsDiffered }: RangeOutcome): void {
+    range.blocker = blocker;
+    range.rowsDiffered = rowsDiffered ?? range.rowsDiffered;
+    this.counts.rowsDiffered += rowsDiffered ?? 0;
+    if (blocker !== undefined) return;
+    // A manual job may have overtaken a periodic job on the same range.
+    range.comparedMs = Math.max(range.comparedMs, startedMs);
+    this.counts.rangesCompared++;
+    this.endRequestIfDone();
+  }
+
+  status(isHealthy: (member: MemberId) => boolean): RangeStatus[] {
+    return [...new Set(this.all.map(({ from }) => from))].map((from) => {
+      const parts = this.all.filter((range) => range.from === from);
+      const comparedMs = minOf(parts.map((part) => part.comparedMs));
+      return {
+        from,
+        comparedMs: comparedMs === NEVER ? undefined : comparedMs,
+        rowsDiffered: parts.reduce((sum, part) => sum + part.rowsDiffered, 0),
+        waitsFor: parts.flatMap(({ member, blocker }) => {
+          const why = isHealthy(member) ? blocker : 'absent';
+          return why === undefined ? [] : [{ member, why }];
+        }),
+      };
+    });
+  }
+
+  private endRequestIfDone(): void {
+    if (!this.all.some((range) => this.isRequested(range))) this.requested = undefined;
+  }
+}
+
+function startOf(slot: number): number {
+  return slot - (slot % RANGE_SLOTS);
+}
+
+function identityOf({ member, slots }: Pick<SharedRange, 'member' | 'slots'>): string {
+  return `${member}:${slots.join()}`;
+}

@@ -1,0 +1,111 @@
+/**
+ * Repairs the rows that a comparison has found to be missing or stale at a replica.
+ *
+ * ```
+ * lacking-rows ─▶ read the replica's version ─▶ new enough: done
+ *      ▲                                    └─▶ no-op write of the row ─▶ read the version again ─▶ new enough: done
+ *      └────────────────────────────── retry with backoff ◀────────────────────────────┘
+ * ```
+ *
+ * The row is not copied from one replica to the other. Its coordinator makes a no-op write at a quorum, and sends it to
+ * all replicas. So repair spreads only a state that is chosen, and large collections are copied in parts
+ * (owner/row-copies.ts).
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import { WakeTimer } from '../../cluster/wake-timer.ts';
+import { type Env, monotonicMs } from '../../env/env.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import { type LackingRow, LackingRows } from './lacking-rows.ts';
+
+export interface RowRepairDeps {
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  /** Reads a replica's version of a row. Reports undefined if the replica does not answer. */
+  versionAt(owner: MemberId, row: RowName, done: (version: Version | undefined) => void): void;
+  /** Makes a no-op write of the row. Calls `done` once, whatever the outcome. */
+  writeNoOp(row: RowName, done: () => void): void;
+  /** Whether the replica is reachable and accepts writes. */
+  isWritable(owner: MemberId): boolean;
+  /** The repair of rows in these slots was abandoned, so the replica must be compared again. */
+  abandoned(owner: MemberId, slots: Iterable<number>): void;
+}
+
+export class RowRepair {
+  readonly lacking: LackingRows = new LackingRows();
+  /** The total since this node started. */
+  rowsRepaired = 0;
+  private readonly deps: RowRepairDeps;
+  private readonly timer: WakeTimer;
+  private isClosed = false;
+  /** Whether the log has reported the start of a repair, but not yet its end. */
+  private isStartLogged = false;
+
+  constructor(deps: RowRepairDeps) {
+    this.deps = deps;
+    this.timer = new WakeTimer(deps.env, () => this.repairDue());
+  }
+
+  add(row: LackingRow): void {
+    if (this.isClosed) return;
+    this.lacking.add(row, monotonicMs(this.deps.env.clock));
+    this.timer.wakeAt(this.lacking.wakeAtMs);
+  }
+
+  /** Logs the end of a repair if no row is left. Requires: no slot waits for an event job. */
+  logIfComplete(): void {
+    if (!this.isStartLogged || this.lacking.size > 0) return;
+    this.isStartLogged = false;
+    const fields = { copied: this.rowsRepaired };
+    this.deps.env.log.info('anti-entropy repair is complete: no replica is known to be missing keys', fields);
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.timer.cancel();
+    for (const owner of this.lacking.owners) this.abandon(owner);
+  }
+
+  private abandon(owner: MemberId): void {
+    this.deps.abandoned(owner, this.lacking.drop(owner));
+  }
+
+  private repairDue(): void {
+    if (this.isClosed) return;
+    // A replica that cannot take writes is compared again when it can. By then hints may have delivered the rows.
+    for (const owner of this.lacking.owners) if (!this.deps.isWritable(owner)) this.abandon(owner);
+    for (;;) {
+      const row = this.lacking.next(monotonicMs(this.deps.env.clock));
+      if (row === undefined) break;
+      this.repair(row);
+    }
+    this.timer.wakeAt(this.lacking.wakeAtMs);
+  }
+
+  private repair(lacking: LackingRow): void {
+    const { deps } = this;
+    const { row, to, version } = lacking;
+    const isNewEnough = (held: Version | undefined): boolean =>
+      held !== undefined && compareVersions(held, version) >= 0;
+    const end = (held: Version | undefined): void => {
+      if (this.isClosed) return;
+      this.lacking.brought(lacking, isNewEnough(held), monotonicMs(deps.env.clock));
+      this.timer.wakeAt(this.lacking.wakeAtMs);
+    };
+    deps.versionAt(to, row, (held) => {
+      if (held === undefined || isNewEnough(held)) {
+        end(held);
+        return;
+      }
+      if (!this.isStartLogged)
+        deps.env.log.info('anti-entropy found missing or stale keys at a replica; repairing them');
+      this.isStartLogged = true;
+      deps.writeNoOp(row, () => {
+        deps.versionAt(to, row, (after) => {
+          if (isNewEnough(after)) this.rowsRepaired++;
+          end(after);
+        });
+      });
+    });
+  }
+}

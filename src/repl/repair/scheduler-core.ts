@@ -1,0 +1,266 @@
+/**
+ * The anti-entropy scheduler: decides which comparison runs next, with which peer, and how fast.
+ *
+ * ```
+ * priority   work comes from                                                 job
+ * event      slots in which a replica may have missed writes (open-slots.ts)  list-job.ts
+ * manual     ranges named by KV.REPAIR START (range-table.ts)                 tree-job.ts
+ * periodic   ranges that were last compared a minute ago (range-table.ts)     tree-job.ts
+ *
+ * each priority:   idle ── start ──▶ running ── yielded ──▶ suspended
+ *                    ▲                │   ▲                     │
+ *                    └─── finished ───┘   └────── resume ───────┘
+ * ```
+ *
+ * A job runs in steps, and yields after each page of rows. A pause follows every step, which leaves time for clients. A
+ * long job or a silent peer therefore never delays work of a higher priority.
+ *
+ * This is a pure state machine: `step` returns effects, and anti-entropy.ts carries them out.
+ *
+ * Invariants:
+ * - Each priority has at most one job.
+ * - While a higher priority is busy, a lower one takes a step only after waiting for `maxWaitMs`. It does take that
+ *   step, so no priority starves.
+ * - No step begins while more than `maxLackingRows` rows wait for repair. This bounds the memory that they take.
+ * - The slots of an event job that fails are opened again.
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import type { Topology } from '../../cluster/topology.ts';
+import { assert, must } from '../../util/assert.ts';
+import type { OpenSlots, Pair } from './open-slots.ts';
+import type { RangeOutcome, RangeTable, SharedRange } from './range-table.ts';
+
+/** Highest first. */
+export const PRIORITIES = ['event', 'manual', 'periodic'] as const;
+export type Priority = (typeof PRIORITIES)[number];
+type RangePriority = Exclude<Priority, 'event'>;
+
+export interface SchedulerLimits {
+  /** The most slots that one event job compares. */
+  readonly batchSlots: number;
+  /** The delay before the first event job. Events come in bursts, and recent writes may still be in flight. */
+  readonly eventDelayMs: number;
+  /** The wait after an event job has failed, or when no open slot can be compared yet. */
+  readonly eventRetryMs: number;
+  /** The time between two periodic comparisons of a range with one peer. */
+  readonly periodMs: number;
+  /** The shortest time between two attempts to compare a range with one peer. */
+  readonly rangeRetryMs: number;
+  /** The pause after a step lasts `factor` times as long as its work took, and at least `minMs`. */
+  readonly pauses: Readonly<Record<Priority, { readonly factor: number; readonly minMs: number }>>;
+  /** How long a priority gives way to higher ones before it takes one step. */
+  readonly maxWaitMs: number;
+  readonly maxLackingRows: number;
+  /** How often the scheduler checks the view for changes: normally, and while too many rows wait for repair. */
+  readonly pollMs: number;
+  readonly backlogPollMs: number;
+}
+
+export const SCHEDULER_LIMITS: SchedulerLimits = {
+  batchSlots: 1_024,
+  eventDelayMs: 500,
+  eventRetryMs: 500,
+  periodMs: 60_000,
+  rangeRetryMs: 2_000,
+  pauses: { event: { factor: 1, minMs: 2 }, manual: { factor: 1, minMs: 5 }, periodic: { factor: 4, minMs: 5 } },
+  maxWaitMs: 250,
+  maxLackingRows: 10_000,
+  pollMs: 250,
+  backlogPollMs: 10,
+};
+
+/** The cluster and this node, as they are at the moment of a step. */
+export interface SchedulerView {
+  readonly topology: Topology | undefined;
+  readonly self: MemberId;
+  isHealthy(member: MemberId): boolean;
+  /** Whether an event job for this member is worth running now. */
+  isRepairable(member: MemberId): boolean;
+  /** The number of rows that were found to be missing and are not repaired yet. */
+  readonly lackingRows: number;
+  /** How long the storage engine asks writers to wait. */
+  readonly writeDelayMs: number;
+}
+
+export type Job =
+  | { readonly priority: 'event'; readonly pair: Pair }
+  | { readonly priority: RangePriority; readonly range: SharedRange; readonly startedMs: number };
+
+export type SchedulerEvent =
+  /** Time has passed, or the view, the open slots, `isPaused` or the operator's request may have changed. */
+  | { readonly kind: 'tick' }
+  /** A job has completed a step, and wants to wait for at least `waitMs`. */
+  | { readonly kind: 'yielded'; readonly priority: Priority; readonly workedMs: number; readonly waitMs: number }
+  | { readonly kind: 'pair-finished'; readonly isCompared: boolean }
+  | { readonly kind: 'range-finished'; readonly priority: RangePriority; readonly outcome: RangeOutcome };
+
+export type SchedulerEffect =
+  /** Run the job until it yields or finishes, and report which. */
+  | { readonly kind: 'start'; readonly job: Job }
+  | { readonly kind: 'resume'; readonly priority: Priority }
+  /** The member has been compared in every slot in which it may have missed writes. */
+  | { readonly kind: 'caught-up'; readonly member: MemberId };
+
+interface PriorityState {
+  job: Job | undefined;
+  isRunning: boolean;
+  /** The end of the pause after the last step. */
+  readyAtMs: number;
+}
+
+export class SchedulerCore {
+  private readonly open: OpenSlots;
+  private readonly ranges: RangeTable;
+  private readonly limits: SchedulerLimits;
+  private readonly states: Record<Priority, PriorityState> = { event: idle(), manual: idle(), periodic: idle() };
+  /** The earliest time of the next event job, or undefined while no slot is open. */
+  private eventsAtMs: number | undefined = undefined;
+  private eventDelayMs: number;
+  /** The member of the last event job. Members take turns in the order of their ids. */
+  private lastMember = 0;
+  /** Set by KV.REPAIR PAUSE. It stops manual and periodic jobs after their current step, but not event jobs. */
+  isPaused = false;
+  /** The number of slots that event jobs have compared. */
+  slotsCompared = 0;
+  /** When the next `tick` is due. */
+  wakeAtMs = 0;
+
+  /** `firstEventDelayMs` replaces `limits.eventDelayMs` for the first burst of events. */
+  constructor(options: { open: OpenSlots; ranges: RangeTable; limits: SchedulerLimits; firstEventDelayMs: number }) {
+    this.open = options.open;
+    this.ranges = options.ranges;
+    this.limits = options.limits;
+    this.eventDelayMs = options.firstEventDelayMs;
+  }
+
+  /** The slots of the current event job. They are not in `open`, so a slot that is opened meanwhile stays open. */
+  get pair(): Pair | undefined {
+    const { job } = this.states.event;
+    return job?.priority === 'event' ? job.pair : undefined;
+  }
+
+  step(event: SchedulerEvent, view: SchedulerView, nowMs: number): SchedulerEffect[] {
+    const effects: SchedulerEffect[] = [];
+    this.ranges.follow(view.topology, view.self);
+    switch (event.kind) {
+      case 'tick':
+        break;
+      case 'yielded': {
+        const pauseMs = Math.max(event.waitMs, this.limits.pauses[event.priority].factor * event.workedMs);
+        this.endStep(event.priority, pauseMs, view, nowMs);
+        break;
+      }
+      case 'pair-finished': {
+        const { member, slots } = must(this.pair, 'an event job finished that was not started');
+        this.endJob('event', view, nowMs);
+        if (event.isCompared) {
+          this.slotsCompared += slots.length;
+          if (!this.open.has(member)) effects.push({ kind: 'caught-up', member });
+        } else {
+          this.open.openOwned(member, slots, view.topology);
+          this.eventsAtMs = nowMs + this.limits.eventRetryMs;
+        }
+        break;
+      }
+      case 'range-finished': {
+        const job = this.endJob(event.priority, view, nowMs);
+        assert(job.priority !== 'event', 'an event job reported the outcome of a range');
+        this.ranges.record(job.range, job.startedMs, event.outcome);
+        break;
+      }
+    }
+    this.schedule(view, nowMs, effects);
+    assert(this.wakeAtMs > nowMs, 'the anti-entropy scheduler must not wake in the past');
+    return effects;
+  }
+
+  private endStep(priority: Priority, pauseMs: number, view: SchedulerView, nowMs: number): void {
+    const state = this.states[priority];
+    assert(state.isRunning, 'a comparison reported a step that the scheduler had not granted');
+    state.isRunning = false;
+    state.readyAtMs = nowMs + Math.max(this.limits.pauses[priority].minMs, pauseMs, view.writeDelayMs);
+  }
+
+  private endJob(priority: Priority, view: SchedulerView, nowMs: number): Job {
+    this.endStep(priority, 0, view, nowMs);
+    const state = this.states[priority];
+    const job = must(state.job, 'a running priority must have a job');
+    state.job = undefined;
+    return job;
+  }
+
+  /** Grants the steps that may begin now, and sets `wakeAtMs`. */
+  private schedule(view: SchedulerView, nowMs: number, effects: SchedulerEffect[]): void {
+    const { limits } = this;
+    const isBacklogFull = view.lackingRows > limits.maxLackingRows;
+    this.wakeAtMs = nowMs + (isBacklogFull ? limits.backlogPollMs : limits.pollMs);
+    if (isBacklogFull) return;
+    let isHigherBusy = false;
+    for (const priority of PRIORITIES) {
+      if (this.isPaused && priority !== 'event') return;
+      const state = this.states[priority];
+      const turnAtMs = state.readyAtMs + (isHigherBusy ? limits.maxWaitMs : 0);
+      if (!state.isRunning && this.hasCome(turnAtMs, nowMs)) {
+        if (state.job !== undefined) effects.push({ kind: 'resume', priority });
+        else {
+          state.job = priority === 'event' ? this.nextPair(view, nowMs) : this.nextRange(priority, view, nowMs);
+          if (state.job !== undefined) effects.push({ kind: 'start', job: state.job });
+        }
+        state.isRunning = state.job !== undefined;
+      }
+      // A pause counts as busy: it is meant for clients, and not for other comparisons.
+      if (state.job !== undefined || !this.hasCome(state.readyAtMs, nowMs)) isHigherBusy = true;
+    }
+  }
+
+  /** Returns whether the time has come. If it has not, the scheduler wakes then. */
+  private hasCome(atMs: number, nowMs: number): boolean {
+    if (atMs > nowMs) this.wakeAtMs = Math.min(this.wakeAtMs, atMs);
+    return atMs <= nowMs;
+  }
+
+  private nextPair(view: SchedulerView, nowMs: number): Job | undefined {
+    const { open, limits, lastMember } = this;
+    const { topology } = view;
+    if (open.isEmpty || topology === undefined) {
+      this.eventsAtMs = undefined;
+      return undefined;
+    }
+    this.eventsAtMs ??= nowMs + this.eventDelayMs;
+    this.eventDelayMs = limits.eventDelayMs;
+    if (!this.hasCome(this.eventsAtMs, nowMs)) return undefined;
+    const inTurn = open.members.toSorted((a, b) => Number(a <= lastMember) - Number(b <= lastMember) || a - b);
+    for (const member of inTurn) {
+      if (!view.isRepairable(member)) continue;
+      const pair = open.next(member, topology, view, limits.batchSlots);
+      if (pair === undefined) continue;
+      assert(pair.slots.length > 0 && pair.against !== member, 'an event job needs slots and two different replicas');
+      if (!view.isHealthy(pair.against)) continue;
+      open.close(member, pair.slots);
+      this.lastMember = member;
+      return { priority: 'event', pair };
+    }
+    this.eventsAtMs = nowMs + limits.eventRetryMs;
+    return undefined;
+  }
+
+  /** Picks the due range that was tried longest ago, so that ranges which keep failing do not hold up the others. */
+  private nextRange(priority: RangePriority, view: SchedulerView, nowMs: number): Job | undefined {
+    const { ranges, limits } = this;
+    let next: SharedRange | undefined;
+    for (const range of ranges.all) {
+      const isRequested = ranges.isRequested(range);
+      const isDue = priority === 'manual' ? isRequested : !isRequested && nowMs - range.comparedMs >= limits.periodMs;
+      if (!isDue || nowMs - range.triedMs < limits.rangeRetryMs || !view.isHealthy(range.member)) continue;
+      if (next === undefined || range.triedMs < next.triedMs) next = range;
+    }
+    if (next === undefined) return undefined;
+    next.triedMs = nowMs;
+    return { priority, range: next, startedMs: nowMs };
+  }
+}
+
+function idle(): PriorityState {
+  return { job: undefined, isRunning: false, readyAtMs: 0 };
+}
