@@ -1,15 +1,15 @@
 /**
- * The ledger of discarded writes: overwrites at levels below quorum that lost to a newer version, and writes that lost to one of
- * them after a partition (lost-writes.ts). In memory, the newest few; the counter counts them all.
+ * The ledger of discarded writes, which KV.LEDGER shows. It lists eventual writes that lost to a newer version, and
+ * writes that lost to an eventual write after a partition (lost-writes.ts). Only the latest entries are kept, in
+ * memory.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** Writes kept. */
 export const MAX_LEDGER_ENTRIES = 1_024;
 
-/** Bytes of a row's state kept with an entry, from the beginning. */
+/** An entry keeps at most this many bytes from the start of the row's state. */
 export const MAX_LEDGER_BYTES = 1_024;
 
 export interface Discarded {
@@ -18,14 +18,14 @@ export interface Discarded {
   /** The version that won. */
   readonly newer: Version;
   readonly level: string;
-  /** When, in ms since 1970. */
+  /** When the loss was recorded, in Unix milliseconds. */
   readonly atMs: number;
-  /** The discarded state; undefined: none. Cut to `MAX_LEDGER_BYTES`. */
+  /** The discarded state, if there was one, truncated to `MAX_LEDGER_BYTES`. */
   readonly state: Uint8Array | undefined;
 }
 
 export class Ledger {
-  /** Since the start. */
+  /** The number of discarded writes since this node started, including those that are no longer listed. */
   count = 0;
   private readonly ring: Discarded[] = [];
   private next = 0;
@@ -41,7 +41,7 @@ export class Ledger {
     return this.ring.some((entry) => entry.row === row && equalVersions(entry.version, version));
   }
 
-  /** The newest first. */
+  /** Returns the entries, newest first. */
   entries(limit = MAX_LEDGER_ENTRIES): Discarded[] {
     const { ring, next } = this;
     const inOrder = [...ring.slice(next), ...ring.slice(0, next)].reverse();

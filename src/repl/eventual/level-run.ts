@@ -1,20 +1,20 @@
 /**
- * Reads and writes at levels other than `quorum`.
+ * Coordinates reads at consistency levels other than `quorum`, and eventual writes. See docs/design/eventual-writes.md.
  *
  * ```
- * read     ask as many owners as the level needs, and the others after the hedging delay; the highest version answers
- * write    ACCEPT with a fresh stamp at every owner, without a PREPARE; done when enough have it
- *          a promise is higher             try again with a higher stamp
- *          a newer version is held         this write is discarded and noted in the ledger; it counts as written
- *          an owner is out of reach        keep a hint; at `available` that counts as written once it is durable
- * confirm  ask the owners until enough hold a version at least this high
+ * read     Ask as many replicas as the level needs, and the others after the hedging delay. The highest version wins.
+ * write    Send an ACCEPT with a new stamp to every replica, without a PREPARE. Succeed when enough have it.
+ *            A replica has promised a higher ballot:  try again with a higher stamp.
+ *            A replica has a newer version:           the write has lost. It counts as written, and goes to the ledger.
+ *            A replica is unreachable:                store a hint. At `available`, a durable hint counts as written.
+ * confirm  Poll the replicas until enough have a given version or a newer one.
  * ```
  *
- * Below `quorum` the last write wins, by the clocks of the nodes (at most 500 ms apart): an acknowledged write may
- * lose to one with a higher stamp. Its coordinator notes that in the ledger, if an owner tells it so.
+ * Below `quorum` the last write wins, by the nodes' hybrid logical clocks, which are at most 500 ms apart. An
+ * acknowledged write may therefore lose to one with a higher stamp.
  *
- * Invariants: each task ends once, soon after its deadline at the latest; the number under way is bounded; a stamp is
- * used for one ACCEPT at an owner only.
+ * Invariants: each operation ends exactly once, at the latest soon after its deadline. The number of reads and writes
+ * in progress is bounded. Each attempt of a write has a new, higher stamp.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -37,20 +37,20 @@ import { type ElementsSent, type ReadDone, readOutcome } from '../coordinator/ro
 import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
-/** Reads, writes and confirmations under way; more are refused before anything is sent. */
+/** With this many operations in progress, further reads and writes are refused before anything is sent. */
 const MAX_LEVEL_RUNS = 100_000;
 
-/** How often timeouts are checked while anything is under way. */
+/** How often timeouts are checked while an operation is in progress. */
 const TICK_MS = 4;
 
-/** A write gives up after meeting promises this often: another coordinator is at work on the row. */
+/** A write gives up after this many refused attempts. They mean that another coordinator keeps writing the row. */
 const MAX_TRIES = 8;
 
 export interface WriteTask {
-  /** The state to write under this version. May be called again with a higher one. */
+  /** Returns the state to write under this version. It is called again, with a higher version, for each retry. */
   stateFor(version: Version): Uint8Array | undefined;
   written(version: Version): void;
-  /** `uncertain`: some owner has it, or may have it. */
+  /** The reason is `uncertain` if some replica has the write or may have it. */
   failed(reason: ReadFailure | 'uncertain'): void;
 }
 
@@ -63,16 +63,16 @@ export interface LevelOptions {
   readonly hlc: Hlc;
   readonly actor: number;
   readonly ledger: Ledger;
-  /** Data centre of a member. */
+  /** Returns the data centre of a member. */
   centreOf(id: MemberId): string;
-  /** Whether an owner of the slot may not have all its rows yet (new-owners.ts). */
+  /** Whether a replica of the slot is so new that it may still lack rows (new-owners.ts). */
   hasNewOwner?(slot: number): boolean;
-  /** Hears of each write (weak-writes.ts). */
+  /** Called for each eventual write, so that purges learn of them (purge/weak-writes.ts). */
   readonly onWrite?: () => void;
-  /** Sends a request to an owner. The default is `Coordinator.deliver`. */
+  /** Sends a request to a replica. The default is `Coordinator.deliver`. */
   readonly deliver?: Deliver;
   readonly keepHint?: KeepHint;
-  /** Calls `run` once all hints that were kept are durable. Required with `keepHint`. */
+  /** Calls `run` once all hints stored so far are durable. It is required if `keepHint` is given. */
   whenKept?(run: () => void): void;
 }
 
@@ -91,7 +91,7 @@ export class LevelRun {
   private readonly onWrite: LevelOptions['onWrite'];
   private readonly runs = new Set<Run>();
   private timer: Timer | undefined = undefined;
-  /** Since the start. */
+  /** Totals since this node started. `standIns` counts hints that took the place of a replica's acknowledgement. */
   readonly counts = { levelReads: 0, levelWrites: 0, discarded: 0, standIns: 0 };
 
   constructor(options: LevelOptions) {
@@ -110,7 +110,10 @@ export class LevelRun {
     this.centreOf = (id) => options.centreOf(id);
   }
 
-  /** The highest version among the owners that the level needs. `all`: the same from all owners, else a quorum read. */
+  /**
+   * Reads the highest version among as many replicas as the level needs. At level `all`, replicas that disagree cause a
+   * quorum read.
+   */
   read(row: RowName, level: Level, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
     if (this.runs.size >= MAX_LEVEL_RUNS) {
       done({ kind: 'overloaded' });
@@ -120,7 +123,7 @@ export class LevelRun {
     new ReadRun(this, row, level, elements, deadlineMs, done).start();
   }
 
-  /** Writes without a PREPARE. Requires: a level below quorum. */
+  /** Makes an eventual write. Requires: the level needs fewer replicas than a majority. */
   write(row: RowName, level: Level, task: WriteTask, deadlineMs: number): void {
     if (this.runs.size >= MAX_LEVEL_RUNS) {
       task.failed('overloaded');
@@ -140,7 +143,8 @@ export class LevelRun {
   }
 
   /**
-   * Asks until enough owners for a write at this level hold `version` or a newer one; false: not before the deadline.
+   * Polls until as many replicas as a write at this level needs have `version` or a newer one. Calls `done` with false
+   * if the deadline passes first.
    */
   confirm(row: RowName, level: Level, version: Version, deadlineMs: number, done: (confirmed: boolean) => void): void {
     const { view } = this;
@@ -154,11 +158,16 @@ export class LevelRun {
   }
 
   /**
-   * Asks the owners repeatedly which of them hold `version` or a newer one. `tell` gets their mask after each round
-   * and returns true to stop; at the deadline it is called with `isLast`.
+   * Polls which replicas have `version` or a newer one. After each round `report` gets their bit mask, and returns true
+   * to stop. At the deadline it is called with `isLast` set.
    */
-  holders(row: RowName, version: Version, deadlineMs: number, tell: (mask: number, isLast: boolean) => boolean): void {
-    new HolderRun(this, row, version, deadlineMs, tell).start();
+  holders(
+    row: RowName,
+    version: Version,
+    deadlineMs: number,
+    report: (mask: number, isLast: boolean) => boolean,
+  ): void {
+    new HolderRun(this, row, version, deadlineMs, report).start();
   }
 
   close(): void {
@@ -167,23 +176,25 @@ export class LevelRun {
     this.runs.clear();
   }
 
-  // --- for runs ----------------------------------------------------------------------------------------------------
+  // --- used by ReadRun, WriteRun and HolderRun -----------------------------------------------------------------------
 
   nowMs(): number {
     return monotonicMs(this.env.clock);
   }
 
-  /** Makes this node's versions exceed this one from now on. False: it is too far ahead of this node's clock. */
+  /** Advances this node's clock past the version. Returns false if the version is too far in the future. */
   follow(version: Version): boolean {
     return this.hlc.observe(version.stamp);
   }
 
-  /** A version of this node, above all that it gave and heard of. */
+  /** Returns a new version, higher than any that this node has issued or observed. */
   newVersion(): Version {
     return { stamp: this.hlc.next(), actor: this.actor };
   }
 
-  /** As `newVersion`; undefined: there are no stamps left, since the disk does not take the clock's next ceiling. */
+  /**
+   * Returns a new version, or undefined if the clock has run out of stamps because the disk refuses its next ceiling.
+   */
   tryVersion(): Version | undefined {
     try {
       return this.newVersion();
@@ -222,7 +233,7 @@ class ReadRun implements Run {
   readonly deadlineMs: number;
   dueMs = Number.POSITIVE_INFINITY;
   isOver = false;
-  private readonly host: LevelRun;
+  private readonly levels: LevelRun;
   private readonly row: RowName;
   private readonly level: Level;
   private readonly elements: ElementsSent;
@@ -233,15 +244,22 @@ class ReadRun implements Run {
   private asked = 0;
   private answered = 0;
   private failed = 0;
-  /** Owners that are not asked. */
+  /** A bit mask of the replicas that are not asked. */
   private spared = 0;
   private best: Version = ZERO_VERSION;
   private state: Uint8Array | undefined = undefined;
-  /** Owners that hold `best`. */
+  /** A bit mask of the replicas that have `best`. */
   private holders = 0;
 
-  constructor(host: LevelRun, row: RowName, level: Level, elements: ElementsSent, deadlineMs: number, done: ReadDone) {
-    this.host = host;
+  constructor(
+    levels: LevelRun,
+    row: RowName,
+    level: Level,
+    elements: ElementsSent,
+    deadlineMs: number,
+    done: ReadDone,
+  ) {
+    this.levels = levels;
     this.row = row;
     this.level = level;
     this.elements = elements;
@@ -250,7 +268,7 @@ class ReadRun implements Run {
   }
 
   start(): void {
-    this.host.begin(this);
+    this.levels.begin(this);
     this.ask();
   }
 
@@ -260,9 +278,9 @@ class ReadRun implements Run {
       return;
     }
     const missing = this.ranked.length - this.asked;
-    // At this level any answer will do: late ones are not waited for. Nor are those that might know a row better.
+    // At `available` any answer is enough once the delay has passed, even if a slower replica has a newer version.
     if (this.level.name === 'available' && this.answered !== 0) this.finish();
-    else if (this.level.isEnoughToRead(this.tally, this.answered, this.host.centres)) this.finish();
+    else if (this.level.isEnoughToRead(this.tally, this.answered, this.levels.centres)) this.finish();
     else if (missing > 0) {
       this.askUpTo(this.ranked.length);
       this.dueMs = Math.min(this.deadlineMs, nowMs + WRITE_PHASE_MS);
@@ -270,13 +288,13 @@ class ReadRun implements Run {
   }
 
   private ask(): void {
-    const { host } = this;
+    const { levels } = this;
     this.round++;
-    const owners = host.view.owners(slotOfRow(this.row));
+    const owners = levels.view.owners(slotOfRow(this.row));
     const tally = (this.tally = tallyOf(owners));
-    // Who the slot moves to may not have its rows yet, and is asked only where the level needs it.
-    const isEnough = this.level.isEnoughToRead(tally, tally.currentMask, host.centres);
-    this.ranked = host.coordinator.rank(isEnough ? owners.current : tally.members);
+    // An incoming replica of a moving slot may lack rows, so it is asked only if the level needs it.
+    const isEnough = this.level.isEnoughToRead(tally, tally.currentMask, levels.centres);
+    this.ranked = levels.coordinator.rank(isEnough ? owners.current : tally.members);
     this.spared = isEnough ? ~tally.currentMask : 0;
     this.asked = this.answered = this.failed = 0;
     this.best = ZERO_VERSION;
@@ -284,27 +302,30 @@ class ReadRun implements Run {
     this.holders = 0;
     let mask = 0;
     let needed = 0;
-    while (needed < this.ranked.length && !this.level.isEnoughToRead(tally, mask, host.centres)) {
+    while (needed < this.ranked.length && !this.level.isEnoughToRead(tally, mask, levels.centres)) {
       mask |= tally.bitOf(this.ranked[needed++] as MemberId);
     }
-    this.dueMs = Math.min(this.deadlineMs, host.nowMs() + host.coordinator.hedgeAfterMs(this.ranked.slice(0, needed)));
+    this.dueMs = Math.min(
+      this.deadlineMs,
+      levels.nowMs() + levels.coordinator.hedgeAfterMs(this.ranked.slice(0, needed)),
+    );
     this.askUpTo(needed);
   }
 
   private askUpTo(count: number): void {
-    const { host, row, round, level, tally } = this;
+    const { levels, row, round, level, tally } = this;
     while (this.asked < count && !this.isOver && round === this.round) {
       const to = this.ranked[this.asked++] as MemberId;
-      const isAlone = level.takesAnyCopy === true || level.isEnoughToRead(tally, tally.bitOf(to), host.centres);
+      const isAlone = level.takesAnyCopy === true || level.isEnoughToRead(tally, tally.bitOf(to), levels.centres);
       const byReference = this.elements === 'none';
-      host.deliver(to, { kind: 'read', row, digest: false, byReference, isEventual: true, isAlone }, (answer) => {
+      levels.deliver(to, { kind: 'read', row, digest: false, byReference, isEventual: true, isAlone }, (answer) => {
         if (!this.isOver && round === this.round) this.take(to, answer);
       });
     }
   }
 
   private take(from: MemberId, answer: OwnerAnswer<Uint8Array>): void {
-    const { host } = this;
+    const { levels } = this;
     const bit = this.tally.bitOf(from);
     if (answer.kind === 'held') {
       this.answered |= bit;
@@ -317,41 +338,41 @@ class ReadRun implements Run {
       }
     } else {
       this.failed |= bit;
-      if (answer.kind === 'stale') host.view.learn(from, answer.epoch);
+      if (answer.kind === 'stale') levels.view.learn(from, answer.epoch);
     }
-    if (this.level.isEnoughToRead(this.tally, this.answered, host.centres)) {
+    if (this.level.isEnoughToRead(this.tally, this.answered, levels.centres)) {
       if (this.mayBeElsewhere()) this.askOthers();
       else this.finish();
     } else if (this.failed !== 0 && this.asked < this.ranked.length) this.askUpTo(this.ranked.length);
     else if (this.tally.isAll(this.answered | this.failed | this.spared)) {
       if (this.level.name === 'available' && this.answered !== 0) this.finish();
-      else this.dueMs = Math.min(this.deadlineMs, host.nowMs() + RETRY_MS);
+      else this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS);
     }
   }
 
-  /** Nobody who answered has ever heard of the row, one of them perhaps because it is a new owner. */
+  /** Returns whether no answer so far has the row, while a new replica may lack it and others have yet to answer. */
   private mayBeElsewhere(): boolean {
-    if (this.best.stamp !== 0 || !this.host.hasNewOwner(slotOfRow(this.row))) return false;
+    if (this.best.stamp !== 0 || !this.levels.hasNewOwner(slotOfRow(this.row))) return false;
     return !this.tally.isAll(this.answered | this.failed | this.spared);
   }
 
   private askOthers(): void {
     if (this.asked === this.ranked.length) return;
-    this.dueMs = Math.min(this.deadlineMs, this.host.nowMs() + WRITE_PHASE_MS);
+    this.dueMs = Math.min(this.deadlineMs, this.levels.nowMs() + WRITE_PHASE_MS);
     this.askUpTo(this.ranked.length);
   }
 
   private finish(): void {
-    const { host, tally, elements, done, row } = this;
-    host.end(this);
-    // Level `all` must not miss anybody's version: where owners differ, a quorum decides.
+    const { levels, tally, elements, done, row } = this;
+    levels.end(this);
+    // Level `all` must not miss any replica's version. If the replicas disagree, a quorum read decides.
     const decides = this.level.name === 'all' && !tally.isAll(this.holders);
-    if (decides) host.coordinator.read(row, elements, this.deadlineMs, done);
+    if (decides) levels.coordinator.read(row, elements, this.deadlineMs, done);
     else done(readOutcome(this.best, this.state, elements));
   }
 
   private giveUp(): void {
-    this.host.end(this);
+    this.levels.end(this);
     this.done({ kind: 'no-quorum' });
   }
 }
@@ -360,7 +381,7 @@ class WriteRun implements Run {
   readonly deadlineMs: number;
   dueMs = Number.POSITIVE_INFINITY;
   isOver = false;
-  private readonly host: LevelRun;
+  private readonly levels: LevelRun;
   private readonly row: RowName;
   private readonly level: Level;
   private readonly task: WriteTask;
@@ -368,15 +389,15 @@ class WriteRun implements Run {
   private request!: AcceptRequest<Uint8Array>;
   private tries = 0;
   private written = 0;
-  /** Owners that refused this version. */
+  /** A bit mask of the replicas that refused the current attempt. */
   private refused = 0;
   private missed = 0;
-  /** Owners that may have taken some version of it. */
+  /** A bit mask of the replicas that may have accepted some attempt, or for which a hint is stored. */
   private touched = 0;
   private isDiscarded = false;
 
-  constructor(host: LevelRun, row: RowName, level: Level, task: WriteTask, deadlineMs: number) {
-    this.host = host;
+  constructor(levels: LevelRun, row: RowName, level: Level, task: WriteTask, deadlineMs: number) {
+    this.levels = levels;
     this.row = row;
     this.level = level;
     this.task = task;
@@ -384,28 +405,28 @@ class WriteRun implements Run {
   }
 
   start(): void {
-    this.host.begin(this);
+    this.levels.begin(this);
     this.ask();
   }
 
   wake(nowMs: number): void {
     if (this.refused === 0 || nowMs >= this.deadlineMs || this.tries >= MAX_TRIES) this.judge(true);
-    else if (this.host.hlc.isOnTime()) this.ask();
+    else if (this.levels.hlc.isOnTime()) this.ask();
     else this.dueMs = Math.min(this.deadlineMs, nowMs + RETRY_MS);
   }
 
   private ask(): void {
-    const { host, row } = this;
-    const ballot = host.tryVersion();
+    const { levels, row } = this;
+    const ballot = levels.tryVersion();
     if (ballot === undefined) {
-      host.end(this);
+      levels.end(this);
       this.task.failed(this.touched === 0 ? 'no-quorum' : 'uncertain');
       return;
     }
     const isNew = this.tries === 0 || compareVersions(ballot, this.request.ballot) > 0;
     assert(isNew, 'each attempt of an eventual write must have a higher version');
     this.tries++;
-    this.tally = tallyOf(host.view.owners(slotOfRow(row)));
+    this.tally = tallyOf(levels.view.owners(slotOfRow(row)));
     this.written = 0;
     this.refused = 0;
     this.missed = 0;
@@ -417,19 +438,19 @@ class WriteRun implements Run {
       next: ballot,
       isEventual: true,
       isAlone: this.tally.members.every((to) =>
-        this.level.isEnoughToWrite(this.tally, this.tally.bitOf(to), host.centres),
+        this.level.isEnoughToWrite(this.tally, this.tally.bitOf(to), levels.centres),
       ),
     };
     this.request = request;
-    this.dueMs = Math.min(this.deadlineMs, host.nowMs() + WRITE_PHASE_MS);
+    this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + WRITE_PHASE_MS);
     for (const to of this.tally.members) {
-      if (host.view.isHealthy(to)) host.deliver(to, request, (answer) => this.take(to, request, answer));
+      if (levels.view.isHealthy(to)) levels.deliver(to, request, (answer) => this.take(to, request, answer));
       else this.take(to, request, { kind: 'unsent' });
     }
   }
 
   private take(from: MemberId, request: AcceptRequest<Uint8Array>, answer: OwnerAnswer<Uint8Array>): void {
-    const { host } = this;
+    const { levels } = this;
     if (request !== this.request) return;
     const bit = this.tally.bitOf(from);
     switch (answer.kind) {
@@ -438,14 +459,14 @@ class WriteRun implements Run {
         this.touched |= bit;
         break;
       case 'conflict':
-        host.hlc.observe(answer.max.stamp);
+        levels.hlc.observe(answer.max.stamp);
         if (compareVersions(answer.held, request.ballot) > 0) {
           this.written |= bit;
           this.discard(answer.held, from);
         } else this.refuse(from, bit);
         break;
       case 'stale':
-        host.view.learn(from, answer.epoch);
+        levels.view.learn(from, answer.epoch);
         this.refuse(from, bit);
         break;
       case 'unable':
@@ -464,63 +485,69 @@ class WriteRun implements Run {
     if (this.isOver) this.leaveHint(from);
   }
 
-  /** No further try brings the write to an owner that lacks it. What nobody has taken leaves no hint: it has not happened. */
+  /**
+   * Ends the write, and stores hints for the replicas that lack it. If no replica can have accepted it, the write has
+   * not happened, and leaves no hint.
+   */
   private end(): void {
-    const { host, tally } = this;
-    host.end(this);
+    const { levels, tally } = this;
+    levels.end(this);
     if ((this.written | this.touched) === 0) return;
     const lacking = this.refused | this.missed;
     for (const owner of tally.members) if ((lacking & tally.bitOf(owner)) !== 0) this.leaveHint(owner);
   }
 
   private leaveHint(target: MemberId): boolean {
-    return this.host.keepHint?.(target, this.row, this.request.ballot, this.request.value, true) === true;
+    return this.levels.keepHint?.(target, this.row, this.request.ballot, this.request.value, true) === true;
   }
 
-  /** An owner is out of reach. At level `available` a hint stands in for it. */
+  /** Handles a replica that is unreachable or cannot write. At level `available` a durable hint counts in its place. */
   private miss(target: MemberId, bit: number): void {
-    const { host, request } = this;
+    const { levels, request } = this;
     const isKept = (this.isOver || this.level.name === 'available') && this.leaveHint(target);
     if (!isKept) {
       this.missed |= bit;
       return;
     }
     this.touched |= bit;
-    host.whenKept(() => {
+    levels.whenKept(() => {
       if (this.isOver || request !== this.request) return;
       this.written |= bit;
-      host.counts.standIns++;
+      levels.counts.standIns++;
       this.judge(false);
     });
   }
 
-  /** A newer version won over this write. It may be a repair's, of an older write: a hint finds that out (handoff/late-hints.ts). */
+  /**
+   * Records that a newer version has won over this write. That version may only be the repair of an older write, so a
+   * hint is stored too, and its delivery decides (handoff/late-hints.ts).
+   */
   private discard(newer: Version, holder: MemberId): void {
-    const { host, request, row } = this;
+    const { levels, request, row } = this;
     if (this.isDiscarded) return;
     this.isDiscarded = true;
     if (this.leaveHint(holder)) this.touched |= this.tally.bitOf(holder);
-    host.counts.discarded++;
+    levels.counts.discarded++;
     const { ballot: version, value: state } = request;
-    host.ledger.add({ row, version, newer, level: levelText(this.level), atMs: host.wallMs(), state });
+    levels.ledger.add({ row, version, newer, level: levelText(this.level), atMs: levels.wallMs(), state });
   }
 
   private judge(isLate: boolean): void {
-    const { host, tally } = this;
-    if (this.level.isEnoughToWrite(tally, this.written, host.centres)) {
+    const { levels, tally } = this;
+    if (this.level.isEnoughToWrite(tally, this.written, levels.centres)) {
       this.end();
       this.task.written(this.request.ballot);
       return;
     }
     const isAnswered = tally.isAll(this.written | this.refused | this.missed);
     if (isAnswered && this.refused !== 0 && this.tries < MAX_TRIES) {
-      this.dueMs = Math.min(this.deadlineMs, host.nowMs() + RETRY_MS * Math.min(this.tries - 1, 4));
+      this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS * Math.min(this.tries - 1, 4));
       return;
     }
     if (!isAnswered && !isLate) return;
     this.end();
     const silent = ~(this.written | this.refused | this.missed);
-    const mayStand = this.touched !== 0 || !tally.isAll(~silent);
-    this.task.failed(mayStand ? 'uncertain' : 'no-quorum');
+    const mayBeStored = this.touched !== 0 || !tally.isAll(~silent);
+    this.task.failed(mayBeStored ? 'uncertain' : 'no-quorum');
   }
 }

@@ -1,18 +1,19 @@
 /**
- * Puts the writes that lose after a partition into the ledger. They are noticed while hints are delivered:
+ * Finds the writes that lose under last-write-wins after a partition, and records them in the ledger. They are detected
+ * while hints are delivered, in two ways:
+ *
+ * - A hint meets a later write at its target. The hint's write has lost if it was below quorum, or if the later write
+ *   was isolated.
+ * - The hint of an isolated write overwrites a write that was made during the partition. That other write has lost.
+ *
+ * An *isolated* write is an eventual write whose coordinator could not reach a majority of the key's replicas. The
+ * coordinator remembers such writes in memory, and records each write that loses to one of them once. Any other
+ * eventual write that loses is recorded by the node that stored its hint. A quorum write that is overwritten by a later
+ * quorum write has not lost.
  *
  * ```
- * a hint meets a later write       the hint's write has lost, if either of the two was made below quorum without the other
- * a hint of an isolated write      overwrites a write that was made during the partition: that one has lost
- * ```
- *
- * An *isolated* write is one below quorum whose coordinator could not reach a majority of the key's replicas. The coordinator
- * remembers these in memory, and lists the writes that lose to them, once each. Another write below quorum that loses is listed
- * by the node that kept its hint. A write at quorum that a later one at quorum overwrites has not lost.
- *
- * ```
- * LOST_WRITE   version: the winner | u32 length, name of the row | u8 1: it was below quorum | the beginning of the loser's state
- * answer       u8 1: the winner was isolated, and the loser is in the ledger
+ * LOST_WRITE   version of the winner | u32 length, row name | u8 1 if the loser was below quorum | start of its state
+ * answer       u8 1 if the winner was isolated, so that the loser is now in the receiver's ledger
  * ```
  */
 
@@ -30,10 +31,10 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Ledger, MAX_LEDGER_BYTES } from './ledger.ts';
 import type { Answered } from '../coordinator/owner-asks.ts';
 
-/** Isolated writes that are remembered; the oldest are dropped. */
+/** The most isolated writes that are remembered. The oldest are forgotten first. */
 const MAX_ISOLATED = 100_000;
 
-/** A partition begins this long before it is noticed, by the clock of another node. */
+/** A partition is assumed to begin this long before it is detected. This also allows for clock skew between nodes. */
 const UNNOTICED_MS = 1_000;
 
 type Hint = AcceptRequest<Uint8Array>;
@@ -42,7 +43,7 @@ interface Loss {
   readonly row: RowName;
   readonly state: Uint8Array;
   readonly winner: Version;
-  /** Whether the losing write was below quorum; undefined if that is not known. */
+  /** Whether the losing write was below quorum, or undefined if that is not known. */
   readonly isWeak: boolean | undefined;
 }
 
@@ -51,7 +52,10 @@ export interface LostWritesDeps {
   readonly actor: number;
   readonly ledger: Ledger;
   wallMs(): number;
-  /** The state of the row at one replica, a large collection without its elements; undefined if it has none or does not answer. */
+  /**
+   * Reads a row's state at one replica, without the elements of a large collection. Resolves to undefined if the
+   * replica has no such row or does not answer.
+   */
   stateAt(member: MemberId, row: RowName): Promise<Uint8Array | undefined>;
   /** Sends LOST_WRITE. Returns undefined if there is no answer, or the member is of an earlier release. */
   ask(member: MemberId, payload: Uint8Array): Promise<Uint8Array | undefined>;
@@ -60,7 +64,7 @@ export interface LostWritesDeps {
 
 export class LostWrites {
   private readonly deps: LostWritesDeps;
-  /** By the stamp of an isolated write: when its partition began, in ms since 1970. */
+  /** Maps the stamp of each isolated write to the time at which its partition began, in Unix milliseconds. */
   private readonly isolated = new Map<number, number>();
   private readonly downSinceMs = new Map<string, number>();
   private readonly startMs: number;
@@ -70,12 +74,12 @@ export class LostWrites {
     this.startMs = deps.wallMs();
   }
 
-  /** The node with this name has become unreachable. */
+  /** Records that the node with this name has become unreachable. */
   noteDown(name: string): void {
     this.downSinceMs.set(name, this.deps.wallMs());
   }
 
-  /** A write below quorum has not reached this replica. */
+  /** Records that an eventual write missed this replica. The write is isolated if no majority is reachable. */
   noteMissed(target: MemberId, row: RowName, version: Version): void {
     const { view, actor } = this.deps;
     if (version.actor !== actor || view.isHealthy(target)) return;
@@ -86,7 +90,7 @@ export class LostWrites {
     if (this.isolated.size > MAX_ISOLATED) this.isolated.delete(this.isolated.keys().next().value as number);
   }
 
-  /** Delivers a hint. `isWeak`: it is of a write below quorum. */
+  /** Delivers a hint, and records any write that loses. `isWeak` says whether the hint is of an eventual write. */
   deliver(to: MemberId, hint: Hint, isWeak: boolean, answered: Answered): void {
     const send = (): void =>
       this.deps.send(to, hint, (answer) => {
@@ -98,13 +102,13 @@ export class LostWrites {
     else void this.checkOverwritten(to, hint, sinceMs).then(send);
   }
 
-  /** Answers LOST_WRITE. Throws `DamagedError`. */
+  /** Answers LOST_WRITE. Throws a `DamagedError` if the request is malformed. */
   answer(payload: Uint8Array): Uint8Array {
     const reader = new ByteReader(payload);
     const winner = takeVersion(reader);
     const row = reader.name();
     const isWeak = reader.u8() === 1;
-    if (reader.left < STATE_HEADER_BYTES) throw new DamagedError('a lost write without a state');
+    if (reader.left < STATE_HEADER_BYTES) throw new DamagedError('LOST_WRITE request has no row state');
     return Uint8Array.of(Number(this.listIfIsolated({ row, winner, isWeak, state: reader.raw(reader.left) })));
   }
 
@@ -120,7 +124,10 @@ export class LostWrites {
     if (isUnseen && compareVersions(modified, ballot) < 0) this.list({ row, state, winner: ballot, isWeak: undefined });
   }
 
-  /** The replica's newer version may be that of a no-op write, so the modification versions decide. */
+  /**
+   * Checks whether a refused hint has lost. It compares modification versions, since a no-op write also raises a
+   * version.
+   */
   private async checkRefused(to: MemberId, { row, value: state }: Hint, isWeak: boolean): Promise<void> {
     const { view, ledger, stateAt, ask } = this.deps;
     if (state === undefined || ledger.has(row, modifiedOf(state))) return;

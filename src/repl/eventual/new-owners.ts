@@ -1,9 +1,9 @@
 /**
- * Slots that have got a new owner lately. It may not have all rows yet, since a move ends when a majority of the owners
- * has each, and would tell a reader below level `quorum` that a row does not exist.
+ * Tracks the slots that have recently gained a replica. A move ends when a majority has each row, so the new replica
+ * may still lack some. A read below `quorum` must not conclude from its answer alone that a row does not exist.
  *
- * Each node judges by the documents that it has seen, and for a minute: by then nearly everything that was missing has
- * come as a hint, or by comparing owners (repair/anti-entropy.ts).
+ * Each node derives this from the topologies that it has seen. A replica counts as new for a minute, by which time
+ * hints and anti-entropy have delivered nearly all missing rows.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -14,9 +14,9 @@ const NEW_MS = 60_000;
 
 export class NewOwners {
   private readonly nowMs: () => number;
-  /** By slot: until when it counts as one with a new owner. */
+  /** For each slot, the time until which one of its replicas counts as new. */
   private readonly untilMs = new Float64Array(SLOT_COUNT);
-  /** The latest of them: most of the time one test is enough. */
+  /** The latest of those times, or 0 if no slot has gained a replica. */
   private lastMs = 0;
 
   constructor(options: { readonly view: Pick<ClusterView, 'onTopology'>; nowMs(): number }) {

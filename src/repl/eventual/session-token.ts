@@ -1,19 +1,19 @@
 /**
- * What a session has seen: the highest modification version of each row that it has read or written, for the level
- * `session` (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994). As text it is the
- * URL-safe base64 of, big-endian:
+ * The token of the level `session`: the highest modification version of each row that a session has read or written
+ * (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994). To bound its size, old rows are
+ * merged into one watermark, `floor`. The text form is the URL-safe base64 of these big-endian fields:
  *
  * ```
  * u8 format (1) | u32 CRC32C of the rest | u64 stamp, u32 actor: floor | u16 rows
  * each: u16 length | name of the row | u64 stamp, u32 actor
  * ```
  *
- * Valid if and only if format and checksum fit, names have at most 65,535 bytes and nothing is left.
+ * A token is valid if and only if its format and checksum match and no bytes are left over.
  *
- * Invariant: for every row that the session has seen in some version, either the row is kept with at least that
- * version, or the floor is at least that version, and if fewer owners than a majority may have it, so is the weak
- * floor. So a row that is not kept and is older than the floor may have been seen newer. An answer from a majority is
- * then good enough unless it is older than the weak floor; an answer from all owners always is.
+ * Invariant: if the session has seen a version of a row, then the token lists the row with at least that version, or
+ * `floor` is at least that version. In the latter case `weakFloor` is too, if fewer replicas than a majority may have
+ * the version. So for a row that is not listed, one replica's answer is enough if it is not older than `floor`. A
+ * majority's answer is enough if it is not older than `weakFloor`, and the answer of all replicas always is.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -33,23 +33,25 @@ import {
 const FORMAT = 1;
 const BODY_AT = 5;
 
-/** Rows kept for one session; the one noted longest ago is merged into the floor. */
+/**
+ * The most rows that a token lists. Beyond that, the row that was recorded longest ago is merged into the watermark.
+ */
 export const MAX_SESSION_ROWS = 512;
 
-/** How many owners were asked for a row: fewer than a majority, a majority, all. */
+/** How many replicas were asked for a row: fewer than a majority, a majority, or all. */
 export type Reach = 'few' | 'majority' | 'all';
 
-/** Rows with longer names are only counted in the floor. */
+/** A row with a longer name is not listed, and only raises the watermark. */
 const MAX_NAME_BYTES = 1_024;
 
 export class SessionToken {
   private floor: Version = ZERO_VERSION;
   private weakFloor: Version = ZERO_VERSION;
-  /** The highest version the session has seen: what it writes must be above it. */
+  /** The highest version that the session has seen. Its writes must get a higher one. */
   highest: Version = ZERO_VERSION;
   private readonly rows = new Map<RowName, Version>();
 
-  /** The session has seen the row in this version. */
+  /** Records that the session has seen this version of the row. */
   note(row: RowName, version: Version): void {
     const known = this.rows.get(row);
     if (known !== undefined && compareVersions(known, version) >= 0) return;
@@ -63,7 +65,7 @@ export class SessionToken {
     if (this.rows.size > MAX_SESSION_ROWS) this.forgetOldest();
   }
 
-  /** Whether a state of the row with this modification version includes all that the session has seen of it. */
+  /** Returns whether a row with this modification version is at least as new as what the session has seen of it. */
   isCovered(row: RowName, version: Version, reach: Reach = 'few'): boolean {
     const known = this.rows.get(row);
     if (known !== undefined) return compareVersions(version, known) >= 0;
@@ -77,7 +79,7 @@ export class SessionToken {
     for (const [row, version] of other.rows) this.note(row, version);
   }
 
-  /** Merges a version into the floor, for rows that are not kept. */
+  /** Raises the watermark for rows that are not listed. `isWeak` means that the version may not be at a majority. */
   raiseFloor(version: Version, isWeak: boolean): void {
     this.floor = maxVersion(this.floor, version);
     if (isWeak) this.weakFloor = maxVersion(this.weakFloor, version);
@@ -97,7 +99,7 @@ export class SessionToken {
     return Buffer.from(out.finish()).toString('base64url');
   }
 
-  /** undefined: the text is no token. */
+  /** Returns undefined if the text is not a valid token. */
   static decode(text: string): SessionToken | undefined {
     const bytes = Buffer.from(text, 'base64url');
     if (bytes.length < BODY_AT || bytes.toString('base64url') !== text) return undefined;

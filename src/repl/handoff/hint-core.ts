@@ -1,21 +1,22 @@
 /**
- * Hinted handoff: a write for an owner that is out of reach is kept here and delivered when it is back, as an ACCEPT
- * under the owner's one rule (acceptor.ts; Dynamo 2007, section 4.6).
+ * Hinted handoff (Dynamo 2007, section 4.6). This node stores a write that a replica has missed, and delivers it when
+ * that replica, the *target*, is reachable again. A hint is delivered as an ordinary ACCEPT (register/acceptor.ts).
  *
- * The hints are rows of the engine, keyed by target and row, so that a newer one replaces the older one. This core
- * knows which there are, and decides what is kept, dropped and delivered.
+ * Hints are stored in the engine under their target and row, so a newer hint replaces an older one. This core keeps an
+ * index of them, and decides which are stored, dropped and delivered. A hint is *loose* if its version is not known to
+ * be chosen. That is the case for an eventual write, of which the hint may be the only copy.
+ *
+ * This is a pure state machine: `step(event, nowMs)` returns effects, and hints.ts carries them out.
  *
  * Invariants:
- * - A target and row have one hint at most, of the newest version.
- * - The bytes kept are bounded, in all and for each target. Beyond that, hints are refused and the target is marked
- *   incomplete, until it was compared with other owners (anti-entropy.ts). Except at level `available` a hint counts
- *   towards no W, so dropping one loses nothing.
- * - Hints are delivered only to a reachable target, a bounded number at a time, in the order in which they were kept.
- * - A hint is removed only when the target has it or something newer, or no longer owns the row. A version known to
- *   be chosen then stands at the owners that took the target's place; a loose hint, which may have counted towards a
- *   W, is first kept for them.
- *
- * A pure state machine: `step(event, nowMs)` returns effects.
+ * - There is at most one hint for each target and row, and it has the newest version.
+ * - The size of the hints is bounded, in total and for each target. Beyond that, new hints are refused, and the target
+ *   is marked incomplete until anti-entropy has compared it. Only at level `available` does a hint count as an
+ *   acknowledgement, so refusing one loses no acknowledged write.
+ * - Hints are delivered only to a reachable target, in the order in which they were stored, and a bounded number at a
+ *   time.
+ * - A hint is removed only when the target has its version or a newer one, or no longer owns the row. In the latter
+ *   case the new replicas already have a chosen version, and a loose hint is first stored again for them.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -25,37 +26,40 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** Bytes of hints kept in all and for one target: ten minutes of 2,000 writes a second over 100,000 keys fit. */
+/**
+ * Limits on the size of hints, in total and for one target. They fit ten minutes of 2,000 writes a second to 100,000
+ * keys.
+ */
 const MAX_HINT_BYTES = 1024 * 1024 * 1024;
 const MAX_TARGET_BYTES = 256 * 1024 * 1024;
 
-/** What a hint costs besides its value: its key, version and place in this core's tables. */
+/** The size of a hint besides its value: its key, its version and its entry in the index. */
 export const HINT_OVERHEAD_BYTES = 200;
 
-/** Hints on their way to one target at a time: fills the round trips of a LAN and leaves room for clients. */
+/** The most hints in flight to one target. It is enough to keep a LAN busy, and leaves room for clients. */
 const DELIVERY_WINDOW = 64;
 
-/** Delivered entries of a queue that are kept before it is compacted. */
+/** A queue is compacted when it has this many delivered entries. */
 const QUEUE_SLACK = 8_192;
 
-/** Wait before a hint that was refused for now is sent again. */
+/** The wait before a hint is sent again after a temporary refusal. */
 const HINT_RETRY_MS = 1_000;
 
-/** Refusals one after the other until a target gets no more than one hint in that time: a full disk refuses all of them. */
-const PATIENCE = 16;
+/** After this many consecutive refusals, as from a full disk, a target is sent only one hint in each retry interval. */
+const MAX_REFUSALS = 16;
 
 export type HintEvent =
-  /** A write that `target` missed. `bytes`: size of the row's state. */
+  /** A write that `target` has missed. `bytes` is the size of the row's state. */
   | {
       readonly kind: 'keep';
       readonly target: MemberId;
       readonly row: RowName;
       readonly version: Version;
       readonly bytes: number;
-      /** It is not known to be chosen. */
+      /** Whether the version is not known to be chosen. */
       readonly loose: boolean;
     }
-  /** As `keep`, for a stored hint: once for each when the node starts. */
+  /** A hint that is already on disk. It is reported once, when the node starts. */
   | {
       readonly kind: 'found';
       readonly target: MemberId;
@@ -66,9 +70,9 @@ export type HintEvent =
     }
   | { readonly kind: 'reachable'; readonly target: MemberId }
   | { readonly kind: 'unreachable'; readonly target: MemberId }
-  /** It is no longer a member. Requires: no loose hints are kept for it; they are displaced first. */
+  /** The target is no longer a member. Requires: its loose hints have been redirected by `displaced`. */
   | { readonly kind: 'gone'; readonly target: MemberId }
-  /** Slots that the target owned now have other owners. `owns`: whether the target still owns a row. */
+  /** The target may have lost slots. `owns` says whether it still owns a row. */
   | { readonly kind: 'displaced'; readonly target: MemberId; readonly owns: (row: RowName) => boolean }
   | {
       readonly kind: 'answer';
@@ -77,30 +81,26 @@ export type HintEvent =
       readonly version: Version;
       readonly answer: OwnerAnswer<unknown>;
     }
-  /** The target was compared with other owners, and brought up to date. */
+  /** Anti-entropy has compared the target with other replicas. */
   | { readonly kind: 'repaired'; readonly target: MemberId }
   | { readonly kind: 'wake' };
 
 export type HintEffect =
   /** Store this version of the row's state under (target, row). */
   | { readonly kind: 'store'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
-  /** Remove what stands under (target, row). */
+  /** Remove the hint stored under (target, row). */
   | { readonly kind: 'remove'; readonly target: MemberId; readonly row: RowName }
-  /**
-   * Send the stored state to the target as ACCEPT(version, …, version), then report `answer`: `unable` if none came.
-   */
+  /** Send the stored state to the target as an ACCEPT of this version. Report `answer`, with `unable` if none came. */
   | { readonly kind: 'deliver'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
-  /**
-   * Keep the stored state for the row's present owners, then report `answer`: `accepted`, or `unable` if that failed.
-   */
+  /** Store the hint again for the row's current replicas. Report `answer` with `accepted`, or `unable` on failure. */
   | { readonly kind: 'redirect'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
   /**
-   * The target has promised a higher ballot and so refuses what it lacks: a no-op change brings it up to date. It may
-   * refuse that too: after a restart its promises are ahead of the clocks. So the hint stays until it has the version or
-   * something newer.
+   * Make a no-op write of the row, because the target lacks the hint's version but has promised a higher ballot. The
+   * target may refuse that write too, since its promises are ahead of the clocks after a restart. So the hint stays
+   * until the target has its version or a newer one.
    */
   | { readonly kind: 'settle'; readonly row: RowName }
-  /** Hints for the target were refused: it is compared with other owners when it is back. */
+  /** A hint was refused for lack of room, so the target needs anti-entropy when it is back. */
   | { readonly kind: 'incomplete'; readonly target: MemberId };
 
 interface Hint {
@@ -108,21 +108,21 @@ interface Hint {
   version: Version;
   bytes: number;
   loose: boolean;
-  state: 'waits' | 'sent' | 'rests';
+  state: 'queued' | 'sent' | 'backoff';
 }
 
 interface Target {
   readonly hints: Map<RowName, Hint>;
-  /** Hints to be delivered, in order, from `first` on; some may be gone already. */
+  /** The rows to deliver, in order, from index `first` on. Some of their hints may have been removed already. */
   queue: RowName[];
   first: number;
   bytes: number;
-  /** Number of loose hints. */
+  /** The number of loose hints. */
   loose: number;
   sent: number;
-  /** Hints refused since one was taken, and until when none is sent if they are many. */
+  /** The number of consecutive refusals, and the end of the backoff that applies when there are many. */
   refusals: number;
-  restsUntilMs: number;
+  backoffUntilMs: number;
   reachable: boolean;
   incomplete: boolean;
 }
@@ -160,17 +160,17 @@ export class HintCore {
     return this.allBytes;
   }
 
-  /** Hints kept for a target. */
+  /** Returns the number of hints stored for a target. */
   count(target: MemberId): number {
     return this.targets.get(target)?.hints.size ?? 0;
   }
 
-  /** Number of loose hints kept for a target. */
+  /** Returns the number of loose hints stored for a target. */
   looseCount(target: MemberId): number {
     return this.targets.get(target)?.loose ?? 0;
   }
 
-  /** Whether there is a hint of such a version, for any target. */
+  /** Returns whether any hint, for any target, satisfies the predicate. */
   some(is: (row: RowName, version: Version) => boolean): boolean {
     for (const { hints } of this.targets.values()) {
       for (const { row, version } of hints.values()) if (is(row, version)) return true;
@@ -178,29 +178,29 @@ export class HintCore {
     return false;
   }
 
-  /** Whether the target, though in reach, takes nothing now. */
+  /** Returns whether the target is reachable but keeps refusing hints. */
   isRefusing(target: MemberId): boolean {
-    return (this.targets.get(target)?.refusals ?? 0) >= PATIENCE;
+    return (this.targets.get(target)?.refusals ?? 0) >= MAX_REFUSALS;
   }
 
-  /** Hints that are being delivered or redirected. */
+  /** Returns the number of hints that are being delivered or redirected. */
   onTheWay(target: MemberId): number {
     return this.targets.get(target)?.sent ?? 0;
   }
 
-  /** Whether this version of the row, or a newer one, is kept for the target. */
+  /** Returns whether this version of the row, or a newer one, is stored for the target. */
   isKept(target: MemberId, row: RowName, version: Version): boolean {
     const hint = this.targets.get(target)?.hints.get(row);
     return hint !== undefined && compareVersions(hint.version, version) >= 0;
   }
 
-  /** The version of the loose hint that is kept for this target and row; undefined: there is none. */
+  /** Returns the version of the loose hint for this target and row, or undefined if there is none. */
   looseVersion(target: MemberId, row: RowName): Version | undefined {
     const hint = this.targets.get(target)?.hints.get(row);
     return hint?.loose === true ? hint.version : undefined;
   }
 
-  /** Whether the target will have everything that was meant for it once no hints are left. */
+  /** Returns false if a hint for the target was refused, and anti-entropy has not compared the target since. */
   isComplete(target: MemberId): boolean {
     return this.targets.get(target)?.incomplete !== true;
   }
@@ -260,7 +260,7 @@ export class HintCore {
     this.allBytes += more;
     target.loose += Number(loose) - Number(before?.loose ?? false);
     if (before === undefined) {
-      target.hints.set(row, { row, version, bytes, loose, state: 'waits' });
+      target.hints.set(row, { row, version, bytes, loose, state: 'queued' });
       target.queue.push(row);
     } else {
       before.version = version;
@@ -274,16 +274,16 @@ export class HintCore {
   private deliver(id: MemberId, nowMs: number): void {
     const target = this.targetOf(id);
     const isRefusing = this.isRefusing(id);
-    if (isRefusing && nowMs < target.restsUntilMs) return;
+    if (isRefusing && nowMs < target.backoffUntilMs) return;
     const window = isRefusing ? 1 : this.limits.window;
     while (target.reachable && target.sent < window && target.first < target.queue.length) {
       const hint = target.hints.get(target.queue[target.first++] as RowName);
-      if (hint?.state !== 'waits') continue;
+      if (hint?.state !== 'queued') continue;
       hint.state = 'sent';
       target.sent++;
       this.effects.push({ kind: 'deliver', target: id, row: hint.row, version: hint.version });
     }
-    // Compacted only now and then: each time costs as much as the queue is long.
+    // Compacting copies the whole queue, so it is done only occasionally.
     if (target.first < QUEUE_SLACK && target.first < target.queue.length) return;
     target.queue = target.queue.slice(target.first);
     target.first = 0;
@@ -314,16 +314,16 @@ export class HintCore {
     if (!lacks && (answer.kind === 'accepted' || answer.kind === 'conflict')) {
       if (isSame) this.remove(id, target, hint);
       else {
-        // A newer version of the row was kept while the older one was on its way.
-        hint.state = 'waits';
+        // A newer version of the row was stored while the older one was in flight.
+        hint.state = 'queued';
         target.queue.push(row);
       }
     } else {
       if (answer.kind === 'unsent') target.reachable = false;
       if (answer.kind === 'unable') target.refusals++;
-      hint.state = 'rests';
-      target.restsUntilMs = nowMs + this.limits.retryMs;
-      this.alarms.add(target.restsUntilMs, { target: id, row });
+      hint.state = 'backoff';
+      target.backoffUntilMs = nowMs + this.limits.retryMs;
+      this.alarms.add(target.backoffUntilMs, { target: id, row });
     }
     this.deliver(id, nowMs);
   }
@@ -334,8 +334,8 @@ export class HintCore {
       if (due === undefined) return;
       const target = this.targets.get(due.target);
       const hint = target?.hints.get(due.row);
-      if (target === undefined || hint?.state !== 'rests') continue;
-      hint.state = 'waits';
+      if (target === undefined || hint?.state !== 'backoff') continue;
+      hint.state = 'queued';
       target.queue.push(due.row);
       this.deliver(due.target, nowMs);
     }
@@ -369,7 +369,7 @@ export class HintCore {
         loose: 0,
         sent: 0,
         refusals: 0,
-        restsUntilMs: 0,
+        backoffUntilMs: 0,
         reachable: false,
         incomplete: false,
       };

@@ -1,18 +1,18 @@
 /**
- * The shell of `hint-core`: hints are stored among the rows of this node, and delivered from there.
+ * The shell of hint-core.ts. It stores hints in this node's engine, and delivers them from there.
  *
  * ```
- * key     row of this node "hint:" | u32 BE target | name of the row            (rows of this node: row-key.ts)
- * value   u64 BE stamp, u32 BE actor: version | u8 flags: 1 has a state, 2 loose | the row's state
+ * key     local prefix "hint:" (keyspace/rows/row-key.ts) | u32 BE target | name of the row
+ * value   u64 BE stamp | u32 BE actor | u8 flags (1: has a state, 2: loose) | the row's state
  * ```
- * A record is valid if its value has at least the version and the flags; any other is dropped when it is found.
+ *
+ * A record is valid if its value has at least the version and the flags. Any other record is ignored.
  *
  * Invariants:
- * - A hint is removed only when its target has the version or something newer, or no longer owns the row's slot. A
- *   loose one (not known to be chosen: of levels below quorum, where it may have counted towards a W) is first kept
- *   for the slot's present owners.
- * - A hint that cannot be written is not kept, and the caller is told so.
- * - While hints are kept, and only then, a timer looks for targets that can be reached.
+ * - A hint is removed only when its target has the version or a newer one, or no longer owns the row's slot. A loose
+ *   hint may be the only copy of an eventual write, so it is first stored again for the slot's current replicas.
+ * - If a hint cannot be written, `keep` returns false.
+ * - The timer that checks whether targets are reachable runs only while some target has hints or is incomplete.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -37,14 +37,14 @@ import {
   type Version,
 } from '../../keyspace/versions/version.ts';
 
-/** How often to look whether targets are back, while hints are kept. */
+/** How often the reachability of targets is checked while hints are stored. */
 const REACH_INTERVAL_MS = 100;
 
-/** Stored hints loaded in one turn at the start. */
-const LOADED_IN_TURN = 2_000;
+/** The number of stored hints that are loaded in one tick of the event loop at startup. */
+const LOADED_PER_TICK = 2_000;
 
-/** Hints looked through in one turn. */
-const MAX_LOOKED_AT = 20_000;
+/** The most hints that `hasUpTo` scans, since it blocks the event loop. */
+const MAX_SCANNED = 20_000;
 
 const PREFIX = localKey('hint:');
 const NAME_AT = PREFIX.length + 4;
@@ -53,24 +53,22 @@ const VALUE_HEADER = VERSION_BYTES + 1;
 export interface HintsOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly store: Store;
-  /** In place of the store's own `write`. */
+  /** Replaces the store's own `write`. */
   readonly write?: (batch: Batch) => void;
   readonly view: Pick<ClusterView, 'topology' | 'owners' | 'isHealthy' | 'onTopology'>;
-  /**
-   * Sends the request to the member, after clients' work; `answered` is called once (`unable` when no answer comes).
-   */
+  /** Sends the request at a lower priority than client traffic. Calls `answered` once, with `unable` on a timeout. */
   send(to: MemberId, request: AcceptRequest<Uint8Array>, answered: (answer: OwnerAnswer<Uint8Array>) => void): void;
-  /** Makes a no-op change of the row. */
+  /** Makes a no-op write of the row. */
   settle(row: RowName): void;
   /**
-   * A loose hint was refused by its target: writes its state all the same, unless something newer was written. `done` is
-   * called once; true: it is done with.
+   * Applies a loose hint that its target has refused, unless a later write exists (late-hints.ts). Calls `done` once,
+   * with true if the hint may be removed.
    */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void;
   readonly limits?: Partial<HintLimits>;
 }
 
-/** What is left to do of a hint that its target has refused. */
+/** A loose hint that its target has refused. */
 export interface LateHint {
   readonly row: RowName;
   readonly version: Version;
@@ -94,7 +92,7 @@ export class Hints {
   private timer: Timer | undefined = undefined;
   private isClosed = false;
   private readonly stop: () => void;
-  /** Since the start. */
+  /** Totals since this node started. */
   readonly counts = { kept: 0, delivered: 0, redirected: 0, dropped: 0, settled: 0 };
 
   constructor(options: HintsOptions) {
@@ -110,7 +108,7 @@ export class Hints {
     this.stop = options.view.onTopology(() => this.follow());
   }
 
-  /** Loads the hints that an earlier process kept. Rejects with an `EngineError`. */
+  /** Loads the hints that an earlier run stored. Rejects with an `EngineError` if a read fails. */
   async load(): Promise<void> {
     const upper = PREFIX.slice();
     upper[upper.length - 1] = (upper.at(-1) ?? 0) + 1;
@@ -121,7 +119,7 @@ export class Hints {
         if (step === lookup.ABSENT) break;
         if (step === lookup.MISS) await cursor.load();
         else this.take(cursor.key, cursor.value);
-        if (count % LOADED_IN_TURN === 0) await turnEnd(this.env.timers);
+        if (count % LOADED_PER_TICK === 0) await turnEnd(this.env.timers);
       }
     } finally {
       cursor.close();
@@ -140,15 +138,16 @@ export class Hints {
   }
 
   /**
-   * Keeps this version of the row for a target that did not take it, unless a newer one is kept. `loose`: it is not
-   * known to be chosen. False: it cannot be kept. True: it is durable once the engine's last sequence is.
+   * Stores a hint for a target that missed this version of the row, unless a newer hint exists. `loose` means that the
+   * version is not known to be chosen. Returns false if the hint cannot be stored. Otherwise the hint is durable once
+   * the engine's latest sequence number is.
    */
   keep(target: MemberId, row: RowName, version: Version, state: Uint8Array | undefined, loose = false): boolean {
     if (this.store.refusal !== undefined || this.isClosed) {
       this.counts.dropped++;
       return false;
     }
-    // A repair gives an older write a newer version: that must not take the place of the only copy of a later one.
+    // A repair gives an older write a newer version. Its hint must not replace the only copy of a later write.
     const waiting = loose ? undefined : this.core.looseVersion(target, row);
     if (waiting !== undefined && compareVersions(modifiedOf(state), waiting) < 0) return false;
     this.watch(target);
@@ -159,52 +158,51 @@ export class Hints {
     return isKept;
   }
 
-  /** The version of the loose hint that is kept for this target and row, if there is one. */
+  /** Returns the version of the loose hint for this target and row, or undefined if there is none. */
   looseVersion(target: MemberId, row: RowName): Version | undefined {
     return this.core.looseVersion(target, row);
   }
 
-  /** Hints kept for a target. */
+  /** Returns the number of hints stored for a target. */
   count(target: MemberId): number {
     return this.core.count(target);
   }
 
-  /** Whether the target, though in reach, takes nothing now: its disk may be full. */
+  /** Returns whether the target is reachable but keeps refusing hints, for example because its disk is full. */
   isRefusing(target: MemberId): boolean {
     return this.core.isRefusing(target);
   }
 
   /**
-   * Whether a hint for a row of these slots, of any target, has a version up to this stamp. If there are many hints, it says so
-   * without a look.
+   * Returns whether any hint for a row in these slots has a version at or below this stamp. If there are too many hints
+   * to scan, it returns true.
    */
   hasUpTo(stamp: number, slots: readonly SlotRange[]): boolean {
     const isAmong = (slot: number): boolean => slots.some(({ from, end }) => from <= slot && slot < end);
     return (
-      this.waiting > MAX_LOOKED_AT ||
-      this.core.some((row, version) => version.stamp <= stamp && isAmong(slotOfRow(row)))
+      this.waiting > MAX_SCANNED || this.core.some((row, version) => version.stamp <= stamp && isAmong(slotOfRow(row)))
     );
   }
 
-  /** Hints kept for all targets. */
+  /** The number of hints stored for all targets. */
   get waiting(): number {
     let waiting = 0;
     for (const target of this.targets.keys()) waiting += this.core.count(target);
     return waiting;
   }
 
-  /** The target was compared with other owners: it lacks none of the hints that there was no room for. */
+  /** Records that anti-entropy has compared the target, which makes up for hints that were refused for lack of room. */
   caughtUp(target: MemberId): void {
     if (!this.core.isComplete(target)) this.step({ kind: 'repaired', target });
   }
 
-  /** Numbers for INFO. */
+  /** Returns the figures for INFO. */
   metrics(): Readonly<Record<string, number>> {
     const incomplete = [...this.targets.keys()].filter((target) => !this.core.isComplete(target)).length;
     return { ...this.counts, waiting: this.waiting, bytes: this.core.bytes, incompleteTargets: incomplete };
   }
 
-  /** Hints stay on disk for the next start. */
+  /** Stops delivery. The hints stay on disk for the next start. */
   close(): void {
     this.isClosed = true;
     this.stop();
@@ -213,7 +211,9 @@ export class Hints {
 
   // --- effects -----------------------------------------------------------------------------------------------------
 
-  /** `state`: of the hint that is being kept. False: some of it could not be written. */
+  /**
+   * Steps the core and carries out its effects. `state` belongs to a `keep` event. Returns false if the write failed.
+   */
   private step(event: HintEvent, state?: Uint8Array): boolean {
     if (this.isClosed) return false;
     const effects = this.core.step(event, monotonicMs(this.env.clock));
@@ -255,7 +255,7 @@ export class Hints {
         this.settle(effect.row);
         break;
       case 'incomplete':
-        this.env.log.warn('no room for more hints: a member is compared with others when it is back', {
+        this.env.log.warn('hint storage is full; anti-entropy will repair the member when it is reachable', {
           member: effect.target,
         });
         break;
@@ -277,12 +277,12 @@ export class Hints {
         this.later(() => answered(stored === undefined ? ACCEPTED : REFUSED));
         return;
       }
-      // A newer one may have replaced it: then that is delivered, and the core sends it again.
+      // If a newer hint has replaced this one, the newer one is delivered now, and the core sends it once more.
       const { version: ballot, state: value } = stored;
       let isAsking = true;
       this.send(target, { kind: 'accept', row, ballot, value, next: ballot }, (answer) => {
         if (answer.kind === 'accepted' || answer.kind === 'conflict') this.counts.delivered++;
-        // The core sends it nothing more until it is told that the target is reachable.
+        // The core has marked the target unreachable. This makes the next check report it again when it is back.
         if (answer.kind === 'unsent') this.targets.set(target, false);
         if (answer.kind === 'conflict' && stored.loose) {
           const hint = { row, version: ballot, state: value };
@@ -296,7 +296,7 @@ export class Hints {
     });
   }
 
-  /** The target no longer owns the row: a loose hint is kept for those who do. */
+  /** Handles a hint whose target no longer owns the row. A loose hint is stored again for the current replicas. */
   private redirect(target: MemberId, row: RowName, version: Version): void {
     this.read(target, row, (stored) => {
       let answer: OwnerAnswer<Uint8Array> = ACCEPTED;
@@ -313,7 +313,7 @@ export class Hints {
     });
   }
 
-  /** Reads a stored hint; `then` gets undefined if there is none. */
+  /** Reads a stored hint. `then` gets undefined if there is none, and 'refused' if the read fails. */
   read(target: MemberId, row: RowName, then: (stored: StoredHint | 'refused' | undefined) => void): void {
     const key = keyOf(target, row);
     const { found } = this;
@@ -344,7 +344,7 @@ export class Hints {
     });
   }
 
-  /** Answers are never given within the step that asks for them. */
+  /** Defers an answer, because the core must not be re-entered from the step that caused the request. */
   private later(run: () => void): void {
     this.env.timers.atTurnEnd(run);
   }
@@ -362,10 +362,10 @@ export class Hints {
   private watch(target: MemberId): void {
     if (!this.targets.has(target)) this.targets.set(target, false);
     if (this.timer !== undefined || this.isClosed) return;
-    this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.look());
+    this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.checkTargets());
   }
 
-  private look(): void {
+  private checkTargets(): void {
     this.timer = undefined;
     this.step({ kind: 'wake' });
     this.displace();
@@ -378,16 +378,16 @@ export class Hints {
       if (this.core.count(target) === 0 && reachable && this.core.isComplete(target)) this.forget(target);
     }
     if (this.targets.size === 0 || this.isClosed) return;
-    this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.look());
+    this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.checkTargets());
   }
 
-  /** Nothing is kept for the target: it is checked again when something is. */
+  /** Stops watching a target that has no hints. The next hint for it starts the watch again. */
   private forget(target: MemberId): void {
     this.targets.delete(target);
     this.step({ kind: 'unreachable', target });
   }
 
-  /** Another document is in force: targets may have left, or own other slots. */
+  /** Handles a new topology, in which targets may have left or lost slots. */
   private follow(): void {
     for (const target of this.targets.keys()) this.displaced.add(target);
     this.displace();

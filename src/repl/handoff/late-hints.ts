@@ -1,16 +1,20 @@
 /**
- * Writes of levels below quorum that only a hint has, and that come too late: the hint's target has promised to refuse so old a
- * version, as every owner does when it starts, and when deleted rows are removed (purge.ts).
+ * Handles a *late hint*: the hint of an eventual write that its target refuses, because the target has promised a
+ * higher ballot. Every replica makes such promises when it starts, and during a purge (purge/purge.ts). The hint may be
+ * the only copy of the write, so it cannot simply be dropped. The first case that matches applies:
  *
  * ```
- * up to the slot's floor, not passed          it was delivered before: the hint is from an older copy of this node's data
- * no row, and a purge has passed this node    it may have been deleted later (weak-writes.ts): the write goes to the ledger
- * the row was written later                   the write has lost, as it would have if it had come in time
- * else                                        a change of the row makes the write, under a new version
+ * at or below the purge watermark,      Dropped. It was delivered before, and comes from a restored copy of this
+ *   and no purge has skipped this node  node's data.
+ * the row is absent, and a purge        Put into the ledger. The row may have been deleted later, and its tombstone
+ *   may have skipped this node          removed (purge/weak-writes.ts).
+ * the row has a later write             Dropped. The write has lost, as it would have if it had arrived in time.
+ * the row is locked                     Tried again later.
+ * otherwise                             Written at a quorum, under a new version.
  * ```
  *
- * What was written later is told by the modification version: a change that changes nothing, as repair and moves make them,
- * gives an older write a newer version.
+ * Which write is later is decided by the row's modification version. Its ordinary version would not do, because the
+ * no-op writes of repair and of moves give an older write a newer version.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -36,7 +40,7 @@ export interface LateHintsOptions {
   readonly ledger: Ledger;
   readonly ask: AskMember;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  /** The floor in force at this node. */
+  /** Returns the slot's purge watermark in effect at this node. */
   floorOf(slot: number): number;
 }
 
@@ -47,7 +51,7 @@ export class LateHints {
     this.options = options;
   }
 
-  /** `done` is called once; false: it has to be tried again. */
+  /** Applies or discards the hint. Calls `done` once, with false if the hint must be tried again. */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void {
     const { ask, view, floorOf, weakWrites } = this.options;
     weakWrites.announce();
@@ -78,9 +82,9 @@ export class LateHints {
   private write(hint: LateHint, passed: number, done: (isDone: boolean) => void): void {
     const { row, version, state } = hint;
     const { coordinator } = this.options;
-    const change = (found: Uint8Array | undefined): { state: Uint8Array | undefined; reply: Fate } => {
-      const fate = fateOf(version, found, passed);
-      return { state: fate === 'written' ? state : found, reply: fate };
+    const change = (found: Uint8Array | undefined): { state: Uint8Array | undefined; reply: Outcome } => {
+      const result = outcomeOf(version, found, passed);
+      return { state: result === 'written' ? state : found, reply: result };
     };
     coordinator.changeHead(row, change, coordinator.nowMs() + TIMEOUT_MS, (outcome) => {
       if (outcome.kind === 'done' && outcome.reply === 'passed') this.discard(hint, passed);
@@ -92,14 +96,14 @@ export class LateHints {
     const { env, ledger } = this.options;
     if (ledger.has(row, version)) return;
     ledger.add({ row, version, newer: ceilingVersion(passed), level: 'hint', atMs: env.clock.wallMs(), state });
-    env.log.warn('a write below quorum comes after deleted keys were removed, and its key may be one: see KV.LEDGER');
+    env.log.warn('discarded a delayed write below quorum, because its key may have been deleted since; see KV.LEDGER');
   }
 }
 
-type Fate = 'written' | 'lost' | 'locked' | 'passed';
+type Outcome = 'written' | 'lost' | 'locked' | 'passed';
 
-/** What becomes of a write with this version where this state of the row is found. */
-function fateOf(version: Version, found: Uint8Array | undefined, passed: number): Fate {
+/** Decides the outcome of a late write with this version, given the row's current state. */
+function outcomeOf(version: Version, found: Uint8Array | undefined, passed: number): Outcome {
   if (found === undefined) return version.stamp <= passed ? 'passed' : 'written';
   const { modified, lock } = decodeRowState(found);
   if (compareVersions(modified, version) >= 0) return 'lost';

@@ -1,19 +1,19 @@
 /**
- * How a replica serves reads and writes below quorum while it cannot change its keys without a majority.
+ * Lets a replica serve reads and writes below quorum while it cannot change its rows without a majority.
  *
- * That happens in two cases: a journal of the key's slot is open, which only a majority can close, or the replica is
- * recovering the slot from the others. A write below quorum must succeed all the same, so the replica *parks* it: it stores
- * the write as a hint addressed to itself. Hinted handoff applies it later, like any write that was delayed on its way.
+ * That happens in two cases: the row's slot is under a lease, whose journal only a majority can close, or the replica
+ * is recovering the slot. An eventual write must still succeed, so the replica *parks* it: it stores the write as a
+ * hint addressed to itself. Hinted handoff applies it later, like any delayed write.
  *
  * ```
- * write   the journal is closed in time, or there is none   the replica takes it as usual
- *         else, or the slot is being recovered              it is parked, and acknowledged once the hint is durable
- * read    a parked write is newer than the key              the answer is the parked write
- *         the key is in an entry whose outcome is unknown   if one replica is enough: the key as it was before that entry
+ * write   there is no journal, or it closes in time          The replica accepts the write as usual.
+ *         it stays open, or the slot is recovering           The write is parked, and acknowledged once it is durable.
+ * read    a parked write is newer than the row               The replica returns the parked write.
+ *         the row is in a journal entry of unknown outcome   If one replica is enough, it returns the row without it.
  * ```
  *
- * Invariant: only requests marked `isEventual` see a parked write or cause one. The journal's writer and all quorums work
- * on the keys alone, so their rules hold unchanged.
+ * Invariant: only requests marked `isEventual` see a parked write or cause one. The leaseholder and all quorums work on
+ * the rows alone, so their rules hold unchanged.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -29,7 +29,7 @@ import { compareVersions } from '../../keyspace/versions/version.ts';
 import type { Hints } from './hints.ts';
 import type { KeepHint } from '../coordinator/missed-writes.ts';
 
-/** How long a request waits for a journal while a majority seems reachable. Closing one takes about three round trips. */
+/** How long a request waits for a journal to close, which takes about three round trips if a majority is reachable. */
 const JOURNAL_WAIT_MS = 100;
 
 const ACCEPTED = { kind: 'accepted' } as const;
@@ -51,7 +51,7 @@ export class ParkedWrites {
     this.options = options;
   }
 
-  /** Whether the request must go through `ask`. If not, the owner answers it like any other. */
+  /** Returns whether the request must go through `ask`. If not, the replica answers it like any other. */
   concerns(request: OwnerRequest<Uint8Array>): boolean {
     if (request.isEventual !== true) return false;
     const { owner, hints, view } = this.options;
@@ -71,9 +71,9 @@ export class ParkedWrites {
   private write(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered): void {
     const kept = { ...request, value: request.value === undefined ? undefined : copyOf(request.value) };
     const park = (): void => this.park(kept, answer);
-    this.askBriefly(kept, epoch, park, (told) => {
-      if (told.kind === 'unable') park();
-      else answer(told);
+    this.askBriefly(kept, epoch, park, (result) => {
+      if (result.kind === 'unable') park();
+      else answer(result);
     });
   }
 
@@ -89,33 +89,33 @@ export class ParkedWrites {
 
   private read(request: ReadRequest, epoch: number, answer: Answered): void {
     const { owner } = this.options;
-    const found: Answered = (told) => this.showParked(request, told, answer);
+    const found: Answered = (result) => this.showParked(request, result, answer);
     if (request.isAlone !== true) owner.ask(request, epoch, found);
     else this.askBriefly(request, epoch, () => owner.ask({ ...request, skipsPending: true }, epoch, found), found);
   }
 
-  private showParked({ row }: ReadRequest, told: Parameters<Answered>[0], answer: Answered): void {
+  private showParked({ row }: ReadRequest, result: Parameters<Answered>[0], answer: Answered): void {
     const { hints, owner, view } = this.options;
     const parked = hints.looseVersion(view.self, row);
-    if (told.kind !== 'held' || parked === undefined || compareVersions(parked, told.version) <= 0) {
-      answer(told);
+    if (result.kind !== 'held' || parked === undefined || compareVersions(parked, result.version) <= 0) {
+      answer(result);
       return;
     }
     hints.read(view.self, row, (hint) => {
-      if (hint === undefined || hint === 'refused') answer(told);
+      if (hint === undefined || hint === 'refused') answer(result);
       else owner.whenAllDurable(() => answer({ kind: 'held', version: hint.version, value: hint.state }));
     });
   }
 
-  /** Asks the owner, and calls either `answered`, or `instead` if the request waits too long for a journal. */
+  /** Asks the local replica and calls `answered`. If the request waits too long for a journal, calls `instead`. */
   private askBriefly(request: OwnerRequest<Uint8Array>, epoch: number, instead: () => void, answered: Answered): void {
     const { owner, timers } = this.options;
     const slot = slotOfRow(request.row);
     const asked = { isOver: false };
-    owner.ask(request, epoch, (told) => {
+    owner.ask(request, epoch, (result) => {
       if (asked.isOver) return;
       asked.isOver = true;
-      answered(told);
+      answered(result);
     });
     if (asked.isOver || owner.journals.isFree(slot)) return;
     timers.after(this.seesMajority(slot) ? JOURNAL_WAIT_MS : 0, () => {

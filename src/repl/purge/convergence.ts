@@ -1,16 +1,15 @@
 /**
- * The step CONVERGE of a purge (purge.ts): finds the slots in which all owners agree on what is up to a floor.
+ * The step CONVERGE of a purge (purge.ts). It finds the slots in which all replicas agree on the versions at or below
+ * the watermark (`floor`). This node compares itself with each other replica:
  *
- * ```
- * digests of two owners are the same at some look                           the slot has converged
- * never: it is written all the time ─▶ its rows are listed at both; of two different versions of a row
- *                                      each that is up to the floor has been overwritten when it is asked for again
- * ```
+ * 1. If the digests of a slot are equal at any of a few attempts, the slot has converged.
+ * 2. A slot that is written constantly may never have equal digests. Then both replicas list its rows. Where they
+ * differ, each version at or below the watermark must have been overwritten when it is read again.
  *
- * Why lists that are not of one moment will do. Requires: all owners are fenced, so a row that is written gets a version above
- * the floor, and an owner's rows up to the floor only become fewer. After the comparison each of these is either the same at
- * the other owner or overwritten there, or the first owner has overwritten it too. So no owner is left with a live row up to the
- * floor of which another one has a later deletion up to there.
+ * The lists need not be snapshots. All replicas are fenced, so every new write has a version above the watermark, and a
+ * replica's rows at or below it only become fewer. After the comparison, each such row is either identical at the other
+ * replica, or has been overwritten at one of the two. So no replica is left with a live row of which another has a
+ * later tombstone at or below the watermark.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -22,30 +21,32 @@ import { LEAVES } from '../owner/hash-trees.ts';
 import { compareLists } from '../repair/list-comparison.ts';
 import { isUnknownAt, type TreeRequest, unequalSlots } from '../repair/tree-answers.ts';
 
-/** The trees of a slot that is written now and then are the same between two writes: looked at so often. */
-const LOOKS = 5;
-const LOOK_AGAIN_MS = 100;
+/** How often digests are compared. If a slot is written only occasionally, they are equal between two writes. */
+const ATTEMPTS = 5;
+const RETRY_MS = 100;
 
-/** Slots that are listed for one owner: where more differ, it is behind rather than busy. */
+/** The most slots that are listed for one replica. If more differ, the replica is lagging and not just busy. */
 const MAX_LISTED = 64;
 
 const ALL_LEAVES = 2 ** LEAVES - 1;
 const LIST_ROWS = 256;
 
-/** Rows that are asked for again at a time; their changes were on the way when they were listed, and have had a moment to arrive. */
+/**
+ * The number of rows that are read again concurrently, and the wait for writes that were in flight during the listing.
+ */
 const ASKED_AT_A_TIME = 64;
-const ARRIVED_MS = 20;
+const IN_FLIGHT_MS = 20;
 
-/** With more such rows in a slot the owner is behind. */
+/** If more rows than this differ in a slot, the replica is lagging. */
 const MAX_ASKED = 100_000;
 
 export interface ConvergenceOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly self: MemberId;
   readonly floor: number;
-  /** What an owner, which may be this node, tells of its trees in the epoch of the purge; undefined: nothing. */
+  /** Sends a TREE request in the epoch of the purge, possibly to this node. Resolves to undefined without an answer. */
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
-  /** The version that an owner has of a row; undefined: it does not say. */
+  /** Reads a replica's version of a row. Resolves to undefined if the replica does not answer. */
   versionAt(owner: MemberId, row: RowName): Promise<Version | undefined>;
 }
 
@@ -56,7 +57,7 @@ export class Convergence {
     this.options = options;
   }
 
-  /** Those of the slots that have converged at all these owners. */
+  /** Returns those of the slots that have converged at all these replicas. */
   async among(owners: readonly MemberId[], slots: readonly number[]): Promise<number[]> {
     const converged = new Set(slots);
     for (const owner of owners) {
@@ -69,7 +70,9 @@ export class Convergence {
     return slots.filter((slot) => converged.has(slot));
   }
 
-  /** The slots whose digests were never the same; `busy`: those of them whose trees both owners know. */
+  /**
+   * Returns the slots whose digests were never equal. `busy` are those of them whose trees both replicas have built.
+   */
   private async byDigests(
     owner: MemberId,
     slots: readonly number[],
@@ -77,8 +80,8 @@ export class Convergence {
     const { env, self, askTrees } = this.options;
     let unequal = slots;
     let busy: readonly number[] = [];
-    for (let looks = 0; looks < LOOKS && unequal.length > 0; looks++) {
-      if (looks > 0) await sleep(env.timers, LOOK_AGAIN_MS);
+    for (let attempt = 0; attempt < ATTEMPTS && unequal.length > 0; attempt++) {
+      if (attempt > 0) await sleep(env.timers, RETRY_MS);
       const request = { kind: 'digests', slots: slotRanges(unequal) } as const;
       const [here, there] = await Promise.all([askTrees(self, request), askTrees(owner, request)]);
       const left = unequalSlots(unequal, here, there);
@@ -113,7 +116,7 @@ export class Convergence {
   private async areOverwritten(old: readonly { readonly owner: MemberId; readonly row: RowName }[]): Promise<boolean> {
     const { env, floor, versionAt } = this.options;
     for (let at = 0; at < old.length; at += ASKED_AT_A_TIME) {
-      await sleep(env.timers, at === 0 ? ARRIVED_MS : 1);
+      await sleep(env.timers, at === 0 ? IN_FLIGHT_MS : 1);
       const some = old.slice(at, at + ASKED_AT_A_TIME);
       const versions = await Promise.all(some.map(({ owner, row }) => versionAt(owner, row)));
       if (versions.some((version) => version === undefined || version.stamp <= floor)) return false;

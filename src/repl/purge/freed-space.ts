@@ -1,33 +1,37 @@
 /**
- * Gives the disk back what rows have held that are gone. Compaction goes by what is written, so after FLUSHALL, the expiry of
- * most keys or a purge it may have no reason to run.
+ * Reclaims the disk space of removed rows. Ordinary compaction is triggered by writes, so it may never run after
+ * FLUSHALL, the expiry of most keys, or a purge.
  *
- * When half of what there was is gone, everything is compacted. So for each row that is rewritten another one has gone.
- * Rows are counted with and without deleted ones: a deletion ends the value, and a purge the rest.
+ * A full compaction runs when the number of rows has halved. It therefore rewrites at most one row for each row that
+ * was removed. Rows are counted both with and without tombstones, because a deletion frees the value and a purge frees
+ * the tombstone.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import { sleep, type Env } from '../../env/env.ts';
 
-const LOOK_MS = 30_000;
+const CHECK_MS = 30_000;
 
-/** Less than this is not worth it. */
+/** A store smaller than this is not worth a full compaction. */
 const MIN_BYTES = 16 * 1024 * 1024;
 
 export interface FreedSpaceOptions {
   readonly env: Pick<Env, 'timers'>;
   readonly store: Pick<Store, 'compact'>;
   tableBytes(): number;
-  /** Rows that are there, and deleted ones that are still stored. */
+  /** Returns the numbers of live rows and of stored tombstones. */
   rows(): { readonly live: number; readonly deleted: number };
 }
 
 export class FreedSpace {
   private readonly options: FreedSpaceOptions;
-  /** The most since the last compaction. Not 0 at first, since an earlier process may have left an empty store. */
-  private mostLive = 1;
-  private mostStored = 1;
+  /**
+   * The peaks since the last full compaction. They start at 1, so that a store that an earlier run emptied is
+   * compacted.
+   */
+  private peakLive = 1;
+  private peakStored = 1;
   private isClosed = false;
 
   constructor(options: FreedSpaceOptions) {
@@ -41,23 +45,23 @@ export class FreedSpace {
   async run(): Promise<void> {
     while (!this.isClosed) {
       await this.look();
-      await sleep(this.options.env.timers, LOOK_MS);
+      await sleep(this.options.env.timers, CHECK_MS);
     }
   }
 
-  /** Compacts everything if it is worth it. */
+  /** Runs a full compaction if the number of rows has halved. */
   async look(): Promise<void> {
     const { store, rows, tableBytes } = this.options;
     const { live, deleted } = rows();
     const stored = live + deleted;
-    this.mostLive = Math.max(this.mostLive, live);
-    this.mostStored = Math.max(this.mostStored, stored);
-    if (2 * live >= this.mostLive && 2 * stored >= this.mostStored) return;
+    this.peakLive = Math.max(this.peakLive, live);
+    this.peakStored = Math.max(this.peakStored, stored);
+    if (2 * live >= this.peakLive && 2 * stored >= this.peakStored) return;
     if (tableBytes() < MIN_BYTES) return;
     try {
       await store.compact();
-      this.mostLive = live;
-      this.mostStored = stored;
+      this.peakLive = live;
+      this.peakStored = stored;
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
     }

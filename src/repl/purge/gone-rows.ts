@@ -1,9 +1,10 @@
 /**
- * Removes what is left of rows that are gone (purge.ts): their heads, one by one, or a whole run of slots that hold
- * nothing else with one range delete, so that compaction can drop tables unread.
+ * Removes the rows that are *gone*: tombstones at or below their slot's purge watermark (purge.ts). It deletes them one
+ * by one. Consecutive slots that contain nothing else get a single range delete, so that compaction can drop SSTables
+ * without reading them.
  *
- * Invariant: only heads that are gone in the turn of the deletion are removed. A range is deleted only if nothing was
- * written in its slots since they were read.
+ * Invariants: a head is deleted only if it is found to be gone in the same tick of the event loop. A range is deleted
+ * only if none of its slots was written after it was read.
  */
 
 import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
@@ -20,17 +21,17 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
 
-/** Heads read before they are removed. */
+/** The number of heads that are read before they are removed. */
 const BATCH_ROWS = 1_024;
 
-/** So many gone rows in neighbouring slots that hold nothing else are removed together. */
+/** A range delete is used only if it removes at least this many tombstones. */
 const MIN_EMPTIED_ROWS = 64;
 
-/** Slots emptied by one range delete at most: rows written meanwhile spoil a long run. */
+/** The most slots in one range delete. The longer the run, the more likely a concurrent write interrupts it. */
 const MAX_RUN_SLOTS = 1_024;
 
-/** Pauses are so many times as long as the work. */
-const REST_FACTOR = 3;
+/** A pause lasts this many times as long as the work before it. */
+const PAUSE_FACTOR = 3;
 const WORK_MS = 5;
 
 const RETRY_MS = 1_000;
@@ -40,11 +41,11 @@ export interface GoneRowsOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly trees: HashTrees;
-  /** Elements may be written in the slot that no head names yet. */
+  /** Whether a large collection is being copied into the slot, so that it may have elements without a head. */
   isFilling(slot: number): boolean;
-  /** A transaction has left its lock on a deleted row, which nobody may ever touch again. */
+  /** Resolves a lock that a transaction left on a tombstone. No client may ever access that row and resolve it. */
   endLock(row: RowName, lock: RowLock): void;
-  /** Has what was removed reach a table, so that compaction learns of it. */
+  /** Flushes the deletions to an SSTable, where compaction can see them. */
   flush(): Promise<void>;
 }
 
@@ -62,7 +63,7 @@ export class GoneRows implements RowListener {
   private isRunning = false;
   private isClosed = false;
   private beganMs = 0;
-  /** Since the start. */
+  /** The total since this node started. */
   removedRows = 0;
 
   constructor(options: GoneRowsOptions) {
@@ -78,7 +79,7 @@ export class GoneRows implements RowListener {
     this.written[slot] = 1;
   }
 
-  /** All owners have these slots' floors. */
+  /** Schedules the removal of the tombstones in these slots. Requires: all replicas have stored the watermarks. */
   add(slots: readonly SlotRange[]): void {
     for (const { from, end } of slots) this.waits.fill(1, from, end);
     if (!this.isRunning && !this.isClosed) void this.run();
@@ -107,7 +108,9 @@ export class GoneRows implements RowListener {
     if (this.removedRows > before && !this.isClosed) await this.flush();
   }
 
-  /** Nobody may write anything for a long time. If it fails, later writes will do. */
+  /**
+   * Flushes now, because an idle node might not flush for a long time. After a failure, later writes cause the flush.
+   */
   private async flush(): Promise<void> {
     try {
       await this.options.flush();
@@ -131,12 +134,12 @@ export class GoneRows implements RowListener {
         run.end++;
         run.rows.push(rows);
       }
-      await this.rest();
+      await this.pause();
     }
     if (run !== undefined && !this.isClosed) await this.end(run);
   }
 
-  /** The number of gone rows; undefined: there is something else. */
+  /** Returns the number of gone rows in the slot, or undefined if the slot contains anything else. */
   private async rowsToEmpty(slot: number): Promise<number | undefined> {
     const { store, state, isFilling } = this.options;
     let gone = 0;
@@ -155,15 +158,15 @@ export class GoneRows implements RowListener {
     else for (let slot = run.from; slot < run.end; slot++) await this.removeOneByOne(slot);
   }
 
-  /** One range delete; what was written to meanwhile is left to the next pass. */
+  /** Empties the run with range deletes. Slots that were written meanwhile are left for the next pass. */
   private empty(run: Run): void {
     const { store, trees, isFilling } = this.options;
     let from = run.from;
     const batch = store.newBatch();
     const emptied: number[] = [];
     for (let slot = run.from; slot <= run.end; slot++) {
-      const isSpoilt = slot === run.end || this.written[slot] === 1 || isFilling(slot);
-      if (!isSpoilt) continue;
+      const isInterrupted = slot === run.end || this.written[slot] === 1 || isFilling(slot);
+      if (!isInterrupted) continue;
       const counts = run.rows.slice(from - run.from, slot - run.from);
       if (counts.some((count) => count > 0)) batch.deleteRange(databaseStart(from, 0), databaseStart(slot, 0));
       for (let each = from; each < slot; each++) emptied.push(each);
@@ -196,12 +199,15 @@ export class GoneRows implements RowListener {
       );
       after = names.length < BATCH_ROWS ? undefined : Buffer.from(names.at(-1) as Uint8Array).toString('latin1');
       for (let at = 0; at < names.length && !this.isClosed;) at = await this.remove(slot, names, at, trees);
-      await this.rest();
+      await this.pause();
     } while (after !== undefined && !this.isClosed);
     this.waits[slot] = 0;
   }
 
-  /** Removes those of names[from, …) that are gone in this turn; returns where it has to go on. */
+  /**
+   * Removes those rows from `names[from]` on that are still gone. Stops at a cache miss, and returns the index to
+   * resume at.
+   */
   private async remove(slot: number, names: readonly Uint8Array[], from: number, trees: HashTrees): Promise<number> {
     const { store, state } = this.options;
     const batch = store.newBatch();
@@ -229,11 +235,11 @@ export class GoneRows implements RowListener {
     return at;
   }
 
-  private async rest(): Promise<void> {
+  private async pause(): Promise<void> {
     const { env, store } = this.options;
     const workedMs = monotonicMs(env.clock) - this.beganMs;
     if (workedMs < WORK_MS && store.writeDelayMs === 0) return;
-    await sleep(env.timers, Math.max(1, REST_FACTOR * workedMs, store.writeDelayMs));
+    await sleep(env.timers, Math.max(1, PAUSE_FACTOR * workedMs, store.writeDelayMs));
     this.beganMs = monotonicMs(env.clock);
   }
 }

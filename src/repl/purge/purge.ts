@@ -1,43 +1,48 @@
 /**
- * Deleted rows are removed for good once all owners provably have the deletion, and nothing older can come back. Time
- * alone proves nothing: an owner may have been away for longer than any grace period.
+ * Tombstone garbage collection. A tombstone is removed once every replica provably has the deletion and no older
+ * version can come back. There is no grace period, because a replica may be down for longer than any. See
+ * docs/design/purge.md.
+ *
+ * This file is the driver, which runs at the first replica of a slot; purge-steps.ts is the side of the other members.
+ * The *purge watermark* of a slot, `floor` in the code, is the stamp at or below which its tombstones are removed.
  *
  * ```
- * for slots with the same owners, all of them in reach, by the first owner:      F = now − MARGIN_MS
+ * For slots with the same replicas, all of them reachable, and the new watermark F = now − MARGIN_MS:
  *
- * FENCE     each member keeps no hint up to F for these slots, and will keep none;
- *           each owner promises to refuse every ballot up to F                   (a promise, so restarts keep it)
- * CONVERGE  what one owner has up to F, all have, or something later             (convergence.ts)
- * FLOOR     each owner makes everything it has, and then each member the floor F, durable
- * PURGE     the floor is in force: deleted rows with versions up to it are gone, and are removed (gone-rows.ts)
+ * FENCE     Each member confirms that it stores no hint at or below F for these slots, and will store none.
+ *           Each replica promises to refuse every ballot at or below F. The promise survives a restart.
+ * CONVERGE  The driver checks that the replicas agree on all versions at or below F (convergence.ts).
+ * FLOOR     Each replica makes its rows durable. Then each member stores F durably.
+ * PURGE     F takes effect: tombstones at or below it count as absent, and are removed (gone-rows.ts).
  * ```
  *
- * If some members were not reached by the last step, the trees of owners differ from then on. So each round begins with a
- * look at the floors in force, and brings owners that lag behind, new ones too, to the others'.
+ * If the last step misses a replica, its Merkle trees differ from the others' from then on. So each round first reads
+ * the watermarks in effect, and raises those of replicas that lag behind, including new replicas.
  *
- * Why nothing returns. An old version can come back in these ways only:
- * - *A late message.* It is an ACCEPT under its old ballot, which is refused. If the slot has moved meanwhile, its epoch is
- *   refused.
- * - *A hint.* That of a chosen version is such an ACCEPT too. That of a write below quorum may be its only copy, and any member
- *   may keep it. So a member that is away and owns none of the slots is passed only in a cluster without such writes
- *   (weak-writes.ts). A hint up to F that turns up all the same, as one that a crash brings back, makes no row (late-hints.ts).
- * - *An earlier owner* that is given the slot again and never hears that it had lost it. A member is passed only if it has said that it
- *   knows the slot's present owners, so it drops what it has.
- * - *A member that the first owner does not know of yet* and that has hints. All members answer only if they serve with
- *   the same document as the first owner. Whoever let the other one in served with a newer one before.
- * - *An entry of a journal*, whose ballot may be from before the fence. The journal's register is fenced too, and an entry from
- *   before is in the rows, or given up, before an owner says so.
- * - *An owner that is put back* to before the deletion. It votes on nothing before it has recovered, and learns there that
- *   what is up to the others' floor, and not with them, is gone (slot-recovery.ts).
- * - *A transaction's decision* that is applied late. It is a change of a row that has the transaction's lock, and locked rows
- *   are not gone.
+ * An old version could come back in only these ways, and each is prevented:
+ * - *A delayed message* is an ACCEPT under an old ballot, which the replica refuses. If the slot has moved meanwhile,
+ *   the replica refuses the message's epoch.
+ * - *A hint* of a chosen version is such an ACCEPT too. A hint of an eventual write may be the only copy of that write,
+ *   and any member may store it. So the purge skips an unreachable member that is no replica only if the cluster has
+ *   never had eventual writes (weak-writes.ts). If a hint at or below F still appears, for example after a crash, it
+ *   creates no row (handoff/late-hints.ts).
+ * - *A former replica* could regain the slot without ever learning that it had lost it. So a member is skipped only if
+ *   it has reported a topology with the slot's current replicas, which makes it drop its old rows.
+ * - *A new member that the driver does not know* could store hints. But members answer only if they have the driver's
+ *   epoch, and the member that admitted the new one has a later epoch.
+ * - *A journal entry* may have a ballot from before the fence. So the journal's register is fenced too, and a replica
+ *   confirms the fence only after any earlier entry has been applied or discarded.
+ * - *A replica restored from a copy* made before the deletion does not vote until it has recovered. Recovery removes
+ *   its rows at or below the others' watermark that the others do not have (recovery/slot-recovery.ts).
+ * - *A transaction that is applied late* writes only rows that carry its lock, and a locked row is never removed.
  *
  * ```
- * PURGE request  u8 1 fence, 2 floor, 3 purge | u64 F | slots     answer  u8 1: done;  0: not now;  2: it keeps hints
- *                u8 4 floors | u64 0 | slots                              u64 of each slot in order
+ * PURGE request                                       answer
+ * u8 1 (fence), 2 (floor), 3 (purge) | u64 F | slots  u8 0: not now, 1: done, 2: the member still stores hints
+ * u8 4 (floors) | u64 0 | slots                       for each slot, u64: its watermark
  * ```
- * `slots` as in slot-list.ts. Anything else is a `DamagedError`. Members of releases that do not know PURGE fail it: then
- * nothing is removed.
+ * `slots` is encoded as in owner/slot-list.ts. Decoding any other request throws a `DamagedError`. A member whose
+ * release does not know PURGE fails the request, and then nothing is removed.
  */
 
 import { maxOf } from '../../util/arrays.ts';
@@ -57,35 +62,35 @@ import type { HashTrees } from '../owner/hash-trees.ts';
 import { encodeTreeRequest, type TreeRequest } from '../repair/tree-answers.ts';
 import type { WeakWrites } from './weak-writes.ts';
 
-/** Ballots in use are mostly younger than this; a change under an older one begins again with PREPARE. */
+/** How far the watermark stays behind the clock. A write under an older ballot must start again with PREPARE. */
 const MARGIN_MS = 60_000;
 
-/** Between two looks at what could be purged. */
-const LOOK_MS = 30_000;
+/** The time between two checks for slots to purge. */
+const CHECK_MS = 30_000;
 
 /**
- * Purging a slot reads the heads of all its rows, so it waits until so large a part of them is deleted, or until
- * PATIENCE_MS have passed since these owners purged something last.
+ * Purging a slot reads the heads of all its rows. So the purge waits until the slot has this many tombstones for each
+ * live row, or until `MAX_DELAY_MS` have passed since the last purge with the same replicas.
  */
 const DELETED_PART = 0.1;
-const PATIENCE_MS = 6 * 3_600_000;
+const MAX_DELAY_MS = 6 * 3_600_000;
 
-/** Groups of slots purged at a time: their owners make them durable together. */
+/** The number of replica sets that are purged concurrently, so that they can share one memtable flush. */
 const GROUPS_AT_A_TIME = 16;
 
 const TIMEOUT_MS = 5_000;
-/** A floor waits until a memtable is flushed. */
+/** The step FLOOR takes longer, because it waits for a memtable flush. */
 const FLOOR_TIMEOUT_MS = 60_000;
 
 export type PurgeStep = 'fence' | 'floor' | 'purge' | 'floors';
 const STEPS = ['fence', 'floor', 'purge', 'floors'] as const;
 
-/** What a member says of a step. */
+/** A member's answer to a step. */
 export const stepAnswer = { NOT_NOW: 0, DONE: 1, HAS_HINTS: 2 } as const;
 export type StepAnswer = (typeof stepAnswer)[keyof typeof stepAnswer];
 
-/** A member that keeps deleted rows from being removed. */
-export interface PurgeHindrance {
+/** A member that blocks the purge, and the reason. */
+export interface PurgeBlocker {
   readonly member: MemberId;
   readonly why: string;
 }
@@ -102,12 +107,13 @@ export function encodePurgeRequest({ step, floor, slots }: PurgeRequest): Uint8A
   return writer.finish();
 }
 
-/** Throws `DamagedError`. */
+/** Throws a `DamagedError` if the request is malformed. */
 export function decodePurgeRequest(payload: Uint8Array): PurgeRequest {
   const reader = new ByteReader(payload);
   const step = STEPS[reader.u8() - 1];
   const floor = reader.u64();
-  if (step === undefined || !Number.isSafeInteger(floor)) throw new DamagedError('a purge of no known kind');
+  if (step === undefined || !Number.isSafeInteger(floor))
+    throw new DamagedError('PURGE request has an unknown step or an invalid watermark');
   const slots = readSlots(reader);
   reader.finish();
   return { step, floor, slots };
@@ -117,16 +123,16 @@ export interface PurgeOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly trees: HashTrees;
-  /** Rows of the slot that are not deleted. */
+  /** Returns the number of live rows in the slot. */
   rowsIn(slot: number): number;
   readonly ask: AskMember;
-  /** This node's own answer; undefined: it cannot be given now. */
+  /** Answers a TREE request locally. Resolves to undefined if this node cannot answer now. */
   askSelf(request: TreeRequest): Promise<Uint8Array | undefined>;
   readonly versionAt: ConvergenceOptions['versionAt'];
-  /** The epoch of a document that the member has made durable; 0: none is known of. */
+  /** Returns the latest topology epoch that the member is known to have stored durably, or 0. */
   epochOf(member: MemberId): number;
   readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
-  /** The floor in force here. */
+  /** Returns the slot's watermark in effect at this node. */
   floorOf(slot: number): number;
   /** Carries out a step at this node. */
   stepHere(request: PurgeRequest): Promise<StepAnswer>;
@@ -138,13 +144,13 @@ interface Group {
 }
 
 interface Round extends Group {
-  /** Of the cluster, and in reach. */
+  /** All reachable members of the cluster. */
   readonly members: readonly MemberId[];
   readonly floor: number;
   readonly epoch: number;
 }
 
-/** Why a member keeps rows from being removed. */
+/** The reasons why a member blocks the purge, as KV.REPAIR STATUS shows them. */
 const AWAY = 'is away';
 const SILENT = 'does not answer, or knows nothing of this';
 const HAS_HINTS = 'still has writes to deliver';
@@ -153,12 +159,15 @@ const BUSY = 'cannot yet';
 export class Purge {
   private readonly options: PurgeOptions;
   private isClosed = false;
-  /** When slots with these owners were purged last. */
+  /** For each replica set, when its slots were last purged. */
   private readonly purgedMs = new Map<string, number>();
-  /** Since when each slot has been worth a purge; NaN: it is not. Before the margin has passed, its deleted rows would stay. */
+  /**
+   * Since when each slot has had enough tombstones for a purge, or NaN. The purge waits for the margin from then on,
+   * because it could not remove younger tombstones.
+   */
   private readonly worthSinceMs = new Float64Array(SLOT_COUNT).fill(Number.NaN);
-  /** Members that keep slots from being purged, as of the last look. */
-  private hindrances = new Map<MemberId, string>();
+  /** The members that blocked the latest round, with the reasons. */
+  private blockers = new Map<MemberId, string>();
   marginMs = MARGIN_MS;
 
   constructor(options: PurgeOptions) {
@@ -172,16 +181,16 @@ export class Purge {
   async run(): Promise<void> {
     const { env } = this.options;
     while (!this.isClosed) {
-      await sleep(env.timers, LOOK_MS);
+      await sleep(env.timers, CHECK_MS);
       if (!this.isClosed) await this.look();
     }
   }
 
-  get waitsFor(): readonly PurgeHindrance[] {
-    return [...this.hindrances].map(([member, why]) => ({ member, why }));
+  get waitsFor(): readonly PurgeBlocker[] {
+    return [...this.blockers].map(([member, why]) => ({ member, why }));
   }
 
-  /** Purges what is worth it; `atOnce`: everything that can be. */
+  /** Runs one round for the slots that are due. With `atOnce`, every slot that has a tombstone is due. */
   async look(atOnce = false): Promise<void> {
     const { env, view, weakWrites } = this.options;
     const { topology } = view;
@@ -190,13 +199,13 @@ export class Purge {
     const all = topology.members.map(({ id }) => id);
     const absent = all.filter((id) => !view.isHealthy(id));
     const members = all.filter((id) => !absent.includes(id));
-    this.hindrances = new Map();
+    this.blockers = new Map();
     const groups = absent.reduce((left, id) => this.notHeldBy(id, topology, left), due);
     for (let at = 0; at < groups.length && !this.isClosed; at += GROUPS_AT_A_TIME) {
       const some = groups.slice(at, at + GROUPS_AT_A_TIME);
       const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
       if (absent.length > 0 && !(await weakWrites.mayPass(floor))) {
-        for (const id of absent) this.hindrances.set(id, AWAY);
+        for (const id of absent) this.blockers.set(id, AWAY);
         return;
       }
       for (const { owners } of some) this.purgedMs.set(owners.join(), monotonicMs(env.clock));
@@ -204,17 +213,20 @@ export class Purge {
     }
   }
 
-  /** The groups without the slots that this absent member owns, or may believe that it owns. */
+  /** Returns the groups without the slots that this unreachable member owns, or may still believe that it owns. */
   private notHeldBy(member: MemberId, topology: Topology, groups: readonly Group[]): Group[] {
     const epoch = this.options.epochOf(member);
     return groups.flatMap(({ owners, slots }) => {
       const free = owners.includes(member) ? [] : slots.filter((slot) => isCurrent(topology, slot, epoch));
-      if (free.length < slots.length) this.hindrances.set(member, AWAY);
+      if (free.length < slots.length) this.blockers.set(member, AWAY);
       return free.length === 0 ? [] : [{ owners, slots: free }];
     });
   }
 
-  /** Slots of which this node is the first owner and that are worth it, by their owners; `all`: with any deleted row. */
+  /**
+   * Returns the due slots whose first replica is this node, grouped by replica set. With `all`, one tombstone is
+   * enough.
+   */
   private groups(topology: Topology, all: boolean): Iterable<Group> {
     const { env, view, trees, rowsIn } = this.options;
     const nowMs = monotonicMs(env.clock);
@@ -228,8 +240,8 @@ export class Purge {
       if (deleted === 0) continue;
       const name = current.join();
       if (!this.purgedMs.has(name)) this.purgedMs.set(name, nowMs);
-      const isPatient = nowMs - (this.purgedMs.get(name) as number) < PATIENCE_MS;
-      if (!all && isPatient && deleted < DELETED_PART * rowsIn(slot)) continue;
+      const isRecent = nowMs - (this.purgedMs.get(name) as number) < MAX_DELAY_MS;
+      if (!all && isRecent && deleted < DELETED_PART * rowsIn(slot)) continue;
       this.worthSinceMs[slot] = Number.isNaN(sinceMs) ? nowMs : sinceMs;
       if (!all && !(nowMs - sinceMs >= this.marginMs)) continue;
       const group = groups.get(name);
@@ -240,7 +252,7 @@ export class Purge {
   }
 
   private async purge(round: Round): Promise<void> {
-    const slots = await this.level(round);
+    const slots = await this.alignFloors(round);
     if (slots === undefined || slots.length === 0) return;
     const { floor } = round;
     if (!(await this.all(round, { step: 'fence', floor, slots: slotRanges(slots) }))) return;
@@ -254,66 +266,69 @@ export class Purge {
     await this.all(round, { step: 'purge', floor, slots: ranges });
   }
 
-  /** Has a floor that is in force at some owners hold at all; the slots in which it did, undefined: not all answered. */
-  private async level(round: Round): Promise<number[] | undefined> {
+  /**
+   * Raises the watermarks of lagging replicas to the highest in effect. Returns the slots whose watermarks were already
+   * equal, or undefined if a replica did not answer.
+   */
+  private async alignFloors(round: Round): Promise<number[] | undefined> {
     const { owners, slots, epoch } = round;
     const payload = encodePurgeRequest({ step: 'floors', floor: 0, slots: slotRanges(slots) });
     const request = { method: busMethod.PURGE, payload, epoch, timeoutMs: TIMEOUT_MS };
     const { floorOf, view } = this.options;
-    const told = await Promise.all(
+    const reported = await Promise.all(
       owners.map(async (id) => {
         if (id === view.self) return slots.map(floorOf);
-        const answer = await this.tell(id, request);
+        const answer = await this.send(id, request);
         if (answer?.length === 8 * slots.length) return decodeFloors(answer);
-        this.hindrances.set(id, SILENT);
+        this.blockers.set(id, SILENT);
         return undefined;
       }),
     );
-    if (told.includes(undefined)) return undefined;
-    const floors = told as number[][];
-    const level: number[] = [];
+    if (reported.includes(undefined)) return undefined;
+    const floors = reported as number[][];
+    const aligned: number[] = [];
     const lagging = new Map<number, number[]>();
     for (const [i, slot] of slots.entries()) {
       const highest = maxOf(floors.map((each) => each[i] as number));
-      if (floors.every((each) => each[i] === highest)) level.push(slot);
+      if (floors.every((each) => each[i] === highest)) aligned.push(slot);
       else lagging.set(highest, [...(lagging.get(highest) ?? []), slot]);
     }
     for (const [floor, behind] of lagging) await this.enforce(round, floor, behind);
-    return level;
+    return aligned;
   }
 
-  /** Whether all members have taken the step. */
+  /** Sends a step to all reachable members. Returns whether every one has carried it out. */
   private async all({ members, epoch }: Round, request: PurgeRequest): Promise<boolean> {
     const payload = encodePurgeRequest(request);
     const timeoutMs = request.step === 'floor' ? FLOOR_TIMEOUT_MS : TIMEOUT_MS;
     const answers = await Promise.all(
       members.map(async (id) => {
         if (id === this.options.view.self) return await this.options.stepHere(request);
-        return (await this.tell(id, { method: busMethod.PURGE, payload, epoch, timeoutMs }))?.[0];
+        return (await this.send(id, { method: busMethod.PURGE, payload, epoch, timeoutMs }))?.[0];
       }),
     );
     for (const [i, answer] of answers.entries()) {
       if (answer === stepAnswer.DONE) continue;
       const why = answer === stepAnswer.HAS_HINTS ? HAS_HINTS : answer === undefined ? SILENT : BUSY;
-      this.hindrances.set(members[i] as MemberId, why);
+      this.blockers.set(members[i] as MemberId, why);
     }
     return !this.isClosed && answers.every((answer) => answer === stepAnswer.DONE);
   }
 
-  /** The slots in which all owners agree on what is up to the floor. */
+  /** Returns the slots in which all replicas agree on the versions at or below the watermark. */
   private converged({ owners, epoch }: Round, slots: readonly number[], floor: number): Promise<number[]> {
     const { env, view, askSelf, versionAt } = this.options;
     const askTrees = async (owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
       if (this.isClosed || view.topology?.epoch !== epoch) return undefined;
       if (owner === view.self) return await askSelf(request);
       const payload = encodeTreeRequest(request);
-      return await this.tell(owner, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS });
+      return await this.send(owner, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS });
     };
     return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(owners, slots);
   }
 
-  /** A copy of the answer; undefined: there was none. */
-  private tell(
+  /** Sends a request. Resolves to a copy of the answer, or to undefined if there is none. */
+  private send(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
   ): Promise<Uint8Array | undefined> {
@@ -321,14 +336,14 @@ export class Purge {
   }
 }
 
-/** The answer to `floors`. */
+/** Encodes the answer to the request `floors`. */
 export function encodeFloors(floors: Float64Array, slots: readonly SlotRange[]): Uint8Array {
   const writer = new ByteWriter();
   for (const { from, end } of slots) for (let slot = from; slot < end; slot++) writer.u64(floors[slot] as number);
   return writer.finish();
 }
 
-/** The floors that an owner has told, in the order of the slots. */
+/** Decodes the answer to the request `floors`: one watermark for each slot, in order. */
 export function decodeFloors(answer: Uint8Array): number[] {
   const floors: number[] = [];
   for (let at = 0; at + 8 <= answer.length; at += 8) {

@@ -1,6 +1,6 @@
 /**
- * Makes everything that the store has durable, whatever `appendfsync` says, by flushing its memtable. Who asks while a
- * flush is still to come shares it, and flushes are `gapMs` apart, so that many requests leave few small tables.
+ * Makes all writes durable, regardless of `appendfsync`, by flushing the memtable. Callers share a flush that has not
+ * begun yet. Flushes are at least `gapMs` apart, so that many requests do not produce many small SSTables.
  */
 
 import type { Store } from '../../engine/store.ts';
@@ -20,7 +20,7 @@ export class SharedFlush {
     this.store = options.store;
   }
 
-  /** Settles when everything that was written before the call is in tables. */
+  /** Resolves when everything that was written before the call is in SSTables. */
   flush(): Promise<void> {
     this.next ??= this.begin();
     return this.next;

@@ -1,13 +1,16 @@
 /**
- * The floors of slots, kept durably: see purge.ts. A slot is *fenced* when this node brings nothing up to there to its owners
- * any more; a floor is *agreed* when this node has made everything up to it durable, and *in force*
- * (`KeyspaceState.floors`) when all members have agreed. A fence is kept in memory only: what it holds back does not outlive
- * the process either.
+ * Stores the purge watermark (`floor`) of each slot; see purge.ts. A watermark passes through these stages:
  *
- * Durable value "slot-floors": `agreed, u64 BE for each slot | in force, likewise | the cluster's id`. In another cluster
- * they mean nothing.
+ * - *fenced*: this node stores no new hint at or below it. The fence is kept only in memory, since the writes in flight
+ *   that it holds back do not survive a restart either.
+ * - *agreed*: this node has made all its rows at or below it durable.
+ * - *confirmed*: all members have agreed.
+ * - *in force*: the confirmation is durable here, and `KeyspaceState.floors` has the watermark.
  *
- * Invariant: no floor goes down within a cluster, and none is in force before it is durable.
+ * The durable value "slot-floors" is `agreed, u64 BE for each slot | confirmed, likewise | cluster id`. A value with
+ * the id of another cluster is ignored.
+ *
+ * Invariants: within one cluster, a watermark never decreases. In force ≤ confirmed ≤ agreed.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -24,18 +27,18 @@ export class SlotFloors {
   private readonly fences = new Float64Array(SLOT_COUNT);
   private readonly agreed = new Float64Array(SLOT_COUNT);
   private readonly inForce: Float64Array;
-  /** Of these floors all members have agreed; they are in force once that is durable here. */
+  /** The watermarks to which all members have agreed. They come into force once they are durable here. */
   private readonly confirmed = new Float64Array(SLOT_COUNT);
   private readonly values: DurableValues;
   private clusterId = '';
 
-  /** `inForce`: filled by this. */
+  /** This class updates the array `inForce` in place. */
   constructor(options: { inForce: Float64Array; values: DurableValues }) {
     this.inForce = options.inForce;
     this.values = options.values;
   }
 
-  /** This node belongs to this cluster now; undefined: to none. */
+  /** Loads the watermarks when this node's cluster changes. `clusterId` is undefined while it belongs to none. */
   follow(clusterId: string | undefined): void {
     if (clusterId === undefined || clusterId === this.clusterId) return;
     this.clusterId = clusterId;
@@ -51,7 +54,7 @@ export class SlotFloors {
     }
   }
 
-  /** From now on this node brings the slots' owners nothing up to this stamp. */
+  /** From now on, this node stores no hint for these slots at or below this stamp. */
   fence(slots: readonly SlotRange[], floor: number): void {
     raise(this.fences, slots, floor);
   }
@@ -64,13 +67,13 @@ export class SlotFloors {
     return slots.every(({ from, end }) => this.agreed.subarray(from, end).every((each) => each >= floor));
   }
 
-  /** Everything up to this floor is durable here. */
+  /** Records that all rows at or below this watermark are durable at this node. */
   async agree(slots: readonly SlotRange[], floor: number): Promise<void> {
     raise(this.agreed, slots, floor);
     await this.write();
   }
 
-  /** All members have agreed. False: this one has not, in all of the slots; nothing has changed. */
+  /** Puts into force a watermark to which all members have agreed. Returns false if this node has not agreed to it. */
   async enforce(slots: readonly SlotRange[], floor: number): Promise<boolean> {
     if (!this.hasAgreed(slots, floor)) return false;
     const { clusterId } = this;

@@ -1,16 +1,19 @@
 /**
- * Whether the cluster has writes below quorum. Of such a write a hint may be the only copy, and any member may keep it, so a
- * purge (purge.ts) must wait for every member. Without them it waits for the owners alone. One register decides:
+ * Records whether the cluster has ever had an eventual write, which is a write below quorum. A hint may be the only
+ * copy of such a write, and any member may store that hint, so a purge (purge.ts) must then wait for every member.
+ * Otherwise it waits only for the replicas. One register decides:
  *
  * ```
- * a member writes below quorum ─▶ sets `isUsed`, for good; tries until it can
- * a purge would pass a member  ─▶ `isUsed`: it waits;  else `passed` rises to its floor
+ * a member makes an eventual write   It sets `isUsed` permanently, and retries until that succeeds.
+ * a purge wants to skip a member     If `isUsed` is set, it waits. Otherwise it raises `passed` to its watermark.
  * ```
  *
- * The write does not wait for the register, since it must succeed without a majority. So the cluster's very first ones may be
- * passed, if their member is cut off before it can tell; late-hints.ts knows them by `passed`, which stands still once `isUsed` is set.
+ * The write does not wait for the register, since it must succeed without a majority. So a purge may skip a member that
+ * was partitioned before it could report the cluster's first eventual writes. handoff/late-hints.ts recognises those
+ * writes by `passed`, which no longer changes once `isUsed` is set.
  *
- * Row "weak-writes" of the system database, a string: `u8 isUsed | u64 BE passed`. No row: neither.
+ * The register is the string "weak-writes" in the system database: `u8 isUsed | u64 BE passed`. If it does not exist,
+ * both are 0.
  */
 
 import { utf8 } from '../../util/bytes.ts';
@@ -40,7 +43,7 @@ export interface WeakWritesOptions {
 }
 
 export class WeakWrites {
-  /** The highest floor that has passed a member; undefined: this node has not seen `isUsed` set, so it may still rise. */
+  /** The highest watermark of a purge that skipped a member. It is undefined until this node has seen `isUsed` set. */
   passed: number | undefined = undefined;
   private readonly options: WeakWritesOptions;
   private isAnnouncing = false;
@@ -50,14 +53,14 @@ export class WeakWrites {
     this.options = options;
   }
 
-  /** This node writes below quorum, or has. */
+  /** Records, in the background, that this node has made an eventual write. */
   announce(): void {
     if (this.isAnnouncing) return;
     this.isAnnouncing = true;
     void this.setUsed();
   }
 
-  /** Whether a purge with this floor may go on without members that own none of its slots. */
+  /** Returns whether a purge with this watermark may skip unreachable members that own none of its slots. */
   async mayPass(floor: number): Promise<boolean> {
     if (this.passed !== undefined) return false;
     const use = await this.change(({ passed }) => ({ isUsed: false, passed: Math.max(passed, floor) }));
@@ -75,7 +78,7 @@ export class WeakWrites {
     }
   }
 
-  /** Changes the register unless `isUsed` is set. What it holds then; undefined: not known. */
+  /** Updates the register unless `isUsed` is set. Resolves to its new content, or to undefined if the write failed. */
   private change(next: (use: Use) => Use): Promise<Use | undefined> {
     const { coordinator } = this.options;
     const change: RowChange<Use> = (found, modified) => {

@@ -9,7 +9,7 @@
  * range-table ─┘                   └─▶ tree-job ─┘
  * ```
  *
- * This file is the shell of the scheduler. It feeds it events, runs its jobs, and stores the open slots at a clean stop.
+ * This file is the scheduler's shell. It supplies the events, runs the jobs, and stores the open slots at a clean stop.
  *
  * Invariant: `lackingHere` is 0 only if this node is not known to lack a row, no slot is moving to it, and no event job
  * with a reachable member is pending.
@@ -44,12 +44,12 @@ import { runTreeJob } from './tree-job.ts';
 const OPEN_SLOTS = 'open-slots';
 
 /**
- * The delay of event jobs after a crash. Until the clocks of all nodes have passed the ceilings stored by their previous
- * runs, several nodes may coordinate one row and outbid each other's ballots.
+ * The delay of event jobs after a crash. Until the clocks of all nodes have passed the ceilings stored by their
+ * previous runs, several nodes may coordinate one row and outbid each other's ballots.
  */
 const CRASH_DELAY_MS = 4_000;
 
-/** With more hints than this pending between two replicas, an event job waits: the hints will remove most differences. */
+/** An event job waits while more hints than this are pending, since they will remove most differences anyway. */
 const MANY_HINTS = 1_000;
 
 /** How long a stopping node waits for a disk that may not respond. */

@@ -17,6 +17,6 @@ export interface JobDeps {
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Reports a row that one of the two replicas lacks, or has in an older version. */
   found(lacking: LackingRow): void;
-  /** Ends a step that took `workedMs`. Resolves when the scheduler grants the next one, after `waitMs` at the earliest. */
+  /** Ends a step that took `workedMs`. Resolves when the scheduler grants the next one, at least `waitMs` later. */
   yieldStep(workedMs: number, waitMs?: number): Promise<void>;
 }

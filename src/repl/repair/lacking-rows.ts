@@ -1,15 +1,18 @@
 /**
- * Rows that owners are known to lack, until they have them.
+ * The queue of rows that a replica is known to lack, or to have in an older version. A row stays until it is repaired.
  *
  * ```
- * add ─▶ waits a moment ─▶ bring ─▶ there: forgotten
- *                            └─ still lacking ─▶ waits longer each time ─▶ bring …
+ * add ─▶ short wait ─▶ next ─▶ brought ─▶ the replica has it: removed
+ *                       ▲              └─▶ it still lacks it ─▶ backoff ─┐
+ *                       └────────────────────────────────────────────────┘
  * ```
  *
- * The first wait is for what is on its way anyhow: a write that was under way when the rows were listed, or a hint.
+ * The first wait lets a hint arrive, or a write that was in flight when the rows were listed.
  *
- * A pure state machine; the caller gives it the time. Invariants: at most `WINDOW` rows are being brought at a time;
- * an owner and a row stand here once, with the newest version wanted.
+ * This is a pure state machine; the caller supplies the time.
+ *
+ * Invariants: at most `WINDOW` repairs are in progress. There is one entry for each replica and row, and it has the
+ * newest version that was found.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -18,7 +21,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** Rows brought at a time: each is one small request, and a change of the row if it is still lacking. */
+/** The most repairs in progress. Each costs one small request, and a no-op write if the row is still missing. */
 const WINDOW = 64;
 
 const FIRST_WAIT_MS = 500;
@@ -26,9 +29,9 @@ const MAX_WAIT_MS = 8_000;
 
 export interface LackingRow {
   readonly row: RowName;
-  /** At least this version is wanted. */
+  /** The replica must get this version or a newer one. */
   readonly version: Version;
-  /** The owner that lacks it. */
+  /** The replica that lacks the row. */
   readonly to: MemberId;
 }
 
@@ -49,12 +52,12 @@ export class LackingRows {
     return this.count;
   }
 
-  /** Rows that this owner lacks. */
+  /** Returns the number of rows that this replica lacks. */
   of(owner: MemberId): number {
     return this.byOwner.get(owner)?.size ?? 0;
   }
 
-  /** When `next` is to be called; Infinity: only after `brought`, or `add`. */
+  /** When to call `next`. Infinity means that nothing is due until `add` or `brought` is called. */
   get wakeAtMs(): number {
     return this.underWay < WINDOW ? this.due.nextMs : Number.POSITIVE_INFINITY;
   }
@@ -73,7 +76,7 @@ export class LackingRows {
     this.due.add(nowMs + entry.waitMs, entry);
   }
 
-  /** The next row to bring; then report `brought`. undefined: none now. */
+  /** Returns the next row to repair, or undefined if none is due. The caller must report the result with `brought`. */
   next(nowMs: number): LackingRow | undefined {
     while (this.underWay < WINDOW) {
       const entry = this.due.take(nowMs);
@@ -87,7 +90,7 @@ export class LackingRows {
     return undefined;
   }
 
-  /** `isThere`: the owner has the version that was wanted, or a newer one. */
+  /** Ends a repair attempt. `isThere` says whether the replica now has the wanted version or a newer one. */
   brought({ row, to, version }: LackingRow, isThere: boolean, nowMs: number): void {
     assert(this.underWay > 0 && this.underWay <= WINDOW, 'the number of row repairs in progress is out of range');
     this.underWay--;
@@ -101,7 +104,7 @@ export class LackingRows {
     }
   }
 
-  /** Forgets the rows of an owner; returns their slots. */
+  /** Removes a replica's rows, in all slots or in those that `isDropped` selects. Returns the slots of those rows. */
   drop(owner: MemberId, isDropped: (slot: number) => boolean = () => true): Set<number> {
     const slots = new Set<number>();
     for (const entry of this.byOwner.get(owner)?.values() ?? []) {

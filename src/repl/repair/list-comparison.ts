@@ -1,16 +1,18 @@
 /**
- * Compares what two owners list of the same slots, page by page, and tells the rows of which one of them lacks the
- * newer version.
+ * Merges the sorted row lists of two replicas, page by page, and reports each row that one of them lacks or has in an
+ * older version.
  *
  * ```
- * pages of one   a b c | d f …        a page is compared as far as both lists reach;
- * pages of other a c   | d e f …      then whichever was used up is asked for its next one
+ * pages of side 0   a b c | d f …        Rows are compared as far as both pages reach.
+ * pages of side 1   a c   | d e f …      Then the side whose page is used up is asked for its next one.
  * ```
  *
- * The lists are not of one moment, so a row that changes meanwhile may be told too: see whether the owner still lacks
- * that version before anything is done about it.
+ * The lists are not snapshots, so a row that is written meanwhile may be reported too. The caller must check that the
+ * replica still lacks the version before it acts.
  *
- * `ListComparison` is pure; `compareLists` fetches its pages. Invariant: a row is told at most once, in the order of the names.
+ * `ListComparison` is pure, and `compareLists` fetches its pages.
+ *
+ * Invariant: if both lists are sorted, each row is reported at most once, in the order of the names.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -21,28 +23,28 @@ import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/vers
 
 export type Side = 0 | 1;
 
-/** The owner `side` lacks this version of the row, which the other one has. */
+/** The replica on `side` lacks this version of the row, which the other replica has. */
 export interface Difference {
   readonly row: RowName;
   readonly version: Version;
   readonly side: Side;
-  /** What it has instead; zero: nothing. */
+  /** The version that it has instead, or `ZERO_VERSION` if it has no such row. */
   readonly has: Version;
 }
 
 interface Listed {
   rows: readonly ListedRow[];
-  /** Rows before this one are compared. */
+  /** The index of the first row that has not been compared. */
   next: number;
   isComplete: boolean;
-  /** Where the next page begins. */
+  /** The next page begins after this row. */
   after: RowName | undefined;
 }
 
 export class ListComparison {
   private readonly sides: readonly [Listed, Listed] = [newList(), newList()];
 
-  /** The owners whose next pages are wanted; none: everything is compared. */
+  /** The sides whose next page is needed. It is empty when the comparison is complete. */
   get wanted(): Side[] {
     return ([0, 1] as const).filter((side) => {
       const { rows, next, isComplete } = this.sides[side];
@@ -50,12 +52,12 @@ export class ListComparison {
     });
   }
 
-  /** Where the next page of this owner begins; undefined: at the start. */
+  /** Returns the row after which this side's next page begins, or undefined for the first page. */
   after(side: Side): RowName | undefined {
     return this.sides[side].after;
   }
 
-  /** Takes the page that was wanted, and tells what can be told now. */
+  /** Takes a page that was wanted, and returns the differences that it reveals. */
   take(side: Side, page: RowList): Difference[] {
     const list = this.sides[side];
     assert(list.next === list.rows.length, 'a new page must not replace rows that have not been compared');
@@ -97,14 +99,16 @@ function newList(): Listed {
 
 export interface ComparedLists {
   readonly clock: Clock;
-  /** The owner's page that begins after this row; undefined: there is none to be had. */
+  /** Fetches the replica's page that begins after this row. Resolves to undefined if that fails. */
   page(side: Side, after: RowName | undefined): Promise<RowList | undefined>;
   found(difference: Difference): void;
-  /** Awaited after each request, which has taken so long. */
+  /** Awaited after each round of requests, with the time that the round took. */
   pause(workedMs: number): Promise<void>;
 }
 
-/** Compares two lists to their ends. False: a page was missing; what differed until then was told. */
+/**
+ * Compares two lists to their ends. Returns false if a page could not be fetched; earlier differences were reported.
+ */
 export async function compareLists(lists: ComparedLists): Promise<boolean> {
   const comparison = new ListComparison();
   for (let { wanted } = comparison; wanted.length > 0; { wanted } = comparison) {

@@ -1,18 +1,22 @@
 /**
- * The slots of which a member may lack rows that other owners have, until it was compared with one of them.
+ * Tracks, for each member, the slots in which it may have missed writes. Such a slot is *open* for that member until
+ * the member has been compared with another replica. These events open slots:
  *
  * ```
- * this node gains a slot            every other owner of it      it ends a move when a majority has each row
- * this node was not stopped cleanly every other owner of its slots   writes were under way, hints perhaps not kept
- * an owner left and is gone         the owners that remain       hints that it had kept are gone too
- * a wide journal is over            every other owner of its slots   hints do not bring the rows of entries
- * a write or hint was given up      its target, that slot; also if it loses the slot, until that move is over
+ * event                           opened for                  reason
+ * this node gains a slot          its other replicas          a move ends when only a majority has each row
+ * this node has crashed           all other replicas          writes were in flight, and hints may not have been stored
+ * a replica is removed while down the remaining replicas      the hints that it stored are lost
+ * a lease of many slots ends      their other replicas        hints do not carry the rows of journal entries
+ * a write or a hint is dropped    its target, for that slot   nothing else would deliver the write
  * ```
  *
- * Durable value "open-slots": `u8 1 | repeated: u32 member | slots` (as in slot-list.ts), written at a clean stop.
- * Empty while a node runs. Absent, empty or of another version: everything is open.
+ * The durable value "open-slots" is `u8 1 | repeated: u32 member | slots`, with `slots` as in owner/slot-list.ts. It is
+ * written at a clean stop, and is empty while the node runs. If it is absent, empty or of another format version, every
+ * slot is opened.
  *
- * Pure. Invariant: a slot leaves only by `close`, or when the member or the node that would compare it is no owner.
+ * The class is pure. Invariant: a slot stays open until `close` is called for it, the member no longer owns it, it has
+ * no other replica, or this node joins another cluster.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -24,20 +28,20 @@ import { readSlots, slotRanges, writeSlots } from '../owner/slot-list.ts';
 
 const VERSION = 1;
 
-/** Two owners whose lists of these slots are to be compared. */
+/** Two replicas that must be compared in these slots. */
 export interface Pair {
-  /** Which may lack rows. */
+  /** The replica that may lack rows. */
   readonly member: MemberId;
-  /** Which has them, or lacks others. This node, if it is an owner. */
+  /** The replica to compare it with: this node if it owns the slots, or else a reachable replica. */
   readonly against: MemberId;
-  /** Ascending. */
+  /** In ascending order. */
   readonly slots: readonly number[];
 }
 
 export class OpenSlots {
   private readonly byMember = new Map<MemberId, Uint8Array>();
 
-  /** Number of slots, counted for each member. */
+  /** The number of open slots, counted once for each member. */
   get size(): number {
     let size = 0;
     for (const slots of this.byMember.values()) size += sumOf(slots);
@@ -52,7 +56,7 @@ export class OpenSlots {
     return [...this.byMember.keys()];
   }
 
-  /** The slots that are open at any of the members that `isThere`, perhaps several times. */
+  /** Returns the open slots of the members that `isThere` selects. A slot may appear several times. */
   slots(isThere: (member: MemberId) => boolean): number[] {
     return [...this.byMember].flatMap(([member, open]) => (isThere(member) ? slotsOf(open) : []));
   }
@@ -75,7 +79,7 @@ export class OpenSlots {
     }
   }
 
-  /** Opens every slot that this node shares with others. */
+  /** Opens every slot of this node for each of its other replicas. */
   openAll({ slots }: Topology, self: MemberId): void {
     for (const [slot, { owners }] of slots.entries()) {
       if (!owners.current.includes(self)) continue;
@@ -83,7 +87,7 @@ export class OpenSlots {
     }
   }
 
-  /** These slots were compared. */
+  /** Closes slots whose comparison begins. The caller opens them again if it fails. */
   close(member: MemberId, slots: readonly number[]): void {
     const open = this.byMember.get(member);
     if (open === undefined) return;
@@ -95,26 +99,29 @@ export class OpenSlots {
     this.byMember.clear();
   }
 
-  /** Opens what the changes of a document call for. `isGone`: the member will not deliver the hints that it has kept. */
+  /**
+   * Opens the slots that a topology change requires. `isGone` says whether a member is down, so that its hints are
+   * lost.
+   */
   follow(next: Topology, previous: Topology, self: MemberId, isGone: (id: MemberId) => boolean): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const entry = next.slots[slot] as SlotEntry;
       const before = previous.slots[slot] as SlotEntry;
       if (entry === before || entry.since === before.since) continue;
       const { current, incoming } = entry.owners;
-      // The others are compared with when the move is over.
+      // A slot that is still moving is opened when its move ends.
       if (incoming.length > 0 || !current.includes(self)) continue;
-      // Without the document in which its move began: it may have been lost and gained again in between.
+      // If this node missed the topology in which the move began, it may have lost and regained the slot meanwhile.
       const isGained = !before.owners.current.includes(self) || before.owners.incoming.length === 0;
       const lost = before.owners.current.filter((id) => !current.includes(id));
       if (!isGained && !lost.some(isGone)) continue;
-      // Of two owners that both remain, one is enough to compare them.
+      // Of two replicas that both remain, only the one with the lower id runs the comparison.
       for (const id of current) if (id !== self && (isGained || self < id)) this.open(id, slot);
     }
     for (const member of this.members) this.closeLost(member, next);
   }
 
-  /** Forgets slots that the member does not own any more: it may be gone for good. */
+  /** Closes the slots that the member no longer owns. It may never be reachable again. */
   private closeLost(member: MemberId, { slots }: Topology): void {
     const lost: number[] = [];
     for (const [slot, { owners }] of slots.entries()) {
@@ -124,8 +131,8 @@ export class OpenSlots {
   }
 
   /**
-   * The next slots to compare at a member, at most `limit`; undefined: there are none now, because they move or nobody
-   * is there to compare with.
+   * Returns at most `limit` slots to compare next for a member. Returns undefined if all its open slots are moving or
+   * have no other reachable replica.
    */
   next(member: MemberId, topology: Topology, view: PairView, limit: number): Pair | undefined {
     const open = this.byMember.get(member);
@@ -146,7 +153,7 @@ export class OpenSlots {
     return against === undefined ? undefined : { member, against, slots };
   }
 
-  /** The value to store at a clean stop. */
+  /** Returns the value to store at a clean stop. */
   encode(): Uint8Array {
     const writer = new ByteWriter().u8(VERSION);
     for (const [member, open] of this.byMember) {
@@ -156,7 +163,7 @@ export class OpenSlots {
     return writer.finish();
   }
 
-  /** Opens what an earlier run has stored. False: it was not stopped cleanly, so that everything must be opened. */
+  /** Opens the slots that the previous run stored. Returns false if that run did not stop cleanly. */
   load(value: Uint8Array | undefined): boolean {
     if (value === undefined || value[0] !== VERSION) return false;
     try {

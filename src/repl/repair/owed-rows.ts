@@ -1,9 +1,10 @@
 /**
- * What other members know to be missing here: hints that they keep for this node, and rows that they have found it to
- * lack. Method LACKING: an empty request; the answer is their number, u32.
+ * Polls the other members for the number of rows that they still have to deliver to this node: hints that they store
+ * for it, and rows that they have found it to lack. The bus method is LACKING. Its request is empty, and its answer is
+ * that number as a u32.
  *
- * A member is asked when it comes into reach, and again while it has something; else now and then. One of an earlier
- * release does not know the method, and counts as having nothing.
+ * A member is asked when it becomes reachable, then twice a second while it has rows, and otherwise every ten seconds.
+ * A member whose release does not know the method counts as having none.
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -13,20 +14,20 @@ import type { Env, Timer } from '../../env/env.ts';
 
 const TICK_MS = 500;
 
-/** Ticks between questions to a member that has nothing. */
+/** The number of ticks between two requests to a member that has no rows for this node. */
 const IDLE_TICKS = 20;
 
 interface Debt {
-  /** undefined: it has not answered yet. */
+  /** Undefined until the member has answered. */
   rows: number | undefined;
-  /** Ticks until it is asked again. */
+  /** The number of ticks until the next request. */
   ticks: number;
 }
 
 export interface OwedRowsOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
-  /** Asks a member; undefined: there was no answer, or it does not know the method. */
+  /** Sends LACKING. The answer is undefined if the member does not respond or does not know the method. */
   ask(member: MemberId, answered: (answer: Uint8Array | undefined) => void): void;
 }
 
@@ -37,17 +38,17 @@ export class OwedRows {
 
   constructor(options: OwedRowsOptions) {
     this.options = options;
-    this.timer = options.timers.every(TICK_MS, () => this.look());
+    this.timer = options.timers.every(TICK_MS, () => this.poll());
   }
 
-  /** Rows that members in reach have for this node; a member that has not been asked yet counts as having one. */
+  /** The number of rows that reachable members have for this node. A member that has not answered yet counts as 1. */
   get total(): number {
     let total = 0;
-    for (const id of this.reached()) total += this.debts.get(id)?.rows ?? 1;
+    for (const id of this.reachable()) total += this.debts.get(id)?.rows ?? 1;
     return total;
   }
 
-  /** Rows that this member has said to have for this node. */
+  /** Returns the number of rows that this member last reported. */
   of(member: MemberId): number {
     return this.debts.get(member)?.rows ?? 0;
   }
@@ -56,17 +57,17 @@ export class OwedRows {
     this.timer.cancel();
   }
 
-  private look(): void {
-    const reached = new Set(this.reached());
-    for (const id of this.debts.keys()) if (!reached.has(id)) this.debts.delete(id);
-    for (const id of reached) {
+  private poll(): void {
+    const reachable = new Set(this.reachable());
+    for (const id of this.debts.keys()) if (!reachable.has(id)) this.debts.delete(id);
+    for (const id of reachable) {
       let debt = this.debts.get(id);
       if (debt === undefined) this.debts.set(id, (debt = { rows: undefined, ticks: 0 }));
       if (debt.ticks-- <= 0) this.ask(id, debt);
     }
   }
 
-  private reached(): MemberId[] {
+  private reachable(): MemberId[] {
     const { view } = this.options;
     const others = (view.topology?.members ?? []).filter(({ id }) => id !== view.self && view.isHealthy(id));
     return others.map(({ id }) => id);

@@ -1,13 +1,13 @@
-/** How a node's comparisons with the other owners of its slots stand, and how an operator directs them: KV.REPAIR. */
+/** The interface behind KV.REPAIR: the state of this node's anti-entropy and purge, and an operator's controls. */
 
 import type { SlotRange } from '../owner/slot-list.ts';
 
 export interface RangeReport {
   readonly slots: SlotRange;
-  /** For how long the slots were not compared with all their other owners; undefined: never since the start. */
+  /** The time since the slots were compared with all other replicas, or undefined if not since this node started. */
   readonly ageMs: number | undefined;
   readonly rowsDiffered: number;
-  /** What keeps it from being compared: `<node id> <why>`. */
+  /** What blocks the comparison, as `<node id> <reason>`. */
   readonly waitsFor: readonly string[];
 }
 
@@ -15,14 +15,14 @@ export interface RepairReport {
   readonly isPaused: boolean;
   /** The age of the oldest comparison; a range that was never compared counts from the start of the node. */
   readonly oldestMs: number;
-  /** What KV.REPAIR START has asked for; undefined: nothing is left of it. */
+  /** The progress of KV.REPAIR START, or undefined if no request is pending. */
   readonly asked:
     | { readonly done: number; readonly total: number; readonly elapsedMs: number; readonly leftMs: number | undefined }
     | undefined;
-  /** Since the start: rows that were found to differ, and rows that were brought to owners that lacked them. */
+  /** Totals since this node started: rows that were found to differ, and rows that were repaired. */
   readonly rowsDiffered: number;
   readonly rowsBrought: number;
-  /** Deleted rows that were removed since the start, and members that are away and keep others from being removed. */
+  /** The number of tombstones removed since this node started, and the members that block the purge. */
   readonly rowsPurged: number;
   readonly purgeWaitsFor: readonly string[];
   readonly ranges: readonly RangeReport[];
@@ -30,10 +30,10 @@ export interface RepairReport {
 
 export interface RepairControl {
   report(): RepairReport;
-  /** Compares these slots at once. */
+  /** Requests a comparison of these slots ahead of the periodic pass, and ends a pause. */
   begin(slots: readonly SlotRange[]): void;
-  /** Ends what `begin` has asked for; the usual comparisons go on. */
+  /** Cancels the request made by `begin`. The periodic pass continues. */
   cancel(): void;
-  /** Compares nothing, until it is told to go on. */
+  /** Pauses or resumes the manual and periodic comparisons. Repair after an event continues. */
   pause(isPaused: boolean): void;
 }

@@ -1,7 +1,7 @@
 /**
- * How many rows this node lacks in slots that are on their way to it or not compared yet: what another owner of each slot
- * counts, less what this one has. An estimate for operators, from counts that owners keep in memory; it is taken again
- * every second while there are such slots. Rows of which only a newer version is missing do not show in it.
+ * Estimates, for INFO, how many rows this node lacks in slots that are moving to it or have not been compared yet. The
+ * estimate is another replica's row count minus this node's, slot by slot. Replicas keep these counts in memory, so it
+ * is cheap to refresh every second. It does not include rows that this node has in an older version.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -19,7 +19,7 @@ export interface RowDeficitOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly ask: AskMember;
-  /** The slots in question, ascending. */
+  /** Returns the slots to count, in ascending order. */
   slots(): readonly number[];
 }
 
@@ -27,7 +27,7 @@ export class RowDeficit {
   private readonly options: RowDeficitOptions;
   private readonly timer: Timer;
   private isAsking = false;
-  /** As of the last count. */
+  /** The latest estimate. */
   total = 0;
 
   constructor(options: RowDeficitOptions) {
@@ -48,7 +48,7 @@ export class RowDeficit {
     this.isAsking = false;
   }
 
-  /** The slots in question by another owner, in reach, that can count them. */
+  /** Groups the slots by another reachable replica that can count their rows. */
   private byOwner(): Map<MemberId, number[]> {
     const { view, slots } = this.options;
     const byOwner = new Map<MemberId, number[]>();
@@ -66,11 +66,11 @@ export class RowDeficit {
   private async lackingOf(owner: MemberId, slots: readonly number[]): Promise<number> {
     const [there, here] = await Promise.all([this.ask(owner, slots), this.ask(this.options.view.self, slots)]);
     if (there === undefined) return 0;
-    // A slot that is still being emptied of old rows is not counted here.
+    // This node gives no counts while it still deletes a slot's rows from an earlier ownership. They count as 0.
     return there.reduce((sum, count, at) => sum + Math.max(0, count - (here?.[at] ?? 0)), 0);
   }
 
-  /** Live rows of each slot; undefined: the owner did not tell. */
+  /** Asks a replica for the number of live rows in each slot. Resolves to undefined if it does not answer. */
   private ask(owner: MemberId, slots: readonly number[]): Promise<readonly number[] | undefined> {
     const { options } = this;
     const payload = encodeCountRequest({ slots: slotRanges(slots), database: ANY_DATABASE, bySlot: true });

@@ -1,14 +1,16 @@
 /**
- * What an owner tells another one of its hash trees: method TREE.
+ * The bus method TREE, by which one replica reads another's Merkle trees.
  *
  * ```
- * request  u8 1 digests | slots                      answer  of each slot in order u64: the digest of its leaves
- *          u8 2 leaves | slots                               of each slot in order 16 × u64
- *          u8 3 rows | u16 slot | u16 leaves, a bit          as LIST: the slot's rows in these leaves, deleted ones too
- *                 for each | u16 limit | name after
- *                 which it goes on; empty: from the start
+ * request                                                      answer
+ * u8 1 (digests) | slots                                       for each slot, u64: the digest of its leaves
+ * u8 2 (leaves)  | slots                                       for each slot, 16 × u64
+ * u8 3 (rows)    | u16 slot | u16 bit mask of leaves           the slot's rows in these leaves, including tombstones,
+ *                | u16 limit | name of the last row received   in the format of LIST
  * ```
- * `slots` as in slot-list.ts. All ones: the slot's leaves are not known yet. Anything else is a `DamagedError`.
+ *
+ * `slots` is encoded as in owner/slot-list.ts. The name is empty for the first page. A hash of all ones means that the
+ * slot's tree is not built yet. Decoding any other request throws a `DamagedError`.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -33,7 +35,7 @@ const DIGESTS = 1;
 const LEAVES_OF = 2;
 const ROWS = 3;
 
-/** Slots of which all leaves are told at once. */
+/** The most slots whose leaves one request may ask for. */
 export const MAX_LEAF_SLOTS = 1_024;
 
 export type TreeRequest =
@@ -41,7 +43,7 @@ export type TreeRequest =
   | {
       readonly kind: 'rows';
       readonly slot: number;
-      /** A bit for each leaf. */
+      /** A mask with one bit for each leaf. */
       readonly leaves: number;
       readonly limit: number;
       readonly after: RowName | undefined;
@@ -60,7 +62,7 @@ export function encodeTreeRequest(request: TreeRequest): Uint8Array {
   return writer.finish();
 }
 
-/** Throws `DamagedError`. */
+/** Throws a `DamagedError` if the request is malformed. */
 export function decodeTreeRequest(payload: Uint8Array): TreeRequest {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
@@ -68,7 +70,8 @@ export function decodeTreeRequest(payload: Uint8Array): TreeRequest {
     const slot = reader.u16();
     const leaves = reader.u16();
     const limit = reader.u16();
-    if (slot >= SLOT_COUNT || limit === 0 || limit > MAX_LISTED) throw new DamagedError('rows of no slot, or too many');
+    if (slot >= SLOT_COUNT || limit === 0 || limit > MAX_LISTED)
+      throw new DamagedError('TREE request has an invalid slot or row limit');
     return {
       kind: 'rows',
       slot,
@@ -77,10 +80,11 @@ export function decodeTreeRequest(payload: Uint8Array): TreeRequest {
       after: reader.left === 0 ? undefined : latin1(reader.raw(reader.left)),
     };
   }
-  if (kind !== DIGESTS && kind !== LEAVES_OF) throw new DamagedError('a request to a tree of no known kind');
+  if (kind !== DIGESTS && kind !== LEAVES_OF) throw new DamagedError('TREE request has an unknown kind');
   const slots = readSlots(reader);
   reader.finish();
-  if (kind === LEAVES_OF && slotCount(slots) > MAX_LEAF_SLOTS) throw new DamagedError('leaves of too many slots');
+  if (kind === LEAVES_OF && slotCount(slots) > MAX_LEAF_SLOTS)
+    throw new DamagedError('TREE request asks for the leaves of too many slots');
   return { kind: kind === DIGESTS ? 'digests' : 'leaves', slots };
 }
 
@@ -93,12 +97,12 @@ export class TreeAnswers {
     this.walk = options.walk;
   }
 
-  /** Requires: this node owns the slots. Rejects with an `EngineError`. */
+  /** Requires: this node owns the slots. Rejects with an `EngineError` if a read fails. */
   async answer(request: TreeRequest): Promise<Uint8Array> {
     if (request.kind === 'rows') return await this.rows(request);
     const { trees } = this;
     const words = request.kind === 'digests' ? 2 : SLOT_WORDS;
-    const told = new Uint8Array(slotCount(request.slots) * words * 4).fill(0xff);
+    const hashes = new Uint8Array(slotCount(request.slots) * words * 4).fill(0xff);
     const digest = new Uint32Array(2);
     let at = 0;
     for (const { from, end } of request.slots) {
@@ -107,10 +111,10 @@ export class TreeAnswers {
         let found: Uint32Array = digest;
         if (request.kind === 'digests') trees.digest(slot, digest, 0);
         else found = trees.leaves(slot);
-        for (let word = 0; word < words; word++) writeU32(told, at + 4 * word, found[word] as number);
+        for (let word = 0; word < words; word++) writeU32(hashes, at + 4 * word, found[word] as number);
       }
     }
-    return told;
+    return hashes;
   }
 
   private async rows({ slot, leaves, limit, after }: Extract<TreeRequest, { kind: 'rows' }>): Promise<Uint8Array> {
@@ -127,7 +131,9 @@ export class TreeAnswers {
   }
 }
 
-/** The slots of which these digests do not show that two owners have the same rows; undefined: one of them told nothing. */
+/**
+ * Returns the slots whose digests differ or are unknown. Returns undefined if either answer is missing or malformed.
+ */
 export function unequalSlots(
   slots: readonly number[],
   here: Uint8Array | undefined,
@@ -137,7 +143,7 @@ export function unequalSlots(
   return slots.filter((_, i) => isUnknownAt(here, 8 * i) || !isSameAt(here, there, 8 * i));
 }
 
-/** Whether the digest or leaf at this place of an answer is of a slot whose leaves were not known. */
+/** Returns whether the hash at this offset of an answer belongs to a slot whose tree was not built. */
 export function isUnknownAt(answer: Uint8Array, at: number): boolean {
   return readU32(answer, at) === 0xffffffff && readU32(answer, at + 4) === 0xffffffff;
 }

@@ -1,6 +1,6 @@
 /**
- * Builds the hash trees of slots whose leaves are not known, one slot after another, with pauses so that clients keep
- * most of the time. It reads the heads of all rows of a slot; elements of large collections are stepped over.
+ * Builds the missing Merkle trees, one slot after another, and pauses so that clients get most of the time. It reads
+ * the head of every row in a slot, and skips the elements of large collections.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -13,14 +13,14 @@ import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
 
-/** Work at most, before a pause that is REST_FACTOR times as long as the work was. */
+/** After this much work the builder pauses for `PAUSE_FACTOR` times as long as it worked. */
 const WORK_MS = 1;
-const REST_FACTOR = 4;
+const PAUSE_FACTOR = 4;
 
-/** Slots looked at together, to find those without any row. */
+/** The number of slots that one seek checks for being empty. */
 const SLOTS_AHEAD = 128;
 
-/** Wait when there is nothing to build, or the engine cannot read. */
+/** The wait when there is nothing to build, or after a read has failed. */
 const IDLE_MS = 500;
 
 export interface TreeBuilderOptions {
@@ -28,9 +28,9 @@ export interface TreeBuilderOptions {
   readonly view: Pick<ClusterView, 'topology'>;
   readonly walk: WalkDeps;
   readonly trees: HashTrees;
-  /** Whether this node has the slot's rows, all of them or not. */
+  /** Whether this node stores the slot, even if some of its rows are missing. */
   isThere(slot: number): boolean;
-  /** How long the engine asks writers to wait. */
+  /** How long the storage engine asks writers to wait. */
   writeDelayMs(): number;
 }
 
@@ -38,14 +38,12 @@ export class TreeBuilder {
   private readonly options: TreeBuilderOptions;
   private isClosed = false;
   private readonly building = new Map<number, Promise<boolean>>();
-  /** Somebody waits for it: without pauses. */
-  isUrgent = false;
 
   constructor(options: TreeBuilderOptions) {
     this.options = options;
   }
 
-  /** Owned slots whose leaves are not known. */
+  /** The number of owned slots whose tree is not built. */
   get missing(): number {
     let missing = 0;
     for (let slot = 0; slot < SLOT_COUNT; slot++) missing += Number(this.isMissing(slot));
@@ -74,7 +72,7 @@ export class TreeBuilder {
       }
       const workedMs = monotonicMs(env.clock) - beganMs;
       if (workedMs < WORK_MS) continue;
-      await sleep(env.timers, Math.max(1, this.isUrgent ? 0 : REST_FACTOR * workedMs, writeDelayMs()));
+      await sleep(env.timers, Math.max(1, PAUSE_FACTOR * workedMs, writeDelayMs()));
       beganMs = monotonicMs(env.clock);
     }
   }
@@ -84,8 +82,8 @@ export class TreeBuilder {
   }
 
   /**
-   * Builds the slots from this one on that nothing is stored in, at most SLOTS_AHEAD, and returns the next slot. Most slots
-   * of a small store are empty, and one search finds them all.
+   * Builds the trees of the consecutive empty slots that begin at `slot`, at most `SLOTS_AHEAD`. Returns the first slot
+   * after them. Most slots of a small store are empty, and a single seek finds them all.
    */
   private buildEmpty(slot: number): number {
     const { trees, walk } = this.options;
@@ -97,7 +95,7 @@ export class TreeBuilder {
       if (step === lookup.ABSENT) filled = end;
       else if (step === lookup.FOUND) filled = slotOfHead(cursor.key);
     } catch (error) {
-      // Building it says whether it can be read.
+      // The caller goes on to `build`, which handles the read error.
       if (!(error instanceof EngineError)) throw error;
     } finally {
       cursor.close();
@@ -111,7 +109,7 @@ export class TreeBuilder {
     return filled;
   }
 
-  /** Builds the slot's leaves now. False: it cannot be read. */
+  /** Builds the slot's tree now. Resolves to false if the slot cannot be read. */
   build(slot: number): Promise<boolean> {
     let building = this.building.get(slot);
     if (building === undefined) {
