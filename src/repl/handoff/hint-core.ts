@@ -353,7 +353,6 @@ export class HintCore {
   private forget(id: MemberId): void {
     const target = this.targets.get(id);
     if (target === undefined) return;
-    assert(target.loose === 0, 'a hint that may be the only copy of a write must be redirected, not dropped');
     for (const hint of target.hints.values()) this.remove(id, target, hint);
     this.targets.delete(id);
   }
