@@ -1,20 +1,21 @@
 /**
- * All requests of one turn to a peer by one method, sent as one request of the bus; their answers come in as few
- * messages as possible. A request costs the bus about the same whether it carries one question or a hundred, and a
- * coordinator has a question for each owner with every change.
+ * Batching: the requests that one tick sends to a peer with one method travel as a single bus request, and their
+ * answers come back in as few messages as possible. A bus request costs about the same whether it carries one item or a
+ * hundred, and a coordinator sends each replica one item for every write.
  *
  * ```
- * BATCH    the method's requests, one behind the other: u32 length | payload, at least one
- * PARTS    some of the answers: u8 1 | each: u16 place of the request | u16 method | u32 length | payload
- *          or to all that have none yet: u8 2 | u16 method | payload
- * ANSWER   the last of the answers, as PARTS; or by another method than METHOD_ANSWERED, what is said to all that have none
+ * BATCH    one or more requests, each: u32 length | payload
+ * PARTS    some of the answers: u8 1 | each: u16 index of the request | u16 method | u32 length | payload
+ *          or one answer to all unanswered requests: u8 2 | u16 method | payload
+ * ANSWER   the last answers, encoded like PARTS; with a method other than METHOD_ANSWERED, it fails all unanswered requests
  * ```
  *
- * Big-endian; valid if and only if lengths and indexes fit, else a `DamagedError`, which closes the connection.
+ * Integers are big-endian. A wrong length or index is a `DamagedError`, which closes the connection.
  *
- * Invariants: each request of a batch ends exactly once, as if it had been sent alone: those without an answer end as
- * the batch does, or `unknown` if its last answer left them out. Answers leave at the end of the turn that gave them,
- * so a slow request does not hold back the answers to others.
+ * Invariants:
+ * - Each request of a batch ends exactly once, as if it had been sent alone. A request without an answer gets the
+ *   outcome of the batch, or `unknown` if the last answer omits it.
+ * - An answer is sent at the end of the tick that produced it, so a slow request does not delay the others.
  */
 
 import { assert } from '../util/assert.ts';
@@ -25,13 +26,13 @@ import { busMethod, METHOD_ANSWERED } from './bus-method.ts';
 import { DamagedError } from './byte-cursor.ts';
 import { PartMessage, priority, type Message, type PayloadWriter } from './frame.ts';
 
-/** A batch, or a message of answers, that has reached this size is closed, so that others may go in between. */
+/** A batch, or a message of answers, is closed at this size, so that other messages can be sent in between. */
 export const BATCH_BYTES = 64 * 1024;
 
-/** Requests of one batch. Their indexes have 16 bits. */
+/** The maximum number of requests in a batch. Their indexes have 16 bits. */
 export const BATCH_PARTS = 4_096;
 
-/** Largest difference between the deadlines in a batch, which ends as a whole. */
+/** The largest difference between the deadlines in one batch, which times out as a whole. */
 const DEADLINES_APART_MS = 50;
 
 const form = { LIST: 1, ALL: 2 } as const;
@@ -42,12 +43,12 @@ const ANSWER_HEADER = 8;
 
 export type Ended = (outcome: BusOutcome) => void;
 
-/** Takes the outcomes of many requests, which cost no closure each; `about` is what was given with the request. */
+/** Receives the outcomes of many requests without a closure for each. `about` is the value passed with the request. */
 export interface Asker<T> {
   ended(outcome: BusOutcome, about: T): void;
 }
 
-/** For a request with a callback of its own. */
+/** The `Asker` for a request that has its own callback. */
 export const CALLBACK: Asker<Ended> = {
   ended(outcome, ended) {
     ended(outcome);
@@ -60,13 +61,13 @@ export function isBatched({ method, priority: level, payload }: Outgoing): boole
   return isFrequent && level === priority.CLIENT && payload.length < BATCH_BYTES;
 }
 
-/** Requests to one peer by one method that are sent as one, until each has ended. Whoever makes it adds requests until `seal`. */
+/** Requests to one peer with one method that are sent as a batch. The creator may add requests until `seal`. */
 export abstract class Bundle implements PayloadWriter {
   readonly method: number;
   readonly priority = priority.CLIENT;
   readonly epoch: number;
   deadlineMs: number;
-  /** Which requests have ended; undefined: none. */
+  /** A flag for each request that has ended. Undefined until the first list of answers arrives. */
   private endedPlaces: Uint8Array | undefined = undefined;
   private isOver = false;
 
@@ -80,18 +81,18 @@ export abstract class Bundle implements PayloadWriter {
     return this;
   }
 
-  /** Number of requests, and their bytes. */
+  /** The number of requests. `length` is their size in bytes. */
   abstract readonly count: number;
   abstract readonly length: number;
-  /** It is about to leave. */
+  /** Called right before the bundle is sent. */
   abstract seal(): void;
   abstract writePayload(into: Uint8Array, start: number): void;
-  /** Of its first request. Requires: not written yet. */
+  /** Returns the payload of the first request. Requires: the bundle has not been written yet. */
   protected abstract firstPayload(): Uint8Array;
-  /** The requests [from, to) have ended alike; each does so once. */
+  /** Ends the requests [from, to) with the same outcome. Each request ends once. */
   protected abstract endRequests(from: number, to: number, outcome: BusOutcome): void;
 
-  /** Its only request, which is cheaper to send alone; looked at once, when it leaves. */
+  /** The only request, if there is just one, because sending it alone is cheaper. Read once, at sending time. */
   get lone(): { readonly outgoing: Outgoing; readonly ended: Ended } | undefined {
     if (this.count !== 1) return undefined;
     const { method, deadlineMs, epoch } = this;
@@ -99,7 +100,7 @@ export abstract class Bundle implements PayloadWriter {
     return { outgoing, ended: (outcome) => this.endRequests(0, 1, outcome) };
   }
 
-  /** Takes answers of the peer to some of the requests. Throws `DamagedError`. */
+  /** Handles the peer's answers to some of the requests. Throws `DamagedError`. */
   parts(message: Message): void {
     const { payload } = message;
     const { length } = payload;
@@ -107,29 +108,29 @@ export abstract class Bundle implements PayloadWriter {
       this.endRest({ kind: 'answered', message: new PartMessage(message, readU16(payload, 1), payload, 3, length) });
       return;
     }
-    if (payload[0] !== form.LIST) throw new DamagedError('answers of no known form');
+    if (payload[0] !== form.LIST) throw new DamagedError('unknown encoding of batch answers');
     const ended = (this.endedPlaces ??= new Uint8Array(this.count));
     for (let at = 1; at < length;) {
-      if (length - at < ANSWER_HEADER) throw new DamagedError('half an answer of a batch');
+      if (length - at < ANSWER_HEADER) throw new DamagedError('truncated answer in a batch');
       const place = readU16(payload, at);
       const start = at + ANSWER_HEADER;
       const end = start + readU32(payload, at + 4);
-      if (end > length || place >= ended.length) throw new DamagedError('an answer beyond its batch');
+      if (end > length || place >= ended.length) throw new DamagedError('an answer lies outside its batch');
       const method = readU16(payload, at + 2);
       let to = place + 1;
       let next = end;
-      // An owner mostly says the same to all but a few.
+      // A replica usually gives the same answer to most requests, so equal answers are handled as one range.
       for (; ended[to] === 0 && isRepeated(payload, at, end, next, to); to++) next += end - at;
       at = next;
       const from = ended[place] === 0 ? place : place + 1;
       if (this.isOver || from === to) continue;
-      // Mostly one, for which `fill` would call into the runtime.
+      // The range usually has one element, for which `fill` would be slower than a loop.
       for (let i = from; i < to; i++) ended[i] = 1;
       this.endRequests(from, to, { kind: 'answered', message: new PartMessage(message, method, payload, start, end) });
     }
   }
 
-  /** Takes the outcome of the batch. Throws `DamagedError`. */
+  /** Handles the outcome of the whole batch. Throws `DamagedError`. */
   ended(outcome: BusOutcome): void {
     if (outcome.kind !== 'answered' || outcome.message.method !== METHOD_ANSWERED) {
       this.endRest(outcome);
@@ -151,19 +152,19 @@ export abstract class Bundle implements PayloadWriter {
   }
 }
 
-/** Whether the answer in list[start, end) stands at `next` again, for the request at `place`. */
+/** Whether the answer in list[start, end) is repeated at `next`, for the request with index `place`. */
 function isRepeated(list: Uint8Array, start: number, end: number, next: number, place: number): boolean {
   const nextEnd = next + end - start;
   if (nextEnd > list.length || readU16(list, next) !== place) return false;
   return compareRanges(list, start + 2, end, list, next + 2, nextEnd) === 0;
 }
 
-/** Requests of anybody. */
+/** The bundle in which the bus itself collects requests from any caller. */
 export class Batch extends Bundle {
-  /** Bytes of all requests. */
+  /** The size of all requests in bytes. */
   length = 0;
   private payloads: Uint8Array[] = [];
-  /** Who waits for the requests without an answer yet, by index, and what each was told about its request. */
+  /** The asker of each unanswered request, by index. `abouts` has the value to pass back to it. */
   private readonly waiting: (Asker<unknown> | undefined)[] = [];
   private readonly abouts: unknown[] = [];
 
@@ -190,7 +191,7 @@ export class Batch extends Bundle {
     );
   }
 
-  /** Requires: not written yet. */
+  /** Adds a request. Requires: the batch has not been written yet. */
   add<T>({ payload, deadlineMs }: Outgoing, asker: Asker<T>, about: T): void {
     this.payloads.push(payload);
     this.waiting.push(asker);
@@ -220,22 +221,22 @@ export class Batch extends Bundle {
   }
 }
 
-/** The callback for one request. */
+/** Returns a callback that reports the outcome of one request to `asker`. */
 export function endedOf<T>(asker: Asker<T>, about: T): Ended {
   return (outcome) => asker.ended(outcome, about);
 }
 
-/** Requests that a peer has sent as one batch, until all are answered. */
+/** A batch received from a peer. It collects the answers until all its requests have one. */
 export class ArrivedBatch {
   readonly message: Message;
-  /** Number of requests, and of those not answered yet. */
+  /** The number of requests. `open` counts the unanswered ones. */
   readonly count: number;
   open: number;
   /** Where each request ends in the message's payload; the next one begins REQUEST_HEADER after that. */
   private readonly ends: number[] = [];
   private readonly given: Uint8Array;
   private readonly answered: (count: number, isFirst: boolean) => void;
-  /** The same answer to all requests; not sent yet. */
+  /** An answer to all requests that has not been sent yet. */
   private toAll: Uint8Array | undefined = undefined;
   /** Answers that were not sent yet. */
   private places: number[] = [];
@@ -243,8 +244,8 @@ export class ArrivedBatch {
   private payloads: Uint8Array[] = [];
 
   /**
-   * `answered` is called with the number of new answers; `isFirst`: the first since the last `tell`. Throws
-   * `DamagedError`.
+   * `answered` is called with the number of new answers, and with `isFirst` if they are the first since the last
+   * `tell`. Throws `DamagedError`.
    */
   constructor(message: Message, answered: (count: number, isFirst: boolean) => void) {
     this.message = message;
@@ -252,13 +253,14 @@ export class ArrivedBatch {
     const { payload } = message;
     const { ends } = this;
     for (let at = 0; at < payload.length;) {
-      if (payload.length - at < REQUEST_HEADER) throw new DamagedError('half a request of a batch');
+      if (payload.length - at < REQUEST_HEADER) throw new DamagedError('truncated request in a batch');
       at += REQUEST_HEADER + readU32(payload, at);
-      if (at > payload.length) throw new DamagedError('a request beyond its batch');
+      if (at > payload.length) throw new DamagedError('a request extends beyond its batch');
       ends.push(at);
     }
     this.count = ends.length;
-    if (this.count === 0 || this.count > BATCH_PARTS) throw new DamagedError('a batch of no or too many requests');
+    if (this.count === 0 || this.count > BATCH_PARTS)
+      throw new DamagedError('a batch is empty or has too many requests');
     this.open = this.count;
     this.given = new Uint8Array(this.count);
   }
@@ -272,7 +274,7 @@ export class ArrivedBatch {
     return this.ends[place] as number;
   }
 
-  /** A request as if it had been sent alone. To be called only in the call that brought the batch. */
+  /** Returns a request as if it had been sent alone. Valid only during the callback that delivered the batch. */
   part(place: number): Message {
     const { message } = this;
     return new PartMessage(message, message.method, message.payload, this.start(place), this.end(place));
@@ -298,7 +300,7 @@ export class ArrivedBatch {
     this.answered(this.count, true);
   }
 
-  /** Sends the answers since the last call, in messages of bounded size; `isLast`: no more will follow. */
+  /** Sends the answers given since the last call, in messages of bounded size. `isLast` marks the final one. */
   tell(say: (payload: PayloadWriter, isLast: boolean) => void): void {
     const { places, methods, payloads, toAll } = this;
     if (toAll !== undefined) {
@@ -329,7 +331,7 @@ export class ArrivedBatch {
   }
 }
 
-/** Most owners answer all requests of a batch with the same bytes. */
+/** Whether all answers are identical, as those of a replica usually are. */
 function areSame(methods: readonly number[], payloads: readonly Uint8Array[]): boolean {
   for (let i = 1; i < payloads.length; i++) {
     if (payloads[i] !== payloads[0] || methods[i] !== methods[0]) return false;
@@ -355,7 +357,7 @@ class OneAnswer implements PayloadWriter {
   }
 }
 
-/** The answers [from, end) of these lists. */
+/** Encodes the answers [from, end) of the given arrays. */
 class Answers implements PayloadWriter {
   readonly length: number;
   private readonly places: readonly number[];

@@ -1,29 +1,30 @@
 /**
- * The requests and answers between this node and one peer: deadlines, queues by priority, backpressure, reconnection.
- * A state machine without I/O: its methods are told what happens, and when. It calls its port last, when its own
- * state is settled, so that the port may call back. (With events and effects as objects, as in the other cores, a
- * request cost 1.4 µs on both sides together; now it is 0.8.)
+ * The requests and answers between this node and one peer: deadlines, priority queues, backpressure and reconnection.
  *
- * Outcomes of a request:
+ * This is a state machine without I/O. Unlike the other cores it has methods and a port instead of event and effect
+ * objects, because allocating those is too slow for every request. It calls its port only after its own state is
+ * consistent, so the port may call back.
+ *
+ * The outcomes of a request:
  * ```
- * answered   the peer's answer is here
- * unsent     it never left this node and never will: certainly nothing happened
- * unknown    it was handed to a connection and no answer came, until the deadline or the end of the connection
+ * answered   the peer's answer has arrived
+ * unsent     the request never left this node and never will, so it had no effect
+ * unknown    the request was written, but no answer came before the deadline or the end of the connection
  * ```
  *
  * Invariants:
- * - A request is written to one connection at most, once. Request ids increase on the wire, and a peer whose ids do
- *   not is broken. So a peer takes a request at most once, which the register core relies on.
- * - A request id is an increasing number × MAX_IN_FLIGHT + a slot that no other request in flight has. Both sides
- *   find the request by its slot; when an id reuses the slot of an earlier one, nobody waits for that one's answer
- *   any more.
- * - A batch is one request to this core; some of its answers may come before the last one, which ends it (bus-batch.ts).
- * - A request ends exactly once; a late answer, or one to a request of an earlier connection, is dropped.
- * - Queued data is bounded in bytes for each priority, sent data by the connection's own buffer. While that is full
- *   nothing is written, and if a queue is full too, new requests of its priority are `unsent` at once. So are all
- *   requests while the peer is known to be unreachable: the caller can then turn to another owner without waiting.
- * - Higher priorities are written first; within one, requests keep their order (a batch counts from the end of its
- *   turn).
+ * - A request is written once, to at most one connection. Request ids increase on the wire, and a peer that violates
+ *   this is disconnected. So a peer receives a request at most once, which the register core relies on.
+ * - A request id is an increasing number × MAX_IN_FLIGHT + a slot (an array index, not a hash slot) that no other
+ *   request in flight has. Both sides look a request up by its slot. When an id reuses a slot, the sender no longer
+ *   waits for the answer to the earlier request.
+ * - A batch counts as one request here. Partial answers may precede the last one, which ends it (bus-batch.ts).
+ * - A request ends exactly once. A late answer, or one to a request of an earlier connection, is dropped.
+ * - Each priority has a queue of bounded size, and nothing is written while the connection's buffer is full. A new
+ *   request is `unsent` at once if its queue is full, or if the peer is known to be unreachable, so the caller can try
+ *   another replica without waiting.
+ * - Higher priorities are written first. Within a priority, requests keep their order; a batch is queued at the end of
+ *   its tick.
  */
 
 import { assert } from '../util/assert.ts';
@@ -39,32 +40,32 @@ import {
   type Priority,
 } from './frame.ts';
 
-/** Bytes that may wait for one peer, by priority: enough for a second of a fast link. */
+/** The size limit of each priority's queue for one peer, which is about a second of a fast link. */
 export const MAX_QUEUED_BYTES = 32 * 1024 * 1024;
 
 /** A frame is closed at this size, so that an urgent message waits for no more than this. */
 const FRAME_TARGET_BYTES = 256 * 1024;
 
-/** Requests of one peer that are neither answered nor overdue; with more the peer is told to back off. */
+/** The maximum number of a peer's requests that await an answer here. Further ones are answered METHOD_BUSY. */
 export const MAX_UNANSWERED = 16_384;
 
-/** Requests that are queued or written and have not ended; further ones are `unsent`. A power of two: slots of ids. */
+/** The maximum number of unfinished requests to a peer; further ones are `unsent`. Must be a power of two. */
 export const MAX_IN_FLIGHT = 65_536;
 
-/** How often deadlines are checked while anything waits; a timer for each request would outlive it by far. */
+/** How often deadlines are checked while anything waits. A timer for each request would be too expensive. */
 const BUS_TICK_MS = 10;
 
-/** Wait before the first reconnection; it doubles up to the longest. */
+/** The delay before the first reconnection. It doubles with each failure, up to MAX_RECONNECT_MS. */
 const RECONNECT_MS = 50;
 const MAX_RECONNECT_MS = 2_000;
 
-/** Method of the answer "too many of your requests are waiting here": the request was not handled. */
+/** The method of the answer to a request that was not handled because too many of the sender's requests wait. */
 export const METHOD_BUSY = 0xffff;
 
 export interface Outgoing {
   readonly method: number;
   readonly priority: Priority;
-  /** Monotonic; Infinity: none. */
+  /** On the monotonic clock; Infinity if there is no deadline. */
   readonly deadlineMs: number;
   readonly epoch: number;
   readonly payload: Uint8Array;
@@ -75,12 +76,12 @@ export interface Batched extends Omit<Outgoing, 'payload'> {
   readonly payload: Uint8Array | PayloadWriter;
 }
 
-/** A request of the peer. */
+/** A request received from the peer. */
 export interface Inbound {
   readonly connection: number;
   readonly requestId: number;
   readonly priority: Priority;
-  /** Monotonic; Infinity: none. */
+  /** On the monotonic clock; Infinity if there is no deadline. */
   readonly deadlineMs: number;
 }
 
@@ -92,22 +93,22 @@ export type BusOutcome =
 export const UNSENT: BusOutcome = { kind: 'unsent' };
 export const UNKNOWN: BusOutcome = { kind: 'unknown' };
 
-/** How the core acts. */
+/** The interface through which the core acts on the connection and reports to its user. */
 export interface BusPort<T> {
   connect(): void;
-  /** Adds a message to the frame that the next `sendFrame` sends. After that has returned its memory is free. */
+  /** Adds a message to the next frame. The message's memory may be reused once `sendFrame` has returned. */
   addToFrame(out: Outbound<T>, timeLeftMs: number): void;
-  /** Sends the frame. True: the connection could not take all of it at once; `drained` is called when it has. */
+  /** Sends the frame. Returns true if the connection's buffer is full; `drained` is called when it has emptied. */
   sendFrame(): boolean;
   requestEnded(token: T, outcome: BusOutcome): void;
-  /** Some answers of a batch that has not ended. Throws `DamagedError`. */
+  /** Delivers partial answers of a batch that has not ended. Throws `DamagedError`. */
   parts(token: T, message: Message): void;
   deliver(inbound: Inbound | undefined, message: Message): void;
-  /** The peer broke the protocol: close the connection. */
+  /** Closes the connection because the peer has violated the protocol. */
   close(reason: string): void;
 }
 
-/** An outgoing message. That of a request is kept until the request ends, without its payload once it is written. */
+/** An outgoing message. A request is kept until it ends, but its payload is released once it is written. */
 export interface Outbound<T> {
   readonly type: Message['type'];
   readonly token: T | undefined;
@@ -120,7 +121,7 @@ export interface Outbound<T> {
   payload: Uint8Array | PayloadWriter;
 }
 
-/** An answer to a request. `isLast`: it is complete; else more follows, which only a batch may get. */
+/** An answer to a request. `isLast` is false if more answers follow, which is allowed only for a batch. */
 export interface Answered {
   readonly method: number;
   readonly epoch: number;
@@ -158,7 +159,7 @@ export class BusCore<T> {
   private openCount = 0;
   private lastSequence = 0;
   private lastInboundId = 0;
-  /** Requests of the peer that wait for an answer, by slot: their ids (0: none) and deadlines. */
+  /** The ids (0: none) and deadlines of the peer's unanswered requests, by slot. */
   private unanswered: number[] = [];
   private unansweredMs: number[] = [];
   private unansweredCount = 0;
@@ -187,19 +188,19 @@ export class BusCore<T> {
     return this.queuedBytes.reduce((sum, bytes) => sum + bytes, 0);
   }
 
-  /** When `wake` is to be called, in monotonic milliseconds as all times here. */
+  /** When `wake` must be called next. All times in this class are monotonic milliseconds. */
   get wakeAtMs(): number {
     return this.nextTickMs < this.reconnectAtMs ? this.nextTickMs : this.reconnectAtMs;
   }
 
   // --- asked by this node ------------------------------------------------------------------------------------------
 
-  /** `token` comes back with the outcome. */
+  /** Queues a request. `token` is passed back with its outcome. */
   request(token: T, outgoing: Outgoing, nowMs: number): void {
     this.enqueue(outbound(messageType.REQUEST, token, 0, outgoing), nowMs);
   }
 
-  /** As `request`, of requests that are answered one by one. */
+  /** Queues a batch, whose requests may be answered separately. */
   batch(token: T, batch: Batched, nowMs: number): void {
     this.enqueue(outbound(messageType.BATCH, token, 0, batch), nowMs);
   }
@@ -310,18 +311,18 @@ export class BusCore<T> {
 
   // --- out ---------------------------------------------------------------------------------------------------------
 
-  /** A turn of the event loop ends: sends its output, in frames of about FRAME_TARGET_BYTES. */
+  /** Sends the queued output at the end of a tick, in frames of about FRAME_TARGET_BYTES. */
   sendOutput(nowMs: number): void {
     while (this.state === 'up' && !this.blocked && this.fill(nowMs)) this.blocked = this.port.sendFrame();
   }
 
-  /** The connection has sent everything. */
+  /** Resumes sending after the connection's buffer has emptied. */
   drained(nowMs: number): void {
     this.blocked = false;
     this.sendOutput(nowMs);
   }
 
-  /** Adds messages for one frame; true: there are any. */
+  /** Adds the messages for one frame. Returns false if there are none. */
   private fill(nowMs: number): boolean {
     const { frameTargetBytes } = this.limits;
     let bytes = 0;
@@ -342,13 +343,13 @@ export class BusCore<T> {
   /** Gives a request its id and its slot. */
   private number(out: Outbound<T>): void {
     const slot = this.freeSlots.pop() ?? this.sent.length;
-    assert(slot < MAX_IN_FLIGHT, 'a slot for each request');
+    assert(slot < MAX_IN_FLIGHT, 'each request has a free slot');
     out.requestId = ++this.lastSequence * MAX_IN_FLIGHT + slot;
     this.sent[slot] = out;
     this.sentCount++;
   }
 
-  /** Takes the request with this id out of those in flight; undefined: there is none. */
+  /** Removes and returns the request in flight with this id, or returns undefined if there is none. */
   private takeSent(requestId: number): Outbound<T> | undefined {
     const slot = slotOf(requestId);
     const out = this.sent[slot];
@@ -384,7 +385,7 @@ export class BusCore<T> {
         const out = this.sent[slotOf(message.requestId)];
         if (out?.token === undefined || out.requestId !== message.requestId) return;
         if (out.type === messageType.BATCH) this.port.parts(out.token, message);
-        else this.port.close('answers to a request that is no batch');
+        else this.port.close('partial answers to a request that is not a batch');
         return;
       }
       case messageType.REQUEST:
@@ -401,7 +402,7 @@ export class BusCore<T> {
   private receivedRequest(message: Message, nowMs: number): void {
     const { requestId, priority } = message;
     if (requestId <= this.lastInboundId) {
-      this.port.close('a request id that does not grow');
+      this.port.close('the peer sent a request id that does not increase');
       return;
     }
     this.lastInboundId = requestId;
@@ -416,7 +417,7 @@ export class BusCore<T> {
     this.port.deliver(inbound, message);
   }
 
-  /** False: too many wait already. */
+  /** Records a request of the peer as unanswered. Returns false if there are too many already. */
   private addUnanswered(requestId: number, deadlineMs: number): boolean {
     const slot = slotOf(requestId);
     while (this.unanswered.length <= slot) {
@@ -431,7 +432,7 @@ export class BusCore<T> {
     return true;
   }
 
-  /** Takes the peer's request out of those that wait for an answer; true: it did wait. */
+  /** Removes a request of the peer from the unanswered ones. Returns false if it was not among them. */
   private takeUnanswered(requestId: number): boolean {
     if (!this.isUnanswered(requestId)) return false;
     this.unanswered[slotOf(requestId)] = 0;
@@ -453,7 +454,7 @@ function outbound<T>(type: Message['type'], token: T | undefined, requestId: num
   return { type, token, requestId, method, priority, deadlineMs, epoch, payload };
 }
 
-/** Wait before reconnecting after `failures` failures; `chance` in [0, 1) keeps nodes from calling at the same time. */
+/** Returns the delay before reconnecting, with exponential backoff. `chance` in [0, 1) adds jitter. */
 export function reconnectMs(failures: number, chance: number): number {
   return Math.min(MAX_RECONNECT_MS, RECONNECT_MS * 2 ** Math.min(failures, 16)) * (0.5 + chance / 2);
 }

@@ -10,7 +10,7 @@ export class BusCounters {
   bytesOut = 0;
   /** Connections between two nodes that had been connected before. */
   reconnections = 0;
-  /** Frames for which a connection was closed: damaged, oversized or foreign. */
+  /** Frames that closed their connection because they were corrupt, too large or of another protocol. */
   framesDamaged = 0;
   /** Handshakes that either side refused (except for double connections), or that took too long. */
   handshakesFailed = 0;

@@ -1,10 +1,10 @@
 /**
- * One TCP connection of the bus, from its first byte to its last: handshake, then frames both ways.
+ * One TCP connection of the bus: first the handshake, then frames in both directions.
  *
  * Invariants:
- * - Until the handshake is done only its messages are accepted, in frames of at most MAX_HELLO_FRAME_BYTES.
- * - After `close` or `refuse` nothing is accepted any more, and `ended` was called once.
- * - Damaged data closes the connection, since the start of the next frame is unknown.
+ * - Until the handshake is done, only handshake messages are accepted, in frames of at most MAX_HELLO_FRAME_BYTES.
+ * - After a close or a refusal no input is accepted, and the owner has been notified once.
+ * - Corrupt data closes the connection, because the start of the next frame is then unknown.
  */
 
 import type { Connection, ConnectionEvents } from '../env/env.ts';
@@ -24,24 +24,24 @@ import {
   type Refused,
 } from './hello.ts';
 
-/** The owner of the connections. */
+/** The object that manages the connections: bus-meeting.ts. */
 export interface LinkOwner {
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
   hello(): HelloSelf;
   randomBytes(length: number): Uint8Array;
-  /** The peer is known: may the two be connected? After `later` the owner calls `decide`. */
+  /** Decides whether to connect to this peer. If it returns `later`, the owner must call the link's `decide`. */
   judge(link: BusLink, peer: HelloPeer): Judgement;
-  /** The handshake is done: `give` the link to its peer. */
+  /** Called when the handshake is done. The owner must `give` the link to its peer. */
   met(link: BusLink, peer: HelloPeer): void;
-  /** Called instead of `met` and `ended`; the connection closes once the peer knows, or must be destroyed. */
+  /** Called instead of `met` and `ended`. If the other side does not close the connection, the owner destroys it. */
   refused(link: BusLink, refused: Refused): void;
   ended(link: BusLink, reason: string): void;
 }
 
-/** Takes what arrives after the handshake. */
+/** Receives what arrives after the handshake. */
 export interface LinkPeer {
-  /** Some bytes came. */
+  /** Called whenever bytes arrive. */
   heard(): void;
   onMessage(message: Message): void;
   drained(): void;
@@ -49,9 +49,9 @@ export interface LinkPeer {
 
 export class BusLink implements ConnectionEvents {
   readonly role: HandshakeRole;
-  /** In listening time. */
+  /** When the connection was opened, in listening time. */
   readonly openedMs: number;
-  /** What the other side was told about this node. */
+  /** What this node sent in its HELLO. */
   readonly told: HelloSelf;
   peer: HelloPeer | undefined = undefined;
   isClosed = false;
@@ -84,22 +84,22 @@ export class BusLink implements ConnectionEvents {
     return this.connection.unsentBytes;
   }
 
-  /** What the other side says about itself, before it has proven it. */
+  /** What the other side sent in its HELLO, whether or not it has been authenticated yet. */
   get claimed(): HelloPeer | undefined {
     return this.handshake.claimed;
   }
 
-  /** The owner's decision after `judge` has returned `later`. */
+  /** Continues the handshake after `judge` has returned `later`. */
   decide(judged: Judgement): void {
     if (!this.isClosed) this.follow(this.handshake.decide(judged));
   }
 
-  /** From now on this peer takes the messages. */
+  /** Passes all further messages to this peer. */
   give(taker: LinkPeer): void {
     this.taker = taker;
   }
 
-  /** Sends the writer's frame. True: the connection could not take all of it; `drained` follows. */
+  /** Sends the writer's frame. Returns true if the connection's buffer is full, in which case `drained` follows. */
   writeFrame(): boolean {
     const { counters, writer } = this.owner;
     const frame = writer.closeFrame();
@@ -111,7 +111,7 @@ export class BusLink implements ConnectionEvents {
     return true;
   }
 
-  /** Closes at once; what is unsent is lost. */
+  /** Closes the connection at once, discarding unsent data. */
   close(reason: string): void {
     if (this.isClosed) return;
     this.isClosed = true;

@@ -1,25 +1,25 @@
 /**
- * How connections are made: accepted connections, calls to addresses, handshakes, and which of two connections
- * between a pair of nodes stays.
+ * Sets up the connections of the bus: it dials and accepts them, runs their handshakes, and decides which one stays if
+ * a pair of nodes has two.
  *
- * Both sides may call, since a restarted node is the first to know that its connection is missing. The node with the
- * smaller identity decides: while it has a connection to a process it never accepts a second one, and the other side
- * always takes the newest one. When the decider refuses a second connection, the other side may know that the first
- * is dead, so the decider checks whether anything still arrives on it (`doubt`).
+ * Either side may dial, because a restarted node is the first to know that a connection is missing. The node with the
+ * smaller identity decides. While it has a connection to a process, it refuses a second one; the other side always
+ * takes the newest. A second attempt may mean that the other side knows the first connection to be dead, so the
+ * deciding node then checks whether anything still arrives on it (`BusPeer.doubt`).
  *
- * A connection to an earlier process of a node (its HELLO has another instance) gives way to the new one, unless that
- * process is alive. Then two processes have one identity, as after a copy of a data directory, and by voting as one
- * member they could break each other's promises. So a node with a connection that seems well sends a request on it
- * before it accepts the new one. A process that was replaced cannot answer: it ended before its successor could say
- * HELLO, so its connection ends or is silent for UNHEALTHY_MS. An answer proves that there are two: the newcomer is
- * refused, and told whether it is the younger one, which has to end (`foundDuplicate`). So the older one stays even if
- * some nodes have met the one and some the other.
+ * A connection to an earlier process of a node (one with another instance in its HELLO) is replaced, unless that
+ * process is still alive. Two live processes with one identity, as after copying a data directory, would vote as one
+ * member and could break each other's promises. So before it accepts the new connection, a node pings the old one. A
+ * process that has ended cannot answer: its connection closes or is silent for UNHEALTHY_MS. An answer proves that
+ * there are two processes. The newcomer is then refused and told whether it is the younger one, which must exit
+ * (`foundDuplicate`). So the older process survives even if some nodes have connected to each.
  *
  * Invariants:
- * - One call to an address at a time; it ends in a peer, or is reported as missed, within CALL_MS of listening.
- * - A message to an address is passed to a peer's core, or ends `unsent`.
- * - While a process answers, no other one with its identity is accepted here.
- * - At most MAX_MEETINGS connections are in their handshake; the oldest accepted one gives way.
+ * - An address is dialled once at a time. The attempt succeeds or is reported as failed within CALL_MS of listening
+ *   time (bus-silence.ts).
+ * - A message to an address is either passed to a peer or ends as `unsent`.
+ * - While a process answers, this node accepts no other process with the same identity.
+ * - At most MAX_MEETINGS connections are in their handshake. At that limit the oldest accepted one is closed.
  */
 
 import { parseHostPort } from '../config/cluster-options.ts';
@@ -32,27 +32,27 @@ import type { FrameWriter } from './frame.ts';
 import { refusal, type HelloPeer, type HelloSelf, type Judgement, type Refusal, type Refused } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
 
-/** Time for connecting and the handshake: three round trips around the world and a lost packet. */
+/** The timeout for dialling and the handshake. It allows three round trips around the world and a lost packet. */
 const CALL_MS = 2_000;
 
-/** Time for the handshake of an accepted connection. */
+/** The timeout for the handshake of an accepted connection. */
 const MEETING_MS = 2_000;
 
-/** Connections in their handshake. */
+/** The maximum number of connections that are in their handshake. */
 export const MAX_MEETINGS = 256;
 
-/** Addresses that are being called. */
+/** The maximum number of addresses that are being dialled. */
 const MAX_CALLS = 1_024;
 
-/** Messages that wait until it is known who is at an address. */
+/** The maximum number of messages that wait for the connection to one address. */
 const MAX_WAITING = 64;
 
-/** Nodes that one bus talks to, members or not. */
+/** The maximum number of peers, whether they are members or not. */
 const MAX_PEERS = 2_048;
 
 export type EndedAt = (outcome: BusOutcome, from: NodeName | undefined) => void;
 
-/** A message to an address; without `ended` it is a notice. */
+/** A message to an address. It is a notice if `ended` is undefined, and a request otherwise. */
 export interface AddressedMessage {
   readonly outgoing: Outgoing;
   readonly ended: EndedAt | undefined;
@@ -61,23 +61,23 @@ export interface AddressedMessage {
 interface Call {
   readonly address: string;
   readonly startedMs: number;
-  /** Peers that want the connection. */
+  /** The peers that wait for this connection. */
   readonly peers: Set<BusPeer>;
   waiting: AddressedMessage[];
   link: BusLink | undefined;
-  /** The node there, if the other side says that a connection exists or is about to. */
+  /** The node at the address, if it refused because the pair has, or is about to have, another connection. */
   found: NodeName | undefined;
 }
 
-/** Another living process with this node's identity. */
+/** Another running process with this node's identity. */
 export interface DuplicateNode {
-  /** Says where it is. */
+  /** A message for the operator, with the address of the other process. */
   readonly reason: string;
-  /** It was started before this one, which therefore has to end. */
+  /** Whether the other process started first. If so, this one must exit. */
   readonly isOlder: boolean;
 }
 
-/** Length of an address in the reason of a refusal, which has at most 255 bytes. */
+/** The maximum length of an address in a refusal, whose whole text must fit into 255 bytes. */
 const MAX_TOLD_ADDRESS = 64;
 
 export interface MeetingHost {
@@ -87,13 +87,13 @@ export interface MeetingHost {
   hello(): HelloSelf;
   nowMs(): number;
   listeningMs(): number;
-  /** The connection is this peer's from now on. */
+  /** Hands a connection to its peer after the handshake. */
   met(link: BusLink, hello: HelloPeer): BusPeer;
-  /** A connection after its handshake has ended. */
+  /** Called when a connection ends after its handshake. */
   lost(link: BusLink, hello: HelloPeer, reason: string): void;
-  /** A node that knows the secret has refused this one, because another process with its identity is alive. */
+  /** Called when an authenticated node refuses this one because another process has its identity. */
   foundDuplicate(duplicate: DuplicateNode): void;
-  /** The message's address turned out to be this peer's. */
+  /** Sends a waiting message to the peer that was found at its address. */
   run(message: AddressedMessage, peer: BusPeer, address: string): void;
 }
 
@@ -108,16 +108,16 @@ export class BusMeeting implements LinkOwner {
   private readonly tls: () => TlsIdentity | undefined;
   private readonly random: Random;
   private readonly log: Log;
-  /** By address. */
+  /** The connection attempts in progress, by address. */
   private readonly calls = new Map<string, Call>();
   private readonly callOf = new Map<BusLink, Call>();
-  /** In their handshake, or refused but not closed yet. */
+  /** Connections that are in their handshake, or were refused and are not closed yet. */
   private readonly meetings = new Set<BusLink>();
-  /** At the deciding side: the connection that is about to be the pair's only one. */
+  /** On the deciding side, by peer: the connection that will be the pair's only one when its handshake ends. */
   private readonly chosen = new Map<NodeName, BusLink>();
-  /** Why each address could not be reached; logged when it changes. */
+  /** Why each address could not be reached. A reason is logged only when it changes. */
   private readonly reasons = new Map<string, string>();
-  /** Why each caller was refused, by identity; logged when it changes, since some call several times a second. */
+  /** Why each node was refused. A reason is logged only when it changes, since some dial several times a second. */
   private readonly refusals = new Map<NodeName, string>();
   private isClosed = false;
 
@@ -125,7 +125,7 @@ export class BusMeeting implements LinkOwner {
     host: MeetingHost;
     identity: NodeName;
     env: { readonly network: Network; readonly random: Random; readonly log: Log };
-    /** Asked for each call, since certificates are renewed. */
+    /** Called for each connection, because certificates can be renewed. */
     tls: () => TlsIdentity | undefined;
   }) {
     const { host, identity, env } = options;
@@ -139,7 +139,7 @@ export class BusMeeting implements LinkOwner {
     this.log = env.log;
   }
 
-  /** Why this address could not be reached the last time; undefined: it was reached. */
+  /** Returns why the last attempt to reach this address failed, or undefined if it succeeded. */
   whyMissed(address: string): string | undefined {
     return this.reasons.get(address);
   }
@@ -155,14 +155,14 @@ export class BusMeeting implements LinkOwner {
     return this.begin(connection, 'called');
   }
 
-  /** Calls the peer; it is told `missed` if nobody is there, or somebody else. */
+  /** Dials the peer. Calls its `missed` if no node, or a different node, is at its address. */
   call(peer: BusPeer): void {
     const call = this.callTo(peer.address);
     if (call === undefined) peer.missed();
     else call.peers.add(peer);
   }
 
-  /** Calls the address for this message, or adds the message to those that wait for the present call. */
+  /** Queues the message for the address, and dials it unless an attempt is already in progress. */
   send(address: string, message: AddressedMessage): void {
     const call = this.callTo(address);
     if (call === undefined || call.waiting.length >= MAX_WAITING) unsent(message);
@@ -224,7 +224,7 @@ export class BusMeeting implements LinkOwner {
     if (this.reasons.get(call.address) !== reason && !this.isClosed) {
       if (this.reasons.size >= MAX_CALLS) this.reasons.clear();
       this.reasons.set(call.address, reason);
-      this.log.info('a node cannot be reached', { address: call.address, reason });
+      this.log.info('failed to connect to a node', { address: call.address, reason });
     }
     for (const message of call.waiting) unsent(message);
     for (const peer of call.peers) peer.missed();
@@ -238,7 +238,7 @@ export class BusMeeting implements LinkOwner {
     for (const wanted of call.peers) if (wanted !== peer) wanted.missed();
   }
 
-  // --- what links say ----------------------------------------------------------------------------------------------
+  // --- events of links ---------------------------------------------------------------------------------------------
 
   hello(): HelloSelf {
     return this.host.hello();
@@ -253,13 +253,13 @@ export class BusMeeting implements LinkOwner {
     if (identity === this.identity) return judgeOwn(link, hello);
     const peer = this.host.peers.get(identity);
     if (this.isClosed || (peer === undefined && this.host.peers.size >= MAX_PEERS)) {
-      return { code: refusal.BUSY, reason: 'the node is stopping, or talks to too many others' };
+      return { code: refusal.BUSY, reason: 'the node is stopping or has too many peers' };
     }
     const held = peer?.link?.peer;
     if (peer?.isHeard === true && held !== undefined && held.instance !== hello.instance) {
-      // No answer: the connection has ended, or another one has replaced it.
+      // Without an answer, the old connection has ended or was replaced, so the new one is judged again.
       peer.probe((isAlive) => {
-        // Chosen after its end, it would keep every other connection out for good.
+        // Skip a link that has closed meanwhile. If it were chosen, it would block all later connections.
         if (this.meetings.has(link)) link.decide(isAlive ? refusalOfDuplicate(held, hello) : this.judge(link, hello));
       });
       return 'later';
@@ -308,7 +308,7 @@ export class BusMeeting implements LinkOwner {
     if (this.refusals.get(caller) === reason) return;
     if (this.refusals.size >= MAX_CALLS) this.refusals.clear();
     this.refusals.set(caller, reason);
-    this.log.warn('a connection was refused', { peer: link.remote, node: found, reason, byPeer });
+    this.log.warn('refused a bus connection in the handshake', { peer: link.remote, node: found, reason, byPeer });
   }
 
   ended(link: BusLink, reason: string): void {
@@ -333,7 +333,7 @@ export class BusMeeting implements LinkOwner {
 
   // --- time --------------------------------------------------------------------------------------------------------
 
-  /** Ends calls and handshakes that take too long. */
+  /** Ends connection attempts and handshakes that have timed out. */
   round(): void {
     const listeningMs = this.host.listeningMs();
     for (const link of this.meetings) {
@@ -344,7 +344,7 @@ export class BusMeeting implements LinkOwner {
         continue;
       }
       this.counters.handshakesFailed++;
-      link.close('no end of the handshake');
+      link.close('the handshake timed out');
     }
     const nowMs = this.host.nowMs();
     for (const call of this.calls.values()) {
@@ -371,16 +371,16 @@ export class BusMeeting implements LinkOwner {
   }
 }
 
-/** The other end is another process of this node, or this process itself. */
+/** Judges a HELLO with this node's own identity. It comes from this very process or from a duplicate. */
 function judgeOwn(link: BusLink, hello: HelloPeer): Refusal | undefined {
   const { address, instance } = link.told;
   const own = { address, instance: Buffer.from(instance).toString('hex') };
-  if (own.instance === hello.instance) return { code: refusal.SELF, reason: 'a node has called itself' };
-  // The called side reports it, once the caller has proven who it is.
+  if (own.instance === hello.instance) return { code: refusal.SELF, reason: 'the node has connected to itself' };
+  // Only the accepting side refuses, after the dialling side has authenticated itself.
   return link.role === 'caller' ? undefined : refusalOfDuplicate(own, hello);
 }
 
-/** Refuses a process because another one with its identity, `held`, is alive. */
+/** Returns the refusal for a process whose identity is in use by the running process `held`. */
 function refusalOfDuplicate(held: Pick<HelloPeer, 'address' | 'instance'>, hello: HelloPeer): Refusal {
   return {
     code: held.instance < hello.instance ? refusal.OLDER_LIFE : refusal.YOUNGER_LIFE,

@@ -1,77 +1,85 @@
 /**
- * What nodes ask one another: the methods of requests and notices on the bus, and the answers of requests that were
- * not carried out. A number is never reused.
+ * The methods of requests and notices on the bus. docs/design/messages.md lists the sender, the receiver and the first
+ * release of each. A number is never reused, so the gaps stay unused too.
  */
 
 export { METHOD_BUSY } from './bus-core.ts';
 
 export const busMethod = {
-  /** Used by the bus itself: is the peer alive? */
+  /** A heartbeat, or a measurement of the round trip. The bus handles it itself. */
   PING: 1,
+  /** Gossip and failure detection. */
   SWIM: 2,
+  /** Fetches the topology document. */
   TOPOLOGY_GET: 3,
-  /** A node asks to become a member. The only method, besides the bus's own, between nodes of different clusters. */
+  /** A node asks to become a member. Apart from the bus's own methods, only this one may cross clusters. */
   JOIN: 4,
-  /** Used by the bus itself, a notice: this node now belongs to another cluster than its HELLO said. */
+  /** The sender has joined another cluster since its HELLO. The bus handles it itself. */
   CLUSTER: 5,
-  /** A request of the topology's register to a voter: owner-codec.ts. */
+  /** A PREPARE or ACCEPT of the topology document, sent to a voter. */
   TOPOLOGY_ASK: 6,
-  /** A request of a register to an owner of the row: owner-codec.ts. */
+  /** A PREPARE, ACCEPT or READ of a row, sent to a replica. */
   OWNER: 16,
+  /** Asks another node to run a command or a transaction. */
   FORWARD: 17,
+  /** A step of moving a slot, sent to a replica. */
   MOVE: 18,
+  /** Lists a replica's rows in some slots. */
   LIST: 19,
+  /** Counts a replica's rows in some slots. */
   COUNT: 20,
-  /** A notice with a message for subscribers: run/pubsub/pubsub-feed.ts. */
+  /** A pub/sub message for the receiver's subscribers. */
   PUBLISH: 22,
-  /** Notices: a node wants to hear of changes of rows, and is told of one: repl/feeds/row-interest.ts. */
+  /** Subscribes to changes of rows on which clients are blocked. */
   WANT_ROWS: 23,
+  /** Reports a change to a subscriber of WANT_ROWS. */
   ROW_CHANGED: 24,
-  /** An owner that may have forgotten writes asks the others: repl/recovery/slot-recovery.ts. */
+  /** A recovering replica fetches writes that it may have lost. */
   RECALL: 25,
-  /** A node's subscriptions: run/pubsub/pubsub-survey.ts. */
+  /** Asks for the receiver's pub/sub subscriptions. */
   SURVEY: 26,
-  /** Rows that every node follows have changed: read them again, then answer: run/cluster/system-rows.ts. */
+  /** Asks the receiver to reload cluster-wide state, such as ACL users, before it answers. */
   REREAD: 27,
-  /** A node asks to be told of all rows that are written, and a notice of some: repl/feeds/change-feed.ts. */
+  /** Subscribes to all rows that the receiver writes, for client-side caching. */
   FOLLOW: 28,
+  /** Reports written rows to a subscriber of FOLLOW. */
   ROWS_WRITTEN: 29,
-  /** An owner copies a large collection from another one: repl/owner/copy-source.ts. */
+  /** Fetches a part of a large collection from another replica. */
   COPY: 30,
-  /** How many rows does the asker lack, as far as this node knows? repl/repair/owed-rows.ts */
+  /** Asks how many rows the receiver still has to deliver to the sender. */
   LACKING: 31,
-  /** Scripts that other nodes have: run/scripts/script-exchange.ts. */
+  /** Loads or fetches Lua scripts. */
   SCRIPTS: 32,
-  /** Can the member connect to this port of the asker? node/shard-reach.ts */
+  /** Asks whether the receiver can connect to the sender's shard port. */
   REACH: 33,
-  /** A node that starts tells of its run: is a later one known? repl/recovery/known-runs.ts */
+  /** A starting node asks whether the receiver has seen a later run of it, which would reveal a rollback. */
   RUN: 34,
-  /** What an owner has in a slot, as hashes: repl/repair/tree-answers.ts */
+  /** Fetches Merkle tree hashes of a replica's slots. */
   TREE: 35,
-  /** Owners agree that deleted rows may be removed: repl/purge/purge.ts */
+  /** A step of the agreement that tombstones may be removed. */
   PURGE: 36,
-  /** Rows of a slot that change together: repl/lease/leases.ts */
+  /** The messages of leases. */
   JOURNAL: 37,
-  /** Identifies a release that announces no capabilities. Request and answer are empty: cluster/capabilities.ts */
+  /** Identifies a release that announces no capabilities (capabilities.ts). Request and answer are empty. */
   TAKES_DIRECT: 38,
-  /** LIST or COUNT with the locked rows, for clients: repl/owner/client-lists.ts */
+  /** A LIST or COUNT for a client, whose answer also names the locked rows. */
   CLIENT_LIST: 44,
-  /** What became of a forwarded write: repl/forwarding/outcomes.ts. */
+  /** Carries what is needed to find out whether a forwarded write took effect. */
   OUTCOME: 45,
-  /** A write has lost to one that the asked node made during a partition: repl/eventual/lost-writes.ts */
+  /** Reports a write that lost to one of the receiver's during a partition. */
   LOST_WRITE: 46,
-  /** As RECALL, without waiting for journals: repl/owner/recall-message.ts */
+  /** A RECALL that does not wait for open journals. */
   RECALL_HELD: 48,
-  /** A notice of how far a node has written: repl/recovery/write-progress.ts */
-  PROGRESS: 57,
-  /** The key that a cursor of SCAN stands for: run/cluster/scan-cursors.ts */
+  /** Looks up the key at which a SCAN cursor continues. */
   CURSOR: 50,
-  /** Fsync your log, for WAITAOF: run/cluster/synced-copies.ts */
+  /** Reports how far the sender has written its log. */
+  PROGRESS: 57,
+  /** Asks the receiver to fsync its log, for WAITAOF. */
   SYNC: 60,
 } as const;
 
-/** Method of a normal answer. */
+/** The method of a successful answer. */
 export const METHOD_ANSWERED = 0;
 
-/** Method of the answer "refused or failed"; the payload is a text (UTF-8). */
+/** The method of the answer to a request that was refused or failed. The payload is the reason, in UTF-8. */
 export const METHOD_FAILED = 0xfffe;

@@ -1,10 +1,10 @@
 /**
- * One other node: its bus core, the connection to it if there is one, and its health. Carries out what the core asks
- * for.
+ * One other node: its `BusCore`, the connection to it if there is one, its health and its capabilities. This class is
+ * the core's port.
  *
  * Invariants:
  * - The core is up exactly while there is a link.
- * - `isHealthy` only with a link to a node of the same cluster that was heard within UNHEALTHY_MS of listening.
+ * - `isHealthy` requires a link to a node of the same cluster that was heard within UNHEALTHY_MS of listening time.
  * - `capabilities` is set only while there is a link, and describes the process at the other end of that link.
  */
 
@@ -29,30 +29,30 @@ import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabili
 import { messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
 
-/** What a peer needs of the bus. */
+/** The part of the bus that a peer uses. */
 export interface PeerOwner {
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
-  /** Monotonic milliseconds, read in this turn. */
+  /** The monotonic clock in milliseconds, as of the last `tick`. */
   readonly nowMs: number;
-  /** Monotonic milliseconds, read now. */
+  /** Reads the monotonic clock, in milliseconds. */
   clockMs(): number;
-  /** Reads the clock: a turn, or a piece of input, begins. */
+  /** Updates `nowMs`. Called when a tick of the event loop begins or input arrives. */
   tick(): void;
   random(): number;
   /** The epoch that answers carry. */
   epoch(): number;
-  /** Milliseconds of listening. */
+  /** Returns the listening time (bus-silence.ts), in milliseconds. */
   listeningMs(): number;
   /** Connects to the peer, and calls its `met` or `missed`. */
   call(peer: BusPeer): void;
-  /** The peer has something to write at the end of the turn. */
+  /** Registers the peer as having output to write at the end of the tick. */
   listPeer(peer: BusPeer): void;
-  /** When peers are woken next. */
+  /** When the bus will next wake the peers. */
   readonly wakeAtMs: number;
-  /** The core wants to be woken at this time. */
+  /** Asks the bus to wake the peers at this time. */
   wakes(atMs: number): void;
-  /** Calls `run` at the end of this turn of the event loop. */
+  /** Calls `run` at the end of this tick of the event loop. */
   atTurnEnd(run: () => void): void;
   arrived(peer: BusPeer, inbound: Inbound | undefined, message: Message): void;
   healthChanged(peer: BusPeer): void;
@@ -65,9 +65,9 @@ export interface Said {
   readonly payload: Uint8Array;
 }
 
-/** A question whether the process at the other end is alive. */
+/** A pending check whether the process at the other end is alive. */
 interface Probe {
-  /** In listening time. */
+  /** When the check began, in listening time. */
   readonly sinceMs: number;
   readonly ended: (isAlive: boolean) => void;
 }
@@ -79,32 +79,32 @@ interface OpenParts {
 
 export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   readonly name: NodeName;
-  /** The address at which it is called. */
+  /** The address that this node dials. */
   address: string;
-  /** The address that it claims. */
+  /** The address that the peer gave in its HELLO. */
   toldAddress: string;
-  /** It is called whenever there is no connection; other nodes are talked to only while they stay connected. */
+  /** Whether this node reconnects to the peer. Other peers are dropped when their connection ends. */
   isKnown = false;
-  /** It is listed for writing at the end of the turn. */
+  /** Whether the peer is registered as having output to write at the end of the tick. */
   isListed = false;
-  /** It was to be called at least once. */
+  /** Whether this node has ever dialled the peer. */
   wasCalled = false;
-  /** It was connected at least once. */
+  /** Whether the peer has ever been connected. */
   wasUp = false;
   isHealthy = false;
-  /** Its last connection ended while it was healthy and this node was listening: it did not fall silent first. */
+  /** Whether the last connection was closed while the peer was healthy and this node was not paused. */
   hasClosed = false;
-  /** It belongs to another cluster. */
+  /** Whether the peer belongs to another cluster. */
   isForeign = false;
   clusterId: string | undefined = undefined;
   rttMs = Number.POSITIVE_INFINITY;
   link: BusLink | undefined = undefined;
   /** Undefined without a connection, and until the release of a peer that announced nothing has been identified. */
   capabilities: CapabilitySet | undefined = undefined;
-  /** Since when it is known here, in listening time. */
+  /** When this object was created, in listening time. */
   readonly sinceMs: number;
   private readonly core: BusCore<Ended | Bundle>;
-  /** The requests of this turn, by method and deadline. */
+  /** The batches of this tick, one for each method and range of deadlines. */
   private batches: Bundle[] = [];
   /** The peer's batches with answers to be sent. */
   private answered: { readonly batch: ArrivedBatch; readonly inbound: Inbound }[] = [];
@@ -113,14 +113,14 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private open: OpenParts = { count: 0 };
   private readonly owner: PeerOwner;
   private heardMs = 0;
-  /** When something was read from its connection last, by the clock. */
+  /** When something was last read from the connection, on the monotonic clock. */
   private readMs = 0;
-  /** Since when what comes may have waited at this end; undefined: it has not. */
+  /** When a pause was noticed, after which arriving messages may be stale. Undefined once they are fresh again. */
   private lateMs: number | undefined = undefined;
   private sentMs = 0;
-  /** When the round trip was last measured; Infinity while it is being measured. */
+  /** When the round trip was last measured, or Infinity during a measurement. */
   private pingedMs = Number.NEGATIVE_INFINITY;
-  /** Since when the other side may have lost this connection. */
+  /** When `doubt` was called, or Infinity if the connection is not in doubt. */
   private doubtedMs = Number.POSITIVE_INFINITY;
   private readonly probes = new Set<Probe>();
   private isIdentifying = false;
@@ -143,7 +143,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     return this.link !== undefined && this.owner.listeningMs() - this.heardMs < UNHEALTHY_MS;
   }
 
-  /** As `Arrival.isLate`. */
+  /** Whether messages that arrive now may have been delayed by a pause, so that their sender has given up. */
   get isLate(): boolean {
     return this.lateMs !== undefined;
   }
@@ -161,7 +161,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     return this.core.wakeAtMs;
   }
 
-  // --- asked by the bus --------------------------------------------------------------------------------------------
+  // --- called by the bus -------------------------------------------------------------------------------------------
 
   request(outgoing: Outgoing, ended: Ended): void {
     this.ask(outgoing, CALLBACK, ended);
@@ -177,7 +177,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.updateOutput();
   }
 
-  /** Sends requests that their maker has put together, with what is added to them until the turn ends. Requires: it is up. */
+  /** Queues a batch that the caller has built, and may extend until the tick ends. Requires: the peer is up. */
   queueBundle(bundle: Bundle): void {
     this.batches.push(bundle);
     if (!this.isListed) this.owner.listPeer(this);
@@ -206,8 +206,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   /**
-   * A batch from the peer; undefined: too many of its requests are waiting here, and it was told so. Throws
-   * `DamagedError`.
+   * Accepts a batch from the peer. Answers METHOD_BUSY and returns undefined if too many of its requests are waiting.
+   * Throws `DamagedError`.
    */
   takeBatch(inbound: Inbound, message: Message): ArrivedBatch | undefined {
     const { open } = this;
@@ -225,7 +225,9 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     return batch;
   }
 
-  /** Sends requests before answers: some answers refer to requests of the same turn (repl/coordinator/learner-reply.ts). */
+  /**
+   * Sends the output. Requests go first, because some answers refer to requests of the same tick (learner-reply.ts).
+   */
   flushTurn(): void {
     const { core } = this;
     const { nowMs } = this.owner;
@@ -272,7 +274,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   // --- the connection ----------------------------------------------------------------------------------------------
 
-  /** The handshake of `link` is done; closes an earlier connection. `own`: this node's cluster. */
+  /** Takes over a link whose handshake is done, and closes any earlier one. `own` is this node's cluster id. */
   met(link: BusLink, own: string | undefined): void {
     this.lost(this.link, 'another connection took its place');
     this.link = link;
@@ -294,7 +296,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.updateForeign(own);
   }
 
-  /** The connection is gone, or about to be; ignored if the peer has a newer one. */
+  /** Closes a link that has failed. Does nothing if the peer has a newer one. */
   lost(link: BusLink | undefined, reason: string): void {
     if (link === undefined || this.link !== link) return;
     this.hasClosed = this.isHealthy && !this.isLate && this.owner.clockMs() - this.readMs < LATE_MS;
@@ -308,14 +310,14 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     for (const probe of this.probes) this.endProbe(probe, false);
   }
 
-  /** A call to the peer has failed. */
+  /** Called when an attempt to connect to the peer has failed. */
   missed(): void {
     if (this.link !== undefined) return;
     this.core.disconnected(this.owner.nowMs);
     this.owner.wakes(this.core.wakeAtMs);
   }
 
-  /** The other side wants a new connection although this one seems well: it must show a sign of life. */
+  /** The peer dialled again although this link looks healthy. Closes the link unless something arrives on it soon. */
   doubt(): void {
     if (this.link === undefined || this.doubtedMs !== Number.POSITIVE_INFINITY) return;
     this.doubtedMs = this.owner.listeningMs();
@@ -323,8 +325,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   /**
-   * Asks whether the process at the other end is alive now: bytes may still arrive after it has ended. It is not if
-   * the connection ends, or gives no answer within UNHEALTHY_MS of listening. `ended` is called in a later turn.
+   * Checks whether the process at the other end is alive now; bytes can still arrive after it has ended. It counts as
+   * dead if the connection ends or a ping is unanswered for UNHEALTHY_MS. `ended` is called in a later tick.
    */
   probe(ended: (isAlive: boolean) => void): void {
     const probe = { sinceMs: this.owner.listeningMs(), ended };
@@ -364,7 +366,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (!this.isHealthy) this.updateHealth();
   }
 
-  /** What has waited here comes before the answer to a question that is asked now. */
+  /** Pings the peer after a pause. All delayed messages arrive before the answer, so later ones are fresh. */
   private catchUp(nowMs: number): void {
     this.lateMs = nowMs;
     this.request(control(busMethod.PING, EMPTY), () => {
@@ -385,7 +387,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   // --- health ------------------------------------------------------------------------------------------------------
 
-  /** Judges the peer's silence and sends a heartbeat if needed; to be called after a turn that has read all input. */
+  /** Checks the peer's silence and sends a heartbeat if needed. Call it after a tick that has read all input. */
   round(nowMs: number): void {
     const { link } = this;
     if (link === undefined) return;
@@ -403,7 +405,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     else if (nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
   }
 
-  /** Sends a sign of life; without a connection it calls the peer. */
+  /** Sends a heartbeat, or dials the peer if there is no connection. */
   beat(): void {
     this.notice(control(busMethod.PING, EMPTY));
   }
@@ -428,7 +430,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.owner.healthChanged(this);
   }
 
-  // --- what the core wants -----------------------------------------------------------------------------------------
+  // --- the core's port ---------------------------------------------------------------------------------------------
 
   connect(): void {
     this.wasCalled = true;

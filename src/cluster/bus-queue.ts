@@ -1,9 +1,9 @@
 /**
- * A first-in-first-out queue in a reused array: one that was emptied and filled again in each turn would be allocated
- * again in each turn.
+ * A FIFO queue that reuses its array. A plain array that is emptied and refilled in each tick would be reallocated each
+ * time.
  */
 
-/** Capacity that an empty queue keeps. */
+/** The capacity that an empty queue keeps. */
 const KEPT = 4_096;
 
 export class BusQueue<T> {
@@ -20,7 +20,7 @@ export class BusQueue<T> {
     this.items[this.tail++] = item;
   }
 
-  /** Removes and returns the first item; undefined: the queue is empty. */
+  /** Removes and returns the first item, or returns undefined if the queue is empty. */
   shift(): T | undefined {
     const { head, items } = this;
     if (head === this.tail) return undefined;
@@ -52,7 +52,7 @@ export class BusQueue<T> {
     if (this.items.length > KEPT) this.items = [];
   }
 
-  /** Drops the free places at the front when there are more than used ones. */
+  /** Compacts the array. Called when it has more free entries at the front than used ones. */
   private moveUp(): void {
     this.items = this.items.slice(this.head, this.tail);
     this.tail -= this.head;

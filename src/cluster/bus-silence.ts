@@ -1,21 +1,21 @@
 /**
- * When a peer counts as silent. One whose bytes were not read yet is not silent, so time is measured as listening
- * time: it hardly advances while this node's own loop is blocked or its process stopped; and silence is judged after
- * a turn that has read all input.
+ * The timing of the bus's failure detector. A peer whose bytes are waiting unread is not silent. So silence is measured
+ * in *listening time*, which hardly advances while this node's event loop is blocked or its process is stopped, and is
+ * judged only after a tick that has read all input.
  */
 
-/** How often silence is judged and heartbeats are due. */
+/** How often silence is checked and heartbeats are sent. */
 export const ROUND_MS = 50;
 
-/** Idle time after which a connection carries a heartbeat. */
+/** A heartbeat is sent when a connection has been idle for this long. */
 export const HEARTBEAT_MS = 100;
 
-/** A peer not heard for this long is unhealthy: three heartbeats plus a pause of its own. */
+/** A peer that is silent for this long is unhealthy. This allows three heartbeats and a short pause of the peer. */
 export const UNHEALTHY_MS = 400;
 
 /**
- * If nothing was read from a connection for this long, by the clock, whoever sent what arrives next may have given up
- * waiting for it (`Arrival.isLate`). Less than anybody waits for the answer of an unhealthy peer.
+ * If nothing was read from a connection for this long in real time, the sender of the next message may have given up on
+ * it already (`Arrival.isLate`). This is less than any sender waits for an unhealthy peer.
  */
 export const LATE_MS = 500;
 
@@ -25,7 +25,7 @@ export const SILENCE_MS = 4_000;
 /** How often the round trip is measured. */
 export const RTT_MS = 1_000;
 
-/** If more than this passes between two rounds, the rest was not spent listening. */
+/** At most this much of the time between two rounds counts as listening time. */
 const MAX_ROUND_MS = 2 * ROUND_MS;
 
 export class ListeningClock {
@@ -33,7 +33,7 @@ export class ListeningClock {
   nowMs = 0;
   private lastMs: number;
 
-  /** `monotonicMs`: now. */
+  /** `monotonicMs` is the current time. */
   constructor(monotonicMs: number) {
     this.lastMs = monotonicMs;
   }
@@ -45,8 +45,8 @@ export class ListeningClock {
 }
 
 /**
- * A smoothed round trip: moves by an eighth towards a longer sample (as TCP's, RFC 6298), but by half towards a
- * shorter one, since long ones are mostly due to passing load, above all at the start.
+ * Smooths the round-trip time. It moves an eighth of the way towards a longer sample, as TCP does (RFC 6298), but
+ * halfway towards a shorter one, because long samples mostly come from temporary load, especially at startup.
  */
 export function smoothed(value: number, sample: number): number {
   if (value === Number.POSITIVE_INFINITY) return sample;

@@ -1,18 +1,18 @@
 /**
- * The bus of one node: one TCP port, and one connection to each other node for requests, answers and notices in both
- * directions. The output of one turn of the event loop, and of the next one, which reads what arrived meanwhile,
- * leaves as one frame: a busy node writes a third fewer frames than with one per turn.
+ * The cluster bus of one node: one TCP port, and one connection to each other node that carries requests, answers and
+ * notices (one-way messages) in both directions. The output of two consecutive ticks of the event loop is sent as one
+ * frame, which saves a busy node system calls.
  *
  * ```
- * bus ─┬─ bus-meeting ─ bus-link ─ hello      how a connection comes to be, and which one stays
- *      └─ bus-peer ─ bus-core                 what becomes of requests; whether the peer answers
+ * bus ─┬─ bus-meeting ─ bus-link ─ hello      connecting, the handshake, and which of two connections stays
+ *      └─ bus-peer ─ bus-core                 the outcomes of requests, and the health of the peer
  * ```
  *
  * Invariants:
  * - A request ends exactly once: answered, unsent (it never left) or unknown (it left, and no answer came).
- * - A peer takes a request at most once; an answer finds its request or is dropped.
- * - Nodes of different clusters exchange nothing but JOIN, and are not healthy to each other.
- * - Until it has proven the secret, a caller costs no more than one small frame for two seconds.
+ * - A peer receives a request at most once. An answer is matched to its request or dropped.
+ * - Nodes of different clusters exchange nothing but JOIN, and do not count each other as healthy.
+ * - Until it has proven that it knows the secret, a connection can occupy only one small frame, for two seconds.
  */
 
 import { assert } from '../util/assert.ts';
@@ -38,42 +38,42 @@ import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
 
-/** Connections waiting to be accepted, in the operating system. */
+/** The length of the operating system's accept queue. */
 const BACKLOG = 511;
 
-/** How long the node with the larger identity waits to be called before it calls. */
+/** How long the node with the larger identity waits for the other one to connect before it dials itself. */
 const CALL_GRACE_MS = 200;
 
 /** Highest method number. */
 const MAX_METHOD = 255;
 
-/** Addresses whose node is remembered. */
+/** The maximum number of entries in `aliases`. */
 const MAX_ALIASES = 4_096;
 
 export interface BusOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'network' | 'log'>;
   readonly identity: NodeName;
-  /** `host:busPort` at which others reach this node; told in HELLO. */
+  /** The `host:busPort` at which other nodes reach this one. It is sent in HELLO. */
   readonly address: string;
-  /** Known to all nodes of a cluster, which prove it to one another; empty: none. */
+  /** The cluster secret, which nodes prove to each other in the handshake. Empty if there is none. */
   readonly secret: string;
-  /** Everything is sent over mutual TLS; without it in the clear. */
+  /** If set, connections use mutual TLS. Otherwise they are not encrypted. */
   readonly tls?: TlsIdentity;
   /** What this node announces in the handshake. The default is every capability of this release. */
   readonly capabilities?: CapabilitySet;
   /** Undefined until the node belongs to a cluster. Nodes of different clusters exchange nothing but JOIN. */
   clusterId(): string | undefined;
-  /** The epoch that answers carry; default 0. */
+  /** Returns the topology epoch that answers carry. The default is 0. */
   epoch?(): number;
-  /** Another living process has this node's identity: one data directory is a copy of the other. */
+  /** Called when another running process has this node's identity, because a data directory was copied. */
   onDuplicate?(duplicate: DuplicateNode): void;
-  /** Called right before a turn's frames are written; answers given in it leave with them. */
+  /** Called right before a tick's frames are written. Answers given during the call are sent in those frames. */
   beforeFlush(): void;
 }
 
 /**
- * Answers a request at once or later; late and repeated answers are dropped. The payload then belongs to the bus.
- * `method`: METHOD_ANSWERED by default.
+ * Answers a request, now or later. Late and repeated answers are dropped. The bus takes ownership of the payload.
+ * `method` is METHOD_ANSWERED by default.
  */
 export type Answer = (payload: Uint8Array, method?: number) => void;
 
@@ -84,8 +84,8 @@ export interface Arrival {
   /** Its payload is valid only during the call. */
   readonly message: Message;
   /**
-   * It may have waited at this end since before this process stood still, or the network did: whoever has sent it may have
-   * given it up, and gone on.
+   * The message may have been delayed by a pause of this process or of the network, so its sender may have given up on
+   * it and moved on.
    */
   readonly isLate: boolean;
 }
@@ -99,7 +99,7 @@ export type BatchHandler = (arrival: Arrival, batch: ArrivedBatch) => void;
 export type NoticeHandler = (arrival: Arrival) => void;
 export type HealthListener = (name: NodeName, healthy: boolean) => void;
 
-/** The part of what peers share that changes. */
+/** The writable view of the state that all peers share. */
 type SharedByPeers = { -readonly [Name in keyof PeerOwner]: PeerOwner[Name] };
 
 export class Bus {
@@ -117,20 +117,20 @@ export class Bus {
   private readonly noticeHandlers: (NoticeHandler | undefined)[] = [];
   private readonly healthListeners = new Set<HealthListener>();
   private readonly flushListeners: (() => void)[] = [];
-  /** The node last met at each address. */
+  /** The node that was last found at each address. */
   private readonly aliases = new Map<string, NodeName>();
-  /** Peers with something to write at the end of the turn. */
+  /** Peers with something to write at the end of the tick. */
   private readonly listed = new BusQueue<BusPeer>();
   private isFlushPlanned = false;
   private readonly listeners: Listener[] = [];
   private readonly roundTimer: Timer;
   private wakeTimer: Timer | undefined = undefined;
-  /** The cluster that all peers were told. */
+  /** The cluster id that was last sent to the peers. */
   private clusterId: string | undefined;
   private isClosed = false;
   private readonly flush = (): void => this.flushAll();
-  /** Input that arrived during the turn is read before the frames are written, so that its output joins them. */
-  private readonly lookOnce = (): void => this.options.env.timers.atTurnEnd(this.flush);
+  /** Delays the flush by one tick, so that the output for input that has arrived meanwhile joins the same frames. */
+  private readonly flushNextTick = (): void => this.options.env.timers.atTurnEnd(this.flush);
   private readonly wake = (): void => this.wakePeers();
 
   constructor(options: BusOptions) {
@@ -142,21 +142,21 @@ export class Bus {
     this.shared = this.newShared();
     this.tls = options.tls === undefined ? {} : { tls: options.tls };
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
-    // Judged at the end of the turn, when all input has been read.
+    // Check for silence at the end of the tick, when all input has been read.
     const judge = (): void => this.round();
     this.roundTimer = env.timers.every(ROUND_MS, () => env.timers.atTurnEnd(judge));
   }
 
   // --- API ---------------------------------------------------------------------------------------------------------
 
-  /** The port at the first address; 0 before `listen`. */
+  /** The port of the first listener, or 0 before `listen`. */
   get port(): number {
     return this.listeners[0]?.port ?? 0;
   }
 
   /**
-   * To be called once for each address. `port` 0: any. Rejects, with a message fit for an operator, if it cannot be
-   * bound.
+   * Listens on one address; call it once for each. Port 0 means any free port. Rejects with a message for the operator
+   * if the address cannot be bound.
    */
   async listen(at: { readonly host: string; readonly port: number }): Promise<void> {
     const listener = await this.options.env.network.listen({
@@ -170,7 +170,10 @@ export class Bus {
     if (this.isClosed) await listener.close();
   }
 
-  /** For connections from now on; throws if it cannot be used, and the former one stays. Requires: the bus uses TLS. */
+  /**
+   * Uses new certificates for future connections. Throws and keeps the old ones if they are invalid. Requires: the bus
+   * uses TLS.
+   */
   renewTls(tls: TlsIdentity): void {
     for (const listener of this.listeners) listener.renewTls?.(tls);
     this.tls = { tls };
@@ -178,24 +181,24 @@ export class Bus {
 
   /** Requires: called before `listen`; one handler per method. */
   onRequest(method: number, handler: RequestHandler): void {
-    assert(method > 0 && method <= MAX_METHOD, 'a method');
-    assert(this.requestHandlers[method] === undefined, 'one handler a method');
+    assert(method > 0 && method <= MAX_METHOD, 'the method number is in range');
+    assert(this.requestHandlers[method] === undefined, 'a method has only one handler');
     this.requestHandlers[method] = handler;
   }
 
-  /** Lets a method that has a handler take batched requests together. Requires: called before `listen`. */
+  /** Adds a handler for whole batches to a method that has a request handler. Requires: called before `listen`. */
   onBatch(method: number, handler: BatchHandler): void {
     this.batchHandlers[method] = handler;
   }
 
   /** Requires: called before `listen`; one handler per method. */
   onNotice(method: number, handler: NoticeHandler): void {
-    assert(method > 0 && method <= MAX_METHOD, 'a method');
-    assert(this.noticeHandlers[method] === undefined, 'one handler a method');
+    assert(method > 0 && method <= MAX_METHOD, 'the method number is in range');
+    assert(this.noticeHandlers[method] === undefined, 'a method has only one handler');
     this.noticeHandlers[method] = handler;
   }
 
-  /** Sets a node's address (`host:busPort`): it is called now, and again whenever the connection ends. */
+  /** Sets a node's address (`host:busPort`). The bus connects to it, and reconnects whenever the connection ends. */
   know(name: NodeName, address: string): void {
     if (this.isClosed || name === this.options.identity) return;
     const peer = this.peers.get(name) ?? this.newPeer(name, address);
@@ -205,7 +208,7 @@ export class Bus {
     if (!peer.isUp && !peer.wasCalled && this.options.identity < name) peer.beat();
   }
 
-  /** Ends the connection for good. Requests that were sent are `unknown`, queued ones `unsent`. */
+  /** Closes the connection and does not reconnect. Sent requests end as `unknown`, and queued ones as `unsent`. */
   forget(name: NodeName): void {
     const peer = this.peers.get(name);
     if (peer === undefined) return;
@@ -215,19 +218,19 @@ export class Bus {
     else peer.missed();
   }
 
-  /** `ended` is called exactly once, perhaps before this returns. The payload then belongs to the bus. */
+  /** Sends a request, and takes ownership of its payload. Calls `ended` exactly once, possibly before returning. */
   request(to: NodeName, outgoing: Outgoing, ended: Ended): void {
     this.ask(to, outgoing, CALLBACK, ended);
   }
 
-  /** As `request`, for who asks so much that closures cost: the outcome comes with `about`. */
+  /** Sends a request like `request`, but without a closure, for hot paths. `asker` gets the outcome and `about`. */
   ask<T>(to: NodeName, outgoing: Outgoing, asker: Asker<T>, about: T): void {
     const peer = this.peers.get(to);
     if (peer !== undefined && this.mayTell(peer, outgoing.method)) peer.ask(outgoing, asker, about);
     else asker.ended(UNSENT, about);
   }
 
-  /** Sends requests that are put together by whoever asks, at the end of this turn; false: the node is not connected. */
+  /** Sends a batch that the caller has built, at the end of this tick. Returns false if the node is not connected. */
   sendTogether(to: NodeName, bundle: Bundle): boolean {
     const peer = this.peers.get(to);
     if (peer === undefined || !peer.isUp || !this.mayTell(peer, bundle.method)) return false;
@@ -241,12 +244,12 @@ export class Bus {
     if (peer !== undefined && this.mayTell(peer, outgoing.method)) peer.notice(outgoing);
   }
 
-  /** Sends a request to an address (`host:busPort`) whose node need not be known; `from` is the node there. */
+  /** Sends a request to an address (`host:busPort`). `ended` also gets the name of the node that was found there. */
   requestAt(address: string, outgoing: Outgoing, ended: EndedAt): void {
     this.send(address, { outgoing, ended });
   }
 
-  /** Why this address could not be reached the last time, for an operator; undefined: it was reached. */
+  /** Returns why the last attempt to reach this address failed, or undefined if it succeeded. */
   whyMissed(address: string): string | undefined {
     return this.meeting.whyMissed(address);
   }
@@ -276,7 +279,7 @@ export class Bus {
     return () => this.healthListeners.delete(listener);
   }
 
-  /** Calls `run` right before each turn's frames are written. Notices sent in it come before that turn's batches of requests. */
+  /** Calls `run` right before each tick's frames are written. Notices that it sends precede that tick's batches. */
   beforeEachFlush(run: () => void): void {
     this.flushListeners.push(run);
   }
@@ -355,7 +358,7 @@ export class Bus {
     this.listed.push(peer);
     if (this.isFlushPlanned) return;
     this.isFlushPlanned = true;
-    this.options.env.timers.atTurnEnd(this.lookOnce);
+    this.options.env.timers.atTurnEnd(this.flushNextTick);
   }
 
   private flushAll(): void {
@@ -437,17 +440,18 @@ export class Bus {
     peer.toldAddress = address;
     peer.clusterId = hello.clusterId;
     peer.met(link, this.clusterId);
-    // The end of an earlier connection removes a peer without an address.
+    // Closing the earlier connection in `met` removes a peer that has no known address, so add it again.
     this.peers.set(identity, peer);
     this.alias(address, identity);
     if (link.told.clusterId !== this.clusterId) peer.tellCluster(this.clusterId);
-    this.options.env.log.info('a node is connected', { node: identity, address, role: link.role });
+    this.options.env.log.info('connected to a node', { node: identity, address, role: link.role });
     return peer;
   }
 
   private lost(link: BusLink, hello: HelloPeer, reason: string): void {
     const peer = this.peers.get(hello.identity);
-    if (!this.isClosed) this.options.env.log.info('a connection has ended', { node: hello.identity, reason });
+    if (!this.isClosed)
+      this.options.env.log.info('the connection to a node has ended', { node: hello.identity, reason });
     if (peer === undefined) return;
     peer.lost(link, reason);
     if (!peer.isKnown && !peer.isUp) this.peers.delete(hello.identity);

@@ -1,6 +1,6 @@
 /**
- * Writes and reads binary formats: big-endian numbers, and texts and byte strings preceded by their length. Reading
- * never goes past the end, and never allocates more than what is there: anything else is damage.
+ * Writes and reads binary formats: big-endian numbers, and length-prefixed texts and byte strings. The reader throws
+ * `DamagedError` instead of reading past the end, and never allocates more than the input holds.
  */
 
 import { assert } from '../util/assert.ts';
@@ -8,7 +8,7 @@ import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from '..
 import { recurringText } from '../util/recurring-text.ts';
 import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 
-/** Bytes that do not follow their format: their sender is broken or foreign. */
+/** The bytes do not follow their format: they are corrupt, or their sender speaks another protocol. */
 export class DamagedError extends Error {
   override readonly name = 'DamagedError';
   readonly code = 'damaged';
@@ -89,7 +89,7 @@ export class ByteWriter {
     return this.u32(end - start).raw(value, start, end);
   }
 
-  /** As `block`, of a text with one character per byte. */
+  /** Writes a latin1 string after a length of four bytes. */
   name(value: string): this {
     this.u32(value.length).reserve(value.length);
     this.end = writeLatin1(this.bytes, this.end, value);
@@ -98,11 +98,11 @@ export class ByteWriter {
 
   /** Overwrites four bytes that were written before. */
   patchU32(at: number, value: number): void {
-    assert(at + 4 <= this.end, 'bytes that were written');
+    assert(at + 4 <= this.end, 'only written bytes are patched');
     writeU32(this.bytes, at, value);
   }
 
-  /** What was written; valid until the next write. */
+  /** Returns a view of the written bytes, which is valid until the next write. */
   written(from = 0): Uint8Array {
     return this.bytes.subarray(from, this.end);
   }
@@ -158,7 +158,7 @@ export class ByteReader {
     return double.getFloat64(0);
   }
 
-  /** A view into the bytes, not a copy. */
+  /** Returns a view of the next bytes, not a copy. */
   raw(length: number): Uint8Array {
     const from = this.take(length);
     return this.bytes.subarray(from, from + length);
@@ -172,7 +172,7 @@ export class ByteReader {
     return this.raw(this.u32());
   }
 
-  /** A block as text with one character per byte. */
+  /** Reads a latin1 string after a length of four bytes. */
   name(): string {
     const from = this.take(this.u32());
     return recurringText(this.bytes, from, this.at);
@@ -183,7 +183,7 @@ export class ByteReader {
     if (this.left !== 0) throw new DamagedError(`${this.left} bytes too many`);
   }
 
-  /** Steps over so many bytes, and returns where they begin. */
+  /** Skips `count` bytes and returns their offset. */
   take(count: number): number {
     if (count > this.left) throw new DamagedError(`${count} bytes wanted, ${this.left} left`);
     const from = this.at;

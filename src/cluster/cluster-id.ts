@@ -6,20 +6,20 @@
  * 16 random bytes                       founded by an earlier one
  * ```
  *
- * The id is the one thing that every member of every release keeps as it is. Clients of an older cluster may be behind
- * a firewall that lets them reach the client ports only, and must not be sent elsewhere because a node was upgraded.
+ * The mark is in the id because every release preserves the id. Clients of an older cluster may be behind a firewall
+ * that opens only the client ports, so an upgrade must not start redirecting them to shard ports.
  */
 
 const MARK = Buffer.from('kvs1', 'latin1').toString('hex');
 
-/** Random bytes that a new id takes. */
+/** The number of random bytes in a new id. */
 export const CLUSTER_ID_RANDOM_BYTES = 12;
 
 export function newClusterId(random: Uint8Array): string {
   return MARK + Buffer.from(random).toString('hex');
 }
 
-/** Whether clients of this cluster have always been told shard ports. */
+/** Whether the cluster was founded by a release with shard ports, so that its clients can be sent to them. */
 export function hasShardPorts(clusterId: string): boolean {
   return clusterId.startsWith(MARK);
 }

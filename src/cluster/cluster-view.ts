@@ -1,6 +1,6 @@
 /**
- * What a node knows of its cluster at this moment: the document that it serves with, and who is reachable.
- * Implemented by repl/topology/topology-keeper.ts; plain look-ups, fast enough for hot paths.
+ * A node's current view of its cluster: the topology document in force, which members are reachable, and what they
+ * support. repl/topology/topology-keeper.ts implements it with plain lookups that are fast enough for hot paths.
  */
 
 import type { Capability } from './capabilities.ts';
@@ -10,26 +10,26 @@ import type { NodeName } from './swim-message.ts';
 import type { Topology } from './topology.ts';
 
 export interface ClusterView {
-  /** The document this node serves with; undefined before it belongs to a cluster. */
+  /** The document in force, or undefined before this node belongs to a cluster. */
   readonly topology: Topology | undefined;
-  /** This node's number; 0: it is no member. */
+  /** This node's member number, or 0 if it is not a member. */
   readonly self: MemberId;
   /**
-   * Whether rows are registers: there are several members, or a slot moves. With exactly one member everything is
-   * local.
+   * Whether writes go through replication, because there are several members or a slot is moving. The only member of a
+   * cluster writes locally instead.
    */
   readonly isShared: boolean;
   /**
-   * The owners of a slot; always the same object as long as they do not change (ballot-cache.ts relies on it). For
-   * the pseudo slot of the topology's own row: the voters. Requires: there is a document.
+   * Returns the replicas of a slot, or the voters for the pseudo slot of the topology's own row. It returns the same
+   * object as long as they do not change, which ballot-cache.ts relies on. Requires: there is a document.
    */
   owners(slot: number): Owners;
   /**
-   * The identity of a member. If it was forgotten while work of an earlier document goes on, a name that nobody has:
-   * what is sent to it is `unsent`.
+   * Returns a member's identity. For a member that has been forgotten it returns a name that no node has, so requests
+   * to it end as `unsent`.
    */
   nameOf(id: MemberId): NodeName;
-  /** False as soon as the bus says so, or SWIM says dead or left. This node itself is always healthy. */
+  /** False if the bus finds the member unhealthy, or SWIM reports it dead or left. Always true for this node. */
   isHealthy(id: MemberId): boolean;
   /**
    * Whether a message that needs this capability may be sent to the member now. False while the member is not
@@ -38,9 +38,9 @@ export interface ClusterView {
   supports(id: MemberId, capability: Capability): boolean;
   /** Smoothed round trip in milliseconds; 0 to this node itself. */
   rttMs(id: MemberId): number;
-  /** `from` knows the document of this epoch: fetches it if it is newer than this node's. */
+  /** Notes that `from` has the document of this epoch, and fetches it if it is newer than this node's. */
   learn(from: MemberId, epoch: number): void;
-  /** Calls the listener after a new document is durable here and in force; returns a function that stops it. */
+  /** Calls the listener whenever a new document comes into force. Returns a function that unsubscribes. */
   onTopology(listener: (next: Topology, previous: Topology | undefined) => void): () => void;
 }
 

@@ -1,5 +1,5 @@
 /**
- * A binary heap of entries by due time. Entries are never removed before they are due; whoever added one then decides
+ * A binary heap of entries, ordered by due time. An entry cannot be removed early; when it is due, the caller decides
  * whether it still matters.
  *
  * Invariant: entries due at the same time come out in the order in which they were added, so that a simulation
@@ -24,7 +24,7 @@ export class DueHeap<T> {
     return this.entries.length;
   }
 
-  /** When the next entry is due; Infinity: there is none. */
+  /** When the next entry is due, or Infinity if there is none. */
   get nextMs(): number {
     return this.entries[0]?.dueMs ?? Number.POSITIVE_INFINITY;
   }
@@ -43,7 +43,7 @@ export class DueHeap<T> {
     entries[at] = entry;
   }
 
-  /** Removes and returns the first entry due at `nowMs`; undefined: there is none. */
+  /** Removes and returns the first entry that is due at `nowMs`, or returns undefined if there is none. */
   take(nowMs: number): T | undefined {
     const top = this.entries[0];
     if (top === undefined || top.dueMs > nowMs) return undefined;

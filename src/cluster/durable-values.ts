@@ -1,4 +1,4 @@
-/** Small values that survive with the data directory: the engine's manifest keeps them. */
+/** Small named values that are stored in the data directory, in the engine's manifest. */
 export interface DurableValues {
   getValue(name: string): Uint8Array | undefined;
   /**

@@ -1,6 +1,6 @@
 /**
- * Frames of the bus: the output of one turn of the event loop for a peer is one frame of many messages, with one
- * checksum. Big-endian.
+ * The framing of the bus. Everything that one tick of the event loop sends to a peer is one frame of many messages,
+ * with one checksum. Integers are big-endian.
  *
  * ```
  * frame    u16 magic "Kv" | u8 version (2) | u8 0 | u32 length of the messages | u32 the length's complement
@@ -32,28 +32,28 @@ export const MESSAGE_HEADER_BYTES = 28;
 /** The largest frame, and so the largest message: it bounds what a peer can make a node hold in memory. */
 export const MAX_FRAME_BYTES = 64 * 1024 * 1024;
 
-/** Room for a message's data besides a few numbers (bus-core.ts: half a frame). */
+/** The maximum size of the data in one message: half a frame (bus-core.ts), less some room for other fields. */
 export const MAX_CARRIED_BYTES = MAX_FRAME_BYTES / 2 - 1024;
 
-/** BATCH: requests sent as one; PARTS: some of their answers (bus-batch.ts). */
+/** BATCH is several requests sent as one, and PARTS carries some of their answers (bus-batch.ts). */
 export const messageType = { HELLO: 1, REQUEST: 2, ANSWER: 3, NOTICE: 4, BATCH: 5, PARTS: 6 } as const;
 export type MessageType = (typeof messageType)[keyof typeof messageType];
 
-/** Lower numbers go first: the cluster's own messages, then clients, then what can wait (hints, repair, moves). */
+/** Lower numbers are sent first: control messages, then client requests, then hints, repair and moves. */
 export const priority = { CONTROL: 0, CLIENT: 1, REPAIR: 2 } as const;
 export type Priority = (typeof priority)[keyof typeof priority];
 
-/** Priorities there are. */
+/** The number of priorities. */
 export const PRIORITIES = 3;
 
 export interface Message {
   readonly type: MessageType;
   readonly priority: Priority;
-  /** What is asked, or how a request has ended; defined by the users of the bus. u16. */
+  /** For a request or notice, one of `busMethod`. For an answer, whether the request succeeded. A u16. */
   readonly method: number;
-  /** For a request and its answer, a safe integer; else 0. */
+  /** A safe integer that matches an answer to its request. 0 in a notice. */
   readonly requestId: number;
-  /** Milliseconds left when it was sent; 0: no deadline. */
+  /** The milliseconds left until the deadline when the message was sent, or 0 if it has no deadline. */
   readonly timeLeftMs: number;
   readonly epoch: number;
   readonly payload: Uint8Array;
@@ -61,18 +61,18 @@ export interface Message {
 
 /** A payload that is assembled when it is written. */
 export interface PayloadWriter {
-  /** Bytes. */
+  /** The length in bytes. */
   readonly length: number;
-  /** Writes the payload to into[at…]; called once. */
+  /** Writes the payload to into[at…]. Called once. */
   writePayload(into: Uint8Array, at: number): void;
 }
 
-/** The parts of a message to be written; its payload is copied. */
+/** A message to be written. The writer copies its payload. */
 export interface WrittenMessage extends Omit<Message, 'timeLeftMs' | 'payload'> {
   readonly payload: Uint8Array | PayloadWriter;
 }
 
-/** Buffer that a writer keeps between frames: larger than a usual frame. */
+/** The size of the buffer that a writer keeps between frames, which is larger than a usual frame. */
 const WRITER_BYTES = 512 * 1024;
 
 /** Writes frames into one reused buffer. */
@@ -83,7 +83,7 @@ export class FrameWriter {
   /** Adds a message to the next frame. Requires: the frame stays within `MAX_FRAME_BYTES`. */
   add(message: WrittenMessage, timeLeftMs: number): void {
     const { payload, requestId, epoch } = message;
-    assert(isNumber(epoch) && isNumber(requestId), 'an epoch and a request id');
+    assert(isNumber(epoch) && isNumber(requestId), 'the epoch and the request id are safe integers');
     const start = this.end;
     const payloadStart = start + MESSAGE_HEADER_BYTES;
     const end = payloadStart + payload.length;
@@ -109,7 +109,7 @@ export class FrameWriter {
   closeFrame(): Uint8Array {
     const { memory, end } = this;
     const length = end - FRAME_HEADER_BYTES;
-    assert(length > 0 && length <= MAX_FRAME_BYTES, 'a frame of bounded length');
+    assert(length > 0 && length <= MAX_FRAME_BYTES, 'a frame is neither empty nor too large');
     this.end = FRAME_HEADER_BYTES;
     memory[0] = MAGIC_0;
     memory[1] = MAGIC_1;
@@ -123,7 +123,7 @@ export class FrameWriter {
     return frame;
   }
 
-  /** The caller has taken over the last frame's buffer. */
+  /** Releases the buffer of the last frame, because the caller still uses it. */
   give(): void {
     this.memory = EMPTY;
   }
@@ -142,7 +142,7 @@ export function encodeFrame(messages: readonly Message[]): Uint8Array {
   return writer.closeFrame().slice();
 }
 
-/** A received message. Its payload is created on demand: most answers are recognized by one byte. */
+/** A received message. The view of its payload is created on demand, since one byte identifies most answers. */
 class ReceivedMessage implements Message {
   readonly type: MessageType;
   readonly priority: Priority;
@@ -168,7 +168,7 @@ class ReceivedMessage implements Message {
     this.#end = end;
   }
 
-  /** Never a Buffer, whose `slice` does not copy: whoever copies a payload means it. */
+  /** Never a Buffer, because `Buffer.slice` does not copy, and callers use `slice` to keep a payload. */
   get payload(): Uint8Array {
     const bytes = this.#bytes;
     this.#payload ??= new Uint8Array(bytes.buffer, bytes.byteOffset + this.#start, this.#end - this.#start);
@@ -228,7 +228,7 @@ export class PartMessage implements Message {
   }
 }
 
-/** Whether the message's payload is these bytes; mostly without making a view of it. */
+/** Whether the message's payload equals these bytes. Avoids creating a view of the payload where possible. */
 export function hasPayload(message: Message, bytes: Uint8Array): boolean {
   if (message instanceof PartMessage || message instanceof ReceivedMessage) return message.hasPayload(bytes);
   return equalBytes(message.payload, bytes);
@@ -249,7 +249,7 @@ export class FrameReader {
     this.maxFrameBytes = maxFrameBytes;
   }
 
-  /** Applies from the next frame on: a known node may send larger ones than a stranger. */
+  /** Applies from the next frame on. An authenticated peer may send larger frames than one in its handshake. */
   setMaxFrameBytes(maxFrameBytes: number): void {
     this.maxFrameBytes = maxFrameBytes;
   }
@@ -321,17 +321,17 @@ export class FrameReader {
   private judgeStart(): void {
     const start = this.pending;
     if ((this.pendingEnd > 0 && start[0] !== MAGIC_0) || (this.pendingEnd > 1 && start[1] !== MAGIC_1)) {
-      throw new DamagedError('no frame of the bus');
+      throw new DamagedError('not a bus frame');
     }
   }
 
   /** Length of the frame whose header is at bytes[at…]. */
   private frameBytes(bytes: Uint8Array, at: number): number {
-    if (bytes[at] !== MAGIC_0 || bytes[at + 1] !== MAGIC_1) throw new DamagedError('no frame of the bus');
-    if (bytes[at + 2] !== FRAME_VERSION || bytes[at + 3] !== 0) throw new DamagedError('a frame of another version');
+    if (bytes[at] !== MAGIC_0 || bytes[at + 1] !== MAGIC_1) throw new DamagedError('not a bus frame');
+    if (bytes[at + 2] !== FRAME_VERSION || bytes[at + 3] !== 0) throw new DamagedError('unknown frame version');
     const length = readU32(bytes, at + 4);
-    if (readU32(bytes, at + 8) !== ~length >>> 0) throw new DamagedError('a frame’s length');
-    if (length > this.maxFrameBytes) throw new DamagedError(`a frame of ${length} bytes`);
+    if (readU32(bytes, at + 8) !== ~length >>> 0) throw new DamagedError('corrupt frame length');
+    if (length > this.maxFrameBytes) throw new DamagedError(`a frame of ${length} bytes is too large`);
     return FRAME_HEADER_BYTES + length;
   }
 }
@@ -339,16 +339,16 @@ export class FrameReader {
 function readFrame(bytes: Uint8Array, start: number, end: number, take: (message: Message) => void): void {
   const first = start + FRAME_HEADER_BYTES;
   const messages = new Uint8Array(bytes.buffer, bytes.byteOffset + first, end - first);
-  if (crc32c(messages) !== readU32(bytes, start + 12)) throw new DamagedError('a frame’s checksum');
+  if (crc32c(messages) !== readU32(bytes, start + 12)) throw new DamagedError('wrong frame checksum');
   if (first === end) throw new DamagedError('a frame without messages');
   for (let at = first; at < end;) {
-    if (end - at < MESSAGE_HEADER_BYTES) throw new DamagedError('a message without a whole header');
+    if (end - at < MESSAGE_HEADER_BYTES) throw new DamagedError('truncated message header');
     const payloadStart = at + MESSAGE_HEADER_BYTES;
     const next = payloadStart + readU32(bytes, at);
-    if (next > end) throw new DamagedError('a message beyond its frame');
+    if (next > end) throw new DamagedError('a message extends beyond its frame');
     const type = bytes[at + 4] as MessageType;
     const level = bytes[at + 5] as Priority;
-    if (type < 1 || type > 6 || level >= PRIORITIES) throw new DamagedError('a message of no known type');
+    if (type < 1 || type > 6 || level >= PRIORITIES) throw new DamagedError('unknown message type or priority');
     const requestId = readU64(bytes, at + 8);
     const epoch = readU64(bytes, at + 20);
     if (!isNumber(requestId) || !isNumber(epoch)) throw new DamagedError('a number above 2^53');

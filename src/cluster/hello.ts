@@ -1,8 +1,9 @@
 /**
- * How two nodes meet: who they are, which version both speak, and that both know the cluster's secret.
+ * The handshake of the bus. Two nodes exchange their identities and capabilities, agree on a protocol version, and
+ * prove that they know the cluster secret. The caller is the side that dialled.
  *
  * ```
- * caller → called   HELLO          both HELLOs together are what the proofs are about
+ * caller → called   HELLO          the proofs cover both HELLOs
  * called → caller   HELLO
  * caller → called   PROOF
  * called → caller   PROOF          from here on both may send anything
@@ -17,13 +18,14 @@
  * PROOF (2)    32 bytes HMAC-SHA256(secret, text "kvorum caller" or "kvorum called"
  *              | u32 length | HELLO of the caller | u32 length | HELLO of the called)
  * REFUSAL (3)  u8 code | text reason, for an operator
- *              | of who would have sent its proof now: 32 bytes, as PROOF, with u32 length | code and reason behind the HELLOs
+ *              | if sent in place of a PROOF: 32 bytes, a PROOF that also covers u32 length | code and reason
  * ```
- * A HELLO is valid if it has these fields and an identity; anything after them is of a later version and covered by
- * the proofs. Both speak the highest version that both know. The caller proves first, so that calling alone yields
- * nothing to test secrets on. The nonces make both proofs fresh, and the roles keep a proof from being played back to
- * its maker. The handshake neither hides nor signs what is said afterwards: that takes TLS. A refusal that makes a
- * node end (OLDER_LIFE) counts only if it is proven.
+ * A HELLO is valid if it has these fields and a non-empty identity. Trailing bytes belong to a later release; they are
+ * ignored, but covered by the proofs. Both sides then use the highest version that both know.
+ *
+ * The caller proves first, so that connecting to a node yields nothing against which to guess the secret. The nonces
+ * prevent replay, and the roles keep a proof from being reflected to its sender. Later traffic is neither encrypted nor
+ * signed unless TLS is used. A refusal that makes a node exit (OLDER_LIFE) counts only if it has a valid proof.
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
@@ -39,7 +41,7 @@ export const NONCE_BYTES = 32;
 export const INSTANCE_BYTES = 8;
 const PROOF_BYTES = 32;
 
-/** Larger than any HELLO: limits the memory that a stranger can use. */
+/** Larger than any HELLO. It limits the memory that an unauthenticated connection can use. */
 export const MAX_HELLO_FRAME_BYTES = 4_096;
 
 export const helloStep = { HELLO: 1, PROOF: 2, REFUSAL: 3 } as const;
@@ -50,13 +52,13 @@ export const refusal = {
   SECRET: 2,
   /** The pair already has a connection, or is about to. */
   DUPLICATE: 3,
-  /** A node has called itself. */
+  /** The node has connected to itself. */
   SELF: 4,
-  /** No room for more nodes, or the node is about to stop. */
+  /** The node has too many peers, or is stopping. */
   BUSY: 5,
-  /** Another process with the refused node's identity is alive, and was started earlier. */
+  /** Another running process has the refused node's identity, and started earlier. */
   OLDER_LIFE: 6,
-  /** As OLDER_LIFE, but it was started later. */
+  /** Another running process has the refused node's identity, and started later. */
   YOUNGER_LIFE: 7,
 } as const;
 
@@ -73,7 +75,7 @@ export interface Refused extends Refusal {
   readonly isProven: boolean;
 }
 
-/** Whether the two may be connected; undefined: they may. `later`: not known yet, `decide` will be called. */
+/** A refusal, or undefined to accept the peer. `later` postpones the decision until `decide` is called. */
 export type Judgement = Refusal | undefined | 'later';
 
 /** What a node says about itself. */
@@ -82,8 +84,8 @@ export interface HelloSelf {
   readonly address: string;
   readonly clusterId: string | undefined;
   /**
-   * Created when the process starts: connections with the same instance lead to the same living process. Begins with
-   * the time, so that the older of two processes has the lower one: see `newInstance`.
+   * Identifies this run of the process. It begins with the start time, so the older of two processes has the lower
+   * value (see `newInstance`).
    */
   readonly instance: Uint8Array;
   readonly secret: string;
@@ -97,7 +99,7 @@ export interface HelloPeer {
   readonly identity: NodeName;
   readonly address: string;
   readonly clusterId: string | undefined;
-  /** Hexadecimal. */
+  /** The peer's instance, in hexadecimal. */
   readonly instance: string;
   /** The version that both will speak. */
   readonly version: number;
@@ -112,7 +114,7 @@ export interface HelloMessage {
 
 export interface HandshakeStep {
   readonly send?: HelloMessage;
-  /** How it ended; undefined: it is not over. */
+  /** Set when the handshake has succeeded. If `refused` is unset too, it is still in progress. */
   readonly met?: HelloPeer;
   readonly refused?: Refused;
 }
@@ -124,13 +126,13 @@ interface Hello extends HelloPeer {
 
 export type HandshakeRole = 'caller' | 'called';
 
-/** One side of a handshake: takes messages, and returns what to send and how it ended. */
+/** One side of a handshake. It takes messages, and returns what to send and the result. */
 export class Handshake {
   private readonly role: HandshakeRole;
   private readonly self: HelloSelf;
   private readonly own: Uint8Array;
   private readonly judge: (peer: HelloPeer) => Judgement;
-  /** `judge` has returned `later`. */
+  /** Set while a decision that `judge` postponed is pending. */
   private isUndecided = false;
   /** The other side's HELLO, encoded and decoded. */
   private others: Uint8Array | undefined = undefined;
@@ -147,7 +149,7 @@ export class Handshake {
     this.judge = (peer) => options.judge(peer);
   }
 
-  /** What the other side says about itself, proven or not. */
+  /** What the other side sent in its HELLO, whether or not it has been authenticated yet. */
   get claimed(): HelloPeer | undefined {
     return this.peer;
   }
@@ -157,17 +159,17 @@ export class Handshake {
     return { method: helloStep.HELLO, payload: this.own };
   }
 
-  /** Throws `DamagedError` unless it is the next message of a handshake. */
+  /** Handles a message. Throws `DamagedError` unless it is the one that the handshake expects next. */
   take(message: HelloMessage): HandshakeStep {
     if (message.method === helloStep.REFUSAL) {
       return { refused: this.refusedBy(message.payload) };
     }
-    if (this.isUndecided) throw new DamagedError('a message before it was answered');
+    if (this.isUndecided) throw new DamagedError('a handshake message arrived before the previous one was answered');
     if (message.method === helloStep.HELLO && this.others === undefined) return this.takeHello(message.payload);
     if (message.method === helloStep.PROOF && this.peer !== undefined) {
       return this.takeProof(message.payload, this.peer);
     }
-    throw new DamagedError('a message that is not the next of its handshake');
+    throw new DamagedError('unexpected handshake message');
   }
 
   private takeHello(payload: Uint8Array): HandshakeStep {
@@ -228,7 +230,7 @@ export class Handshake {
   }
 }
 
-/** The start time, u48 in ms, and two random bytes for processes started in the same millisecond. */
+/** Returns an instance id: the start time (u48, in ms), and two random bytes to break ties. */
 export function newInstance(startMs: number, random: Uint8Array): Uint8Array {
   const time = new ByteWriter().u64(Math.floor(startMs)).finish();
   return Uint8Array.from([...time.subarray(2), ...random.subarray(0, 2)]);
@@ -262,7 +264,7 @@ function decodeHello(payload: Uint8Array): Hello {
   reader.raw(NONCE_BYTES);
   const instance = Buffer.from(reader.raw(INSTANCE_BYTES)).toString('hex');
   const identity = reader.text();
-  if (identity === '') throw new DamagedError('a node without an identity');
+  if (identity === '') throw new DamagedError('a HELLO without an identity');
   const address = reader.text();
   const clusterId = reader.text();
   const capabilities = reader.left > 0 ? new Set(Array.from({ length: reader.u8() }, () => reader.text())) : undefined;

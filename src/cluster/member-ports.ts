@@ -1,12 +1,12 @@
 /**
- * The ports at which clients reach a member, as it tells the others in its `about` (membership.ts):
+ * The ports at which clients reach a member. The member gossips them in its `about` text (membership.ts):
  *
  * ```
  * ports=<port>/<tls-port> shard=<port>/<tls-port>        0: none
  * ```
  *
- * At a *shard port* a node is one shard of a Redis Cluster: commands about a whole node cover only the slots that it
- * speaks for (run/cluster/shard.ts). Members of a release without these words have none.
+ * At a *shard port* a node acts as one shard of a Redis Cluster: commands about a whole node cover only the slots of
+ * which it is shown as master (run/cluster/layout/shard.ts). A release that omits these fields has no shard ports.
  */
 
 export interface MemberPorts {
@@ -20,7 +20,7 @@ export function portWords({ plain, tls, shard, shardTls }: MemberPorts): string 
   return `ports=${plain}/${tls} shard=${shard}/${shardTls}`;
 }
 
-/** Undefined unless both words are there and valid. */
+/** Returns undefined unless both fields are present and valid. */
 export function portsOf(words: ReadonlyMap<string, string | undefined>): MemberPorts | undefined {
   const [plain, tls] = pairOf(words.get('ports'));
   const [shard, shardTls] = pairOf(words.get('shard'));

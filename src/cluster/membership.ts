@@ -1,17 +1,17 @@
 /**
- * Membership on the bus: the shell of swim-core.ts. Its messages are notices of method SWIM; it runs one timer, and
- * tells the core when the event loop was late.
+ * Runs SWIM (swim-core.ts) over the bus. It sends the core's messages as notices of the method SWIM, runs its timer,
+ * and reports delays of the event loop to it.
  *
- * A member describes itself (`about`) as `epoch=<epoch of the topology in force> version=<version of Kvorum>
- * since=<start of this process, wall clock in ms>`, then `recovering=1` while it is, then its ports
- * (member-ports.ts); unknown words are ignored.
+ * Each member gossips a description of itself (`about`): `epoch=<topology epoch> version=<Kvorum version> since=<start
+ * of the process, wall clock in ms>`, then `recovering=1` while it recovers, then its ports (member-ports.ts). Unknown
+ * fields are ignored.
  *
- * Stored as the durable value `swim-lives`: the number of starts of this node, in decimal. The incarnation of a
- * process begins at this number × 65,536, so it is above all earlier ones, unless one of them refuted more often than
- * that; then the first member that remembers it makes this one go higher.
+ * The durable value `swim-lives` counts the starts of this node, in decimal. A process begins with incarnation starts ×
+ * 65,536, which is above all earlier ones unless an earlier process used more than 65,536. In that case the first
+ * member that remembers the higher incarnation makes this process raise its own.
  *
- * If others remember such an incarnation of a process that started before this one, the data directory does not know
- * that process: it is an older copy that was put back.
+ * If other members remember such an incarnation from an earlier process that this data directory has not counted, the
+ * directory is an older copy that was restored.
  */
 
 import { monotonicMs, type Env, type Timer } from '../env/env.ts';
@@ -30,18 +30,18 @@ import { WakeTimer } from './wake-timer.ts';
 const LIVES = 'swim-lives';
 const INCARNATIONS_A_LIFE = 65_536;
 
-/** How often the delay of the event loop is checked: a fraction of what counts as late. */
+/** How often the delay of the event loop is measured. This must not exceed `loopDelayMs`. */
 const LOOP_CHECK_MS = 100;
 
-/** Changes of `about` are sent at most this often: while slots move, there are many epochs a second. */
+/** Changes of `about` are gossiped at most this often, because the epoch changes rapidly while slots move. */
 const ABOUT_INTERVAL_MS = 500;
 
 export interface About {
   readonly epoch: number;
   readonly version: string;
-  /** It does not vote on some of its slots until it has recovered writes that it may have lost. */
+  /** The member does not vote on some of its slots until it has recovered writes that it may have lost. */
   readonly isRecovering?: boolean;
-  /** Undefined: a member of a release that does not tell them, or one without ports for clients. */
+  /** Undefined if the member's release does not gossip its ports, or it has no client ports. */
   readonly ports?: MemberPorts | undefined;
 }
 
@@ -54,9 +54,9 @@ export interface MembershipOptions {
   readonly identity: NodeName;
   /** `host:busPort` at which others reach this node. */
   readonly address: string;
-  /** Called when it may have changed, and at intervals. */
+  /** Returns this node's current description. Called periodically. */
   about(): About;
-  /** Others know of an earlier life of this node that its directory does not. May be called again. */
+  /** Called, possibly repeatedly, when a peer remembers a run of this node that its data directory does not. */
   outdated?(): void;
   readonly config?: Partial<SwimConfig>;
 }
@@ -69,7 +69,7 @@ export class Membership {
   private readonly about: () => string;
   private readonly epoch: () => number;
   private readonly outdated: () => void;
-  /** Of this life: its first incarnation, and when it began. */
+  /** The first incarnation of this process. `sinceMs` is its start time. */
   private readonly firstIncarnation: number;
   private readonly sinceMs: number;
   private readonly core: SwimCore;
@@ -80,7 +80,7 @@ export class Membership {
   private aboutTimer: Timer | undefined = undefined;
   private state: 'new' | 'running' | 'closed' = 'new';
 
-  /** Counts this start. Rejects if that cannot be made durable. */
+  /** Counts this start durably and creates the membership. Rejects if the count cannot be stored. */
   static async open(options: MembershipOptions): Promise<Membership> {
     const before = options.values.getValue(LIVES);
     const lives = (before === undefined ? 0 : Number(Buffer.from(before).toString('latin1'))) + 1;
@@ -111,7 +111,7 @@ export class Membership {
     this.timer = new WakeTimer(env, () => this.carryOut(this.core.step({ kind: 'wake' }, this.nowMs())));
   }
 
-  /** Starts to take part. `seeds`: addresses of members; none for a node that is alone. Later calls do nothing. */
+  /** Starts gossiping. `seeds` are addresses of members, and may be empty. Later calls do nothing. */
   start(seeds: readonly string[]): void {
     if (this.state !== 'new') return;
     this.state = 'running';
@@ -126,19 +126,19 @@ export class Membership {
     this.aboutTimer = this.env.timers.every(ABOUT_INTERVAL_MS, () => this.tellAbout());
   }
 
-  /** The addresses of members by the topology in force: those not known yet are called. */
+  /** Sets the members' addresses from the topology, and contacts those that SWIM does not know yet. */
   meet(addresses: readonly string[]): void {
     if (this.state !== 'running') return;
     const seeds = addresses.filter((address) => address !== this.address);
     this.carryOut(this.core.step({ kind: 'seeds', seeds }, this.nowMs()));
   }
 
-  /** The bus has reached a member again: if it is a suspect, it is told now and can refute. */
+  /** Called when the bus reaches a member again. If it is suspect or dead, it is told so now and can refute that. */
   reached(name: NodeName): void {
     if (this.state === 'running') this.carryOut(this.core.step({ kind: 'reached', name }, this.nowMs()));
   }
 
-  /** Method SWIM of the bus. */
+  /** Handles the bus method SWIM. */
   readonly onNotice = (arrival: Arrival): void => {
     if (this.state !== 'running') return;
     try {
@@ -147,14 +147,14 @@ export class Membership {
       this.carryOut(this.core.step({ kind: 'message', from, address, message }, this.nowMs()));
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
-      this.env.log.error('a message of membership that is not to be read', {
+      this.env.log.error('malformed gossip message from peer', {
         from: arrival.from,
         reason: thrown.message,
       });
     }
   };
 
-  /** A process that started later is a copy, which is not let in: see node/duplicate-node.ts. */
+  /** Whether the update is about an uncounted earlier run of this node. For later ones see node/duplicate-node.ts. */
   private isOfUnknownLife({ name, incarnation, about }: News): boolean {
     if (name !== this.identity || incarnation < this.firstIncarnation) return false;
     const since = Number(wordsOf(about).get('since'));
@@ -176,18 +176,18 @@ export class Membership {
     return status === 'dead' || status === 'left';
   }
 
-  /** Local health; 0 is well. */
+  /** Lifeguard's local health score; 0 is healthy. */
   get health(): number {
     return this.core.health;
   }
 
-  /** Calls the listener on every change of what is known of another member; returns a function that stops it. */
+  /** Calls the listener whenever the record of another member changes. Returns a function that unsubscribes. */
   onChange(listener: MemberListener): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
 
-  /** Announces a clean shutdown. The bus must still send what this queues. */
+  /** Announces a clean shutdown. The bus must stay open until it has sent the messages that this queues. */
   leave(): void {
     if (this.state === 'running') this.carryOut(this.core.step({ kind: 'leave' }, this.nowMs()));
   }
@@ -233,7 +233,7 @@ function wordsOf(about: string): ReadonlyMap<string, string | undefined> {
   return new Map(about.split(' ').map((word) => word.split('=', 2) as [string, string | undefined]));
 }
 
-/** Parses a member's `about`; what is missing is 0 or empty. */
+/** Parses a member's `about` text. Missing fields are 0 or empty. */
 export function aboutOf(text: string): About {
   const words = wordsOf(text);
   const epoch = Number(words.get('epoch'));

@@ -1,8 +1,8 @@
 /**
- * News of members that wait to be sent with other messages: the least often sent first, each a bounded number of
- * times.
+ * SWIM's broadcast queue: updates that wait to be piggybacked on other messages. The update that has been sent least
+ * often goes first, and each is sent a bounded number of times.
  *
- * Invariant: there is at most one piece of news about a subject; a newer one replaces it.
+ * Invariant: there is at most one update for a subject. A newer one replaces it.
  */
 
 export class NewsQueue<T> {
@@ -13,22 +13,22 @@ export class NewsQueue<T> {
     return this.pieces.size;
   }
 
-  /** `subject`: the member, and who suspects it if that matters. */
+  /** `subject` is the member's name, followed by the name of the suspecting member for a suspicion. */
   add(subject: string, piece: T): void {
     this.pieces.set(subject, { piece, told: 0, order: ++this.order });
   }
 
-  /** Drops the news about a subject, when something stronger replaces it. */
+  /** Drops the update for a subject, because another update supersedes it. */
   drop(subject: string): void {
     this.pieces.delete(subject);
   }
 
-  /** Up to `count` pieces to send now; a piece is dropped once it was sent `tellings` times. */
-  take(count: number, tellings: number): T[] {
+  /** Returns up to `count` updates to send now. An update is dropped once it has been sent `retransmissions` times. */
+  take(count: number, retransmissions: number): T[] {
     const chosen = [...this.pieces.entries()]
       .sort(([, a], [, b]) => a.told - b.told || b.order - a.order)
       .slice(0, count);
-    for (const [subject, entry] of chosen) if (++entry.told >= tellings) this.pieces.delete(subject);
+    for (const [subject, entry] of chosen) if (++entry.told >= retransmissions) this.pieces.delete(subject);
     return chosen.map(([, entry]) => entry.piece);
   }
 }

@@ -1,19 +1,19 @@
-/** Who owns a slot. */
+/** The replica set of a slot. In code, a replica is called an owner. */
 
 import type { MemberId } from './member.ts';
 
 /**
- * The owners of a slot, or the voters of the topology. While they change, every quorum is a majority of both
- * `current` and `incoming`. The object is immutable and replaced exactly when the owners change.
+ * The replicas of a slot, or the voters of the topology. While the set changes, a quorum is a majority of `current`
+ * together with a majority of `incoming`. The object is immutable, and is replaced exactly when the set changes.
  */
 export interface Owners {
-  /** The preferred coordinator first. */
+  /** The preferred coordinator comes first. */
   readonly current: readonly MemberId[];
-  /** The owners that it is being moved to; empty: it does not move. */
+  /** The complete replica set after the move. Empty if the slot is not moving. */
   readonly incoming: readonly MemberId[];
 }
 
-/** All distinct owners, the current ones first. */
+/** Returns the current replicas, followed by the incoming ones that are new. */
 export function distinctOwners(owners: Owners): MemberId[] {
   if (owners.incoming.length === 0) return [...owners.current];
   return [...new Set([...owners.current, ...owners.incoming])];
@@ -32,7 +32,7 @@ export function sameMembers(a: readonly MemberId[], b: readonly MemberId[]): boo
   return a.length === b.length && a.every((id) => b.includes(id));
 }
 
-/** The owners of all slots in few lines of the processor's cache: by the document's entries a look-up waits for memory twice. */
+/** A compact index from slot to replicas. Going through the document's entries would cost two CPU cache misses. */
 export class OwnersBySlot {
   private readonly distinct: readonly Owners[];
   private readonly places: Uint16Array;

@@ -1,25 +1,22 @@
 /**
- * Which members own which slot: computes the table of owners from the members and the present table, so that a change
- * of members moves little more data than it must.
+ * Assigns slots to members, by consistent hashing with bounded loads (Mirrokni et al. 2016). It starts from the current
+ * table, so that a change of members moves little more data than necessary.
  *
- * ```
- * keep    owners that are still members and fit the spread over racks and data centres
- * fill    what is missing, clockwise on the ring, nobody above its bound (Mirrokni et al. 2016, bounded loads)
- * pull    a member far below its share takes the slots nearest to its tokens from those above theirs, one after another
- * push    a member above its bound gives slots to those below their share, at need by way of a third
- * order   the first owner of a slot coordinates for it; this costs no data
- * ```
+ * 1. Keep the replicas that are still members and respect the spread over racks and data centres.
+ * 2. Fill in the missing replicas, clockwise on the ring, skipping members that have reached their load bound.
+ * 3. Pull: a member far below its share takes the slots nearest to its tokens from members above theirs.
+ * 4. Push: a member above its bound gives slots to members below their share, through a third member if necessary.
+ * 5. Order each slot's replicas. The first one is the preferred coordinator; changing the order moves no data.
  *
  * Guarantees (checked by test/cluster/placement.test.ts):
- * - every slot has n = min(N, members with weight) distinct owners, no more of them in a rack or data centre than
- *   `fairShares` allows;
- * - with equal weights no member has more than 1.05 of its share, with mixed weights and racks 1.10; where a share is
- *   so small that one slot is more than that, one slot more;
- * - a member that joins moves at most 1.15 of its share, one that leaves at most 1.15 of what it had. Where the shares of
- *   a rack fill it up, so that every slot needs a replica there, others must change places too: of 169 joins to members in
- *   four racks three moved 1.2 times the ideal, the others at most 1.02; leaves moved up to 1.7 times.
+ * - Every slot has min(N, members with a weight) distinct replicas, and no more of them in one rack or data centre than
+ *   `fairShares` allows.
+ * - No member has more than 1.05 times its share with equal weights, or 1.10 times with mixed weights and racks. A
+ *   member with a very small share may have one slot too many.
+ * - A join moves at most 1.15 times the new member's share, and a departure at most 1.15 times what the member had.
+ *   More may move if some rack must hold a replica of every slot, because other replicas must then change places too.
  *
- * Pure and deterministic: the same members and the same table give the same result on every node.
+ * The function is deterministic: the same members and the same table give the same result on every node.
  */
 
 import { assert, must } from '../util/assert.ts';
@@ -28,19 +25,19 @@ import { Ring, slotsNearest } from './ring.ts';
 import { fairShares, rackName, type Shares } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
 
-/** Bound while slots are filled: tighter than the guarantee, since later steps add to it. */
+/** The load bound of the fill step. It is tighter than the guarantee, because later steps add load. */
 const FILL_BOUND = 1.01;
 
-/** A member below this part of its share pulls slots; a smaller gap is not worth moving data for. */
+/** A member below this fraction of its share pulls slots. A smaller gap is not worth moving data for. */
 const PULL_BELOW = 0.97;
 
-/** A member above this part of its share pushes slots away. */
+/** A member above this multiple of its share pushes slots away. */
 const PUSH_ABOVE = 1.03;
 
-/** The owners of each slot, the preferred coordinator first. */
+/** The replicas of each slot, with the preferred coordinator first. */
 export type SlotTable = readonly (readonly MemberId[])[];
 
-/** The next table for these members. `previous`: the present table; empty for a new cluster. */
+/** Returns the next table for these members. `previous` is the current table, or empty for a new cluster. */
 export function planTable(members: readonly Member[], replicas: number, previous: SlotTable): MemberId[][] {
   assert(replicas >= 1, 'at least one replica');
   const plan = new Plan(members, replicas, previous);
@@ -51,16 +48,16 @@ export function planTable(members: readonly Member[], replicas: number, previous
   return plan.table;
 }
 
-/** A member in a plan. */
+/** A member with its limits and its load, while a plan is computed. */
 interface Place {
   readonly member: Member;
   readonly rack: string;
   readonly rackCap: number;
   readonly dataCentreCap: number;
-  /** Number of replicas that it is entitled to. */
+  /** The number of slots that the member should store. */
   readonly share: number;
   load: number;
-  /** Number of slots of which it is the first owner. */
+  /** The number of slots of which the member is the first replica. */
   firsts: number;
 }
 
@@ -101,7 +98,7 @@ class Plan {
     }
   }
 
-  /** Whether `place` may become an owner of the slot, in place of `leaving` if that is given. */
+  /** Whether `place` may become a replica of the slot, replacing `leaving` if that is given. */
   private fits(slot: number, place: Place, leaving?: MemberId): boolean {
     let inRack = 0;
     let inDataCentre = 0;
@@ -130,7 +127,7 @@ class Plan {
     }
   }
 
-  /** The first member clockwise that fits and has room, else the one that fits with the most room. */
+  /** Returns the first member clockwise that fits and has room, or else the least loaded one that fits. */
   private candidate(slot: number): Place | undefined {
     let first: Place | undefined;
     let roomiest: Place | undefined;
@@ -147,7 +144,7 @@ class Plan {
     return first ?? roomiest;
   }
 
-  /** Nobody fits next to the present owners: replaces one of them so that two others fit. */
+  /** Used when no member fits beside the current replicas: replaces one of them, so that another member fits. */
   private makeRoom(slot: number): Place {
     const row = this.table[slot] as MemberId[];
     for (const leaving of row) {
@@ -170,8 +167,8 @@ class Plan {
     const poor = [...this.places.values()].filter((place) => place.load < place.share * PULL_BELOW - 1);
     poor.sort((a, b) => fullness(a) - fullness(b) || a.member.id - b.member.id);
     for (const place of poor) {
-      // One giver after another, not in turns: neighbouring slots then keep the same owners, and clients get fewer
-      // ranges.
+      // Take from one member until it is down to its share, then from the next. Neighbouring slots then keep the same
+      // replicas, and clients see fewer slot ranges.
       const givers = [...this.places.values()].sort((a, b) => fullness(b) - fullness(a) || a.member.id - b.member.id);
       const turns = new Map(givers.map((giver, turn) => [giver.member.id, turn]));
       for (const slot of slotsNearest(place.member)) {
@@ -182,13 +179,13 @@ class Plan {
     }
   }
 
-  /** Of the owners above their share that `place` may replace in this slot, the one whose turn comes first. */
+  /** Returns the replica of this slot that `place` should replace: the first in `turns` that is above its share. */
   private giverOf(slot: number, place: Place, turns: ReadonlyMap<MemberId, number>): Place | undefined {
     let giver: Place | undefined;
     let turn = Number.POSITIVE_INFINITY;
     for (const id of this.table[slot] as MemberId[]) {
       const owner = this.placeOf(id);
-      const its = must(turns.get(id), 'everybody has a turn');
+      const its = must(turns.get(id), 'every member has a position in the order of givers');
       if (its >= turn || owner.load <= owner.share || !this.fits(slot, place, id)) continue;
       giver = owner;
       turn = its;
@@ -209,8 +206,8 @@ class Plan {
   }
 
   /**
-   * Gives a slot of `place` to a member below its share; or to another one that then passes a slot on to such a
-   * member.
+   * Gives a slot of `place` to a member below its share. With `throughOther`, the slot may go to any member that can
+   * pass one of its own slots on to such a member.
    */
   private give(slot: number, place: Place, throughOther: boolean): void {
     let poorest: Place | undefined;
@@ -226,7 +223,7 @@ class Plan {
     if (poorest !== undefined) this.replace(slot, place, poorest);
   }
 
-  /** Gives any one slot of `place` to a member below its share; false: nobody can take one. */
+  /** Gives one slot of `place` to a member below its share. Returns false if no member can take one. */
   private passOn(place: Place): boolean {
     const poor = [...this.places.values()].filter((other) => other !== place && other.load + 1 <= other.share);
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
@@ -248,8 +245,8 @@ class Plan {
   }
 
   /**
-   * Evens out the first owners, and keeps those within their bounds. A new first owner is used for as many slots in a
-   * row as possible: the longer the ranges, the less cluster-aware clients must be told.
+   * Balances the role of first replica over the members. A new first replica gets as many consecutive slots as
+   * possible, because longer ranges make the slot map for cluster-aware clients smaller.
    */
   order(): void {
     for (const row of this.table) if (row[0] !== undefined) this.placeOf(row[0]).firsts++;
@@ -277,10 +274,10 @@ class Plan {
   }
 }
 
-/** Passes over the table to even out the first owners: further ones would change little. */
+/** The number of passes of `order`. Further passes would change little. */
 const ORDER_ROUNDS = 3;
 
-/** Load in proportion to the share. */
+/** Returns the member's load as a fraction of its share. */
 function fullness(place: Place): number {
   return place.load / place.share;
 }

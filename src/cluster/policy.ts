@@ -1,4 +1,4 @@
-/** Policies for the keys with a prefix (DESIGN.md, section 8), stored in the topology document. */
+/** Policies for key prefixes (KV.POLICY), which are stored in the topology document. */
 
 import type { LevelName } from '../config/levels.ts';
 
@@ -7,11 +7,11 @@ export { LEVEL_NAMES } from '../config/levels.ts';
 export type ConsistencyLevel = LevelName;
 
 export interface Policy {
-  /** As latin1; the longest prefix of a key that has a policy applies. Empty: all keys. */
+  /** In latin1. The policy with the longest matching prefix applies, and an empty prefix matches every key. */
   readonly prefix: string;
   readonly n?: number;
   readonly level?: ConsistencyLevel;
-  /** Numbers of owners to read from and write to, instead of a level. */
+  /** How many replicas a read (`r`) or a write (`w`) needs, as an alternative to a level. */
   readonly r?: number;
   readonly w?: number;
   readonly conflict?: 'register' | 'siblings' | 'crdt';
@@ -20,7 +20,7 @@ export interface Policy {
   readonly fsync?: 'always' | 'everysec' | 'no';
 }
 
-/** The policy of the longest prefix of `key` (latin1); undefined: there is none. */
+/** Returns the policy with the longest prefix of `key` (latin1), or undefined if none matches. */
 export function policyOf(policies: readonly Policy[], key: string): Policy | undefined {
   let best: Policy | undefined;
   for (const policy of policies) {

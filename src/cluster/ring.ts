@@ -1,6 +1,7 @@
 /**
- * The ring: each member has tokens in proportion to its weight. Slot s is at s/16,384 of the circle, and its members
- * are found clockwise from there (Karger et al. 1997; Dynamo 2007, section 6.2, strategy 3: equal-sized partitions).
+ * The consistent-hashing ring. Each member has tokens (virtual nodes) in proportion to its weight. Slot s lies at
+ * s/16,384 of the circle, and its candidates are found clockwise from there (Karger et al. 1997; Dynamo 2007, section
+ * 6.2, strategy 3: equal-sized partitions).
  *
  * The ring only orders the members for a slot; placement.ts decides how many slots each one gets.
  *
@@ -12,10 +13,10 @@ import { assert } from '../util/assert.ts';
 import type { Member, MemberId } from './member.ts';
 import { SLOT_COUNT } from './slot.ts';
 
-/** Tokens of a member with weight 1: enough to spread a lost member's slots over all others, even in large clusters. */
+/** The tokens of a member of weight 1. This is enough to spread a lost member's slots over all the others. */
 const VNODES = 128;
 
-/** Limit for heavier members, which bounds the ring's memory. */
+/** The maximum number of tokens of one member, which bounds the ring's memory. */
 const MAX_TOKENS = 4_096;
 
 /** Position of a slot on the circle of 2^32 positions. */
@@ -37,7 +38,7 @@ export class Ring {
   private readonly tokens: Uint32Array;
   private readonly holders: Uint32Array;
   private readonly ids: readonly MemberId[];
-  /** For each member the number of the walk that met it last. */
+  /** For each member, the number of the last walk that visited it. */
   private readonly metIn: Float64Array;
   private walks = 0;
 
@@ -54,9 +55,7 @@ export class Ring {
     this.metIn = new Float64Array(weighty.length);
   }
 
-  /**
-   * Visits the distinct members with weight, clockwise from the slot, until `visit` returns true or all were visited.
-   */
+  /** Visits each member with a weight once, clockwise from the slot, until `visit` returns true. */
   walk(slot: number, visit: (id: MemberId) => boolean): void {
     const { tokens, holders, ids, metIn } = this;
     const walk = ++this.walks;
@@ -85,7 +84,7 @@ export class Ring {
   }
 }
 
-/** All slots, those first that meet a token of `member` soonest when one goes clockwise from them. */
+/** Returns all slots, sorted by their clockwise distance to the next token of `member`. */
 export function slotsNearest(member: Member): Uint16Array {
   const tokens = tokensOf(member).sort();
   const distance = new Float64Array(SLOT_COUNT);
@@ -107,7 +106,7 @@ function hashText(text: string): number {
   return mix(hash);
 }
 
-/** The finalizer of MurmurHash3 (Appleby): every bit of the input moves every bit of the output. */
+/** The finalizer of MurmurHash3 (Appleby): every input bit affects every output bit. */
 function mix(word: number): number {
   let h = word | 0;
   h = Math.imul(h ^ (h >>> 16), 0x85eb_ca6b);

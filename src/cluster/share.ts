@@ -12,7 +12,7 @@
 
 import type { Member, MemberId } from './member.ts';
 
-/** The most replicas of one slot that a data centre, and a rack, may have. */
+/** The maximum number of replicas of one slot in each data centre and in each rack. */
 export interface SpreadCaps {
   /** By data centre. */
   readonly dataCentre: ReadonlyMap<string, number>;
@@ -21,9 +21,9 @@ export interface SpreadCaps {
 }
 
 export interface Shares {
-  /** The effective number of replicas: at most the number of members with weight. */
+  /** The effective replication factor, which is at most the number of members with a weight. */
   readonly n: number;
-  /** Replicas per slot that a member is entitled to: between 0 and 1. */
+  /** The fraction of all slots that each member should store. */
   readonly perSlot: ReadonlyMap<MemberId, number>;
   readonly caps: SpreadCaps;
 }
@@ -33,7 +33,7 @@ export function rackName(member: Member): string {
   return `${member.dataCentre}\u0000${member.rack}`;
 }
 
-/** The shares of the members with weight; their sum is n. */
+/** Returns the shares of the members that have a weight. They add up to `n`. */
 export function fairShares(members: readonly Member[], replicas: number): Shares {
   const weighty = members.filter((member) => member.weight > 0);
   const n = Math.min(replicas, weighty.length);
@@ -66,8 +66,8 @@ interface Level {
 }
 
 /**
- * Distributes `amount` replicas of a slot over groups: each gets at most what an even spread needs, or more if the
- * others have too few members. `most`: the replicas of one slot that the whole set of groups may have.
+ * Distributes `amount` replicas of a slot over groups. A group gets at most what an even spread needs, or more if the
+ * other groups have too few members. `most` is the cap for all these groups together.
  */
 function spread(
   amount: number,
@@ -90,7 +90,7 @@ function spread(
   return new Map(parts.map(({ key, cap }) => [key, { level: filled.get(key) as number, cap }]));
 }
 
-/** Distributes `amount` by weight, with nobody above its cap. Requires: the sum of the caps is at least `amount`. */
+/** Distributes `amount` by weight, without exceeding any cap. Requires: the caps add up to at least `amount`. */
 function fill<K>(amount: number, parts: readonly { key: K; weight: number; cap: number }[]): Map<K, number> {
   const filled = new Map<K, number>();
   let open = [...parts];

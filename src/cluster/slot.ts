@@ -1,6 +1,6 @@
 /**
  * Redis's 16,384 hash slots: CRC16 (XMODEM: polynomial 0x1021, start 0) of the key or of its hash tag, modulo
- * 16,384. The hash tag is what stands between the first `{` and the first `}` after it, when that is not empty
+ * 16,384. The hash tag is the text between the first `{` and the first `}` after it, when that is not empty
  * (Redis Cluster specification, "Hash tags").
  */
 

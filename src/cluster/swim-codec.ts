@@ -57,9 +57,9 @@ export function encodeSwim(envelope: Envelope): Uint8Array {
 /** Throws `DamagedError`. */
 export function decodeSwim(bytes: Uint8Array): Envelope {
   const reader = new ByteReader(bytes);
-  if (reader.u8() !== VERSION) throw new DamagedError('a message of membership of another version');
+  if (reader.u8() !== VERSION) throw new DamagedError('unknown version of a gossip message');
   const kind = KINDS[reader.u8() - 1];
-  if (kind === undefined) throw new DamagedError('a message of membership of no known kind');
+  if (kind === undefined) throw new DamagedError('unknown kind of gossip message');
   const from = reader.text();
   const address = reader.text();
   const message = readMessage(reader, kind);
@@ -89,12 +89,12 @@ function readMessage(reader: ByteReader, kind: SwimMessage['kind']): SwimMessage
 
 function readNews(reader: ByteReader): News[] {
   const count = reader.u16();
-  if (count > 4 * MAX_KNOWN) throw new DamagedError('too much news');
+  if (count > 4 * MAX_KNOWN) throw new DamagedError('too many updates in a gossip message');
   const all: News[] = [];
   for (let i = 0; i < count; i++) {
     const name = reader.text();
     const status = STATUSES[reader.u8() - 1];
-    if (status === undefined) throw new DamagedError('a status that is none');
+    if (status === undefined) throw new DamagedError('unknown member status');
     const incarnation = reader.u64();
     const address = reader.text();
     const from = reader.text();

@@ -1,38 +1,36 @@
-/**
- * The constants of membership: memberlist's defaults for a LAN (HashiCorp, `DefaultLANConfig`), each with its reason.
- */
+/** The constants of SWIM. They are the LAN defaults of HashiCorp's memberlist (`DefaultLANConfig`). */
 
 export interface SwimConfig {
-  /** One member is probed per interval, so each is probed about once in (members × this). */
+  /** A node probes one member per interval. */
   readonly probeIntervalMs: number;
-  /** Wait for a direct answer: several round trips of a LAN, well within the interval. */
+  /** The timeout of a direct probe: several LAN round trips, and well within the interval. */
   readonly probeTimeoutMs: number;
-  /** Members asked to probe indirectly: 3 get around most broken links (SWIM, section 3.1). */
+  /** How many members are asked to probe indirectly. Three get around most broken links (SWIM, section 3.1). */
   readonly indirectProbes: number;
-  /** Suspicion lasts at least this × log10(members) × interval: several rounds of gossip, enough to refute. */
+  /** A suspicion lasts at least this × log10(members) × interval, which leaves the suspect time to refute it. */
   readonly suspicionMult: number;
-  /** Without confirmations it lasts up to this many times longer (Lifeguard): who alone suspects it may be at fault. */
+  /** An unconfirmed suspicion lasts up to this many times longer, since its source may be faulty (Lifeguard). */
   readonly suspicionMaxMult: number;
-  /** Each member sends a piece of news this × log10(members + 1) times: enough to reach all with high probability. */
+  /** Each member sends an update this × log10(members + 1) times, which reaches all with high probability. */
   readonly retransmitMult: number;
-  /** News that could not be sent with a probe goes to `gossipNodes` members at this interval. */
+  /** Pending updates are gossiped to `gossipNodes` members at this interval. */
   readonly gossipIntervalMs: number;
   readonly gossipNodes: number;
-  /** Two members compare everything they know at this interval, which repairs what gossip has missed. */
+  /** A node exchanges its full state with one member at this interval, which repairs what gossip has missed. */
   readonly pushPullIntervalMs: number;
-  /** A dead member is called again at this interval: after a partition both sides take the other for dead. */
+  /** A dead member is contacted at this interval, because after a partition each side considers the other dead. */
   readonly reconnectIntervalMs: number;
-  /** News is sent to dead members for this long, so that they can refute. */
+  /** Dead members still receive gossip for this long, so that they can refute. */
   readonly gossipToDeadMs: number;
-  /** Local health is a score in [0, this): waits grow by a factor of score + 1 (Lifeguard, section 4.1). */
+  /** The local health score is in [0, this). Timeouts are multiplied by score + 1 (Lifeguard, section 4.1). */
   readonly maxAwareness: number;
-  /** If a turn of the event loop is this late, local health gets worse: answers may have been waiting here. */
+  /** An event loop delay of this length worsens local health, because answers may have been waiting unread. */
   readonly loopDelayMs: number;
-  /** Members that must suspect one to declare it dead, if there are as many: a single one may be partitioned itself. */
+  /** How many members must suspect a member before it is declared dead. A single one may be cut off itself. */
   readonly suspecters: number;
 }
 
-/** Unknown addresses called at a time; one answer is enough, since two members compare everything they know. */
+/** How many unknown addresses are contacted at once. One answer is enough, because it carries the full state. */
 export const MAX_CALLED = 8;
 
 export const LAN: SwimConfig = {
@@ -52,10 +50,10 @@ export const LAN: SwimConfig = {
   suspecters: 2,
 };
 
-/** Pieces of news in one message, about 100 bytes each, so that a message stays small. */
+/** The maximum number of updates in one message. Each has about 100 bytes. */
 export const MAX_NEWS = 32;
 
-/** Members remembered: bounds memory against a faulty or hostile peer. */
+/** The maximum number of remembered members, which bounds the memory that a faulty peer can use up. */
 export const MAX_KNOWN = 4_096;
 
 /** Shortest duration of a suspicion in a cluster of `members`. */
@@ -64,8 +62,9 @@ export function shortestSuspicionMs(config: SwimConfig, members: number): number
 }
 
 /**
- * Duration of a suspicion after `confirmations` by others: shrinks logarithmically from the longest to the shortest
- * (Lifeguard, section 4.2). `expected`: confirmations needed for the shortest; 0: nobody can confirm.
+ * Returns how long a suspicion lasts after `confirmations` by other members. It shrinks logarithmically from the
+ * longest to the shortest duration (Lifeguard, section 4.2), which it reaches at `expected` confirmations. `expected`
+ * is 0 if there is no member that could confirm.
  */
 export function suspicionMs(config: SwimConfig, members: number, confirmations: number, expected: number): number {
   const shortest = shortestSuspicionMs(config, members);
@@ -75,7 +74,7 @@ export function suspicionMs(config: SwimConfig, members: number, confirmations: 
   return Math.max(shortest, longest - (longest - shortest) * share);
 }
 
-/** How often each member sends a piece of news. */
-export function tellings(config: SwimConfig, members: number): number {
+/** Returns how many times each member sends an update. */
+export function retransmissions(config: SwimConfig, members: number): number {
   return config.retransmitMult * Math.ceil(Math.log10(members + 1));
 }

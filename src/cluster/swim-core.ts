@@ -1,25 +1,26 @@
 /**
- * Membership: who is reachable (SWIM, Das et al. 2002; Lifeguard, Dadgar et al. 2018; constants of memberlist). It
- * has no say in who owns what: that is in the topology document.
+ * Gossip membership and failure detection: SWIM (Das et al. 2002) with the Lifeguard extensions (Dadgar et al. 2018).
+ * It decides only which members are reachable. The topology document decides which members store a slot.
  *
- * Each interval one member is probed, in a random order that is redrawn after each full round. A member that answers
- * neither directly nor through others becomes suspect; if it does not refute, it becomes dead. News is sent with the
- * messages of the probes, and separately if there is much of it; now and then two members compare everything.
+ * In each interval this node probes one member, in a random order that is shuffled again after each full round. A
+ * member that answers neither directly nor through other members becomes suspect, and is declared dead unless it
+ * refutes the suspicion. Updates about members (`News`) are piggybacked on probes and also gossiped separately.
+ * Periodically two members exchange their full state (push-pull, the `compare` message).
  *
- * A pure state machine: `step(event, nowMs)` returns effects; time and randomness are passed in.
+ * This is a pure state machine: `step(event, nowMs)` returns effects, and time and randomness are passed in.
  *
  * Invariants:
- * - What is known of a member changes only to a higher incarnation or, within one, from alive to suspect to dead.
- * - Only a member itself raises its incarnation, and does so whenever it hears that it is suspect or dead.
- * - A member is declared dead here only after `suspecters` members, including this one, have suspected that incarnation
- *   (or all others, if there are fewer), or when another member says so by the same rule.
- * - Old news of a member that has left does not bring it back.
+ * - A member's record changes only to a higher incarnation or, within one, from alive to suspect to dead.
+ * - Only a member itself raises its incarnation. It does so whenever it hears that it is suspect or dead.
+ * - This node declares a member dead only after `suspecters` members, including itself, have suspected that incarnation
+ *   (or all members, if there are fewer), or when another node has declared it dead by the same rule.
+ * - Stale news does not bring back a member that has left.
  */
 
 import { DueHeap } from './due-heap.ts';
 import { NewsQueue } from './news-queue.ts';
 import type { Known, MemberStatus, News, NodeName, SwimEffect, SwimEvent, SwimMessage } from './swim-message.ts';
-import { LAN, MAX_CALLED, MAX_KNOWN, MAX_NEWS, suspicionMs, tellings, type SwimConfig } from './swim-config.ts';
+import { LAN, MAX_CALLED, MAX_KNOWN, MAX_NEWS, suspicionMs, retransmissions, type SwimConfig } from './swim-config.ts';
 
 interface Suspicion {
   readonly suspectedBy: Set<NodeName>;
@@ -29,9 +30,9 @@ interface Suspicion {
 
 interface Probe {
   readonly target: NodeName;
-  /** For an indirect probe: who asked for it, and under which number. */
+  /** For an indirect probe: the address of the member that asked for it, and that member's probe number. */
   readonly onBehalf: { readonly address: string; readonly probe: number } | undefined;
-  /** Number of members that were asked to probe indirectly; undefined: none. */
+  /** How many members were asked to probe indirectly, or undefined if none was. */
   asked: number | undefined;
   /** How many of them replied that they got no answer. */
   nacks: number;
@@ -52,17 +53,17 @@ export class SwimCore {
   private readonly probes = new Map<number, Probe>();
   private readonly news = new NewsQueue<News>();
   private readonly alarms = new DueHeap<Alarm>();
-  /** The members to probe next; redrawn when it is empty. */
+  /** The members still to be probed in this round. */
   private round: NodeName[] = [];
   private lastProbe = 0;
-  /** Local health: 0 is well. */
+  /** Lifeguard's local health score. 0 is healthy, and higher scores lengthen the timeouts. */
   private awareness = 0;
   private leaving = false;
-  /** Addresses to call: members that were not heard of yet may be there, or those that are gone from where they were. */
+  /** Addresses to contact, at which there may be members that are unknown so far or that have moved. */
   private seeds: readonly string[] = [];
   private effects: SwimEffect[] = [];
 
-  /** `incarnation`: above that of every earlier process of this node. */
+  /** `incarnation` must be higher than that of every earlier process of this node. */
   constructor(options: {
     name: NodeName;
     address: string;
@@ -83,7 +84,7 @@ export class SwimCore {
     return this.alarms.nextMs;
   }
 
-  /** The score of local health, 0 is well. */
+  /** Lifeguard's local health score; 0 is healthy. */
   get health(): number {
     return this.awareness;
   }
@@ -97,7 +98,7 @@ export class SwimCore {
     return this.members.get(name);
   }
 
-  /** `nowMs`: monotonic milliseconds. */
+  /** `nowMs` is a time on the monotonic clock. */
   step(event: SwimEvent, nowMs: number): SwimEffect[] {
     switch (event.kind) {
       case 'start':
@@ -105,7 +106,7 @@ export class SwimCore {
         break;
       case 'seeds':
         this.seeds = event.seeds;
-        this.callStrangers();
+        this.contactUnknownSeeds();
         break;
       case 'message':
         this.receive(event.address, event.message, nowMs);
@@ -114,13 +115,13 @@ export class SwimCore {
         this.wake(nowMs);
         break;
       case 'reached': {
-        // Its refutation may have been lost with the old connection.
+        // The member's refutation may have been lost with the old connection.
         const member = this.members.get(event.name);
         if (member?.status === 'suspect' || member?.status === 'dead') this.compareWith(member.address, true);
         break;
       }
       case 'loop-delay':
-        if (event.delayMs >= this.config.loopDelayMs) this.feel(1);
+        if (event.delayMs >= this.config.loopDelayMs) this.adjustHealth(1);
         break;
       case 'about':
         this.self.about = event.about;
@@ -140,8 +141,7 @@ export class SwimCore {
 
   private start(seeds: readonly string[], nowMs: number): void {
     const { probeIntervalMs, gossipIntervalMs, pushPullIntervalMs, reconnectIntervalMs } = this.config;
-    // The first probes are spread over an interval, so that the nodes of a cluster started at once do not probe in
-    // step.
+    // Random start times keep nodes that were started together from probing in lockstep.
     this.alarms.add(nowMs + this.random() * probeIntervalMs, { kind: 'probe' });
     this.alarms.add(nowMs + this.random() * gossipIntervalMs, { kind: 'gossip' });
     this.alarms.add(nowMs + this.random() * pushPullIntervalMs, { kind: 'compare' });
@@ -151,8 +151,8 @@ export class SwimCore {
     for (const seed of seeds) this.compareWith(seed, true);
   }
 
-  /** Calls the addresses at which no member is known to be. */
-  private callStrangers(): void {
+  /** Contacts the seeds that are not the address of any known member. */
+  private contactUnknownSeeds(): void {
     const known = new Set([...this.members.values()].map((member) => member.address));
     const strangers = this.seeds.filter((seed) => !known.has(seed));
     for (const seed of strangers.slice(0, MAX_CALLED)) this.compareWith(seed, true);
@@ -181,7 +181,7 @@ export class SwimCore {
         case 'reconnect': {
           const [other] = this.pick(1, (member) => member.status === 'dead');
           if (other !== undefined) this.compareWith(other.address, true);
-          this.callStrangers();
+          this.contactUnknownSeeds();
           this.alarms.add(nowMs + this.config.reconnectIntervalMs, alarm);
           break;
         }
@@ -200,11 +200,11 @@ export class SwimCore {
 
   private probeNext(nowMs: number): void {
     const { probeIntervalMs, probeTimeoutMs } = this.config;
-    const patience = this.awareness + 1;
-    this.alarms.add(nowMs + probeIntervalMs * patience, { kind: 'probe' });
+    const timeoutFactor = this.awareness + 1;
+    this.alarms.add(nowMs + probeIntervalMs * timeoutFactor, { kind: 'probe' });
     const target = this.nextTarget();
     if (target === undefined) {
-      // Nobody is known: the seeds did not hear, or are gone for now.
+      // No live member is known: the seeds missed the first message, or are down.
       for (const seed of this.seeds) this.compareWith(seed, true);
       return;
     }
@@ -214,8 +214,8 @@ export class SwimCore {
     const news = this.takeNews();
     if (target.status === 'suspect') news.unshift(this.newsOf(target, this.name));
     this.send(target.address, { kind: 'probe', probe, news });
-    this.alarms.add(nowMs + probeTimeoutMs * patience, { kind: 'no-answer', probe });
-    this.alarms.add(nowMs + probeIntervalMs * patience, { kind: 'give-up', probe });
+    this.alarms.add(nowMs + probeTimeoutMs * timeoutFactor, { kind: 'no-answer', probe });
+    this.alarms.add(nowMs + probeIntervalMs * timeoutFactor, { kind: 'give-up', probe });
   }
 
   private nextTarget(): Known | undefined {
@@ -248,12 +248,12 @@ export class SwimCore {
     }
   }
 
-  /** There was no answer. If the members asked to probe indirectly are silent too, the fault may be here. */
+  /** Ends a probe that got no answer. If the indirect probers were silent too, this node may be the faulty one. */
   private giveUp(number: number, nowMs: number): void {
     const probe = this.probes.get(number);
     this.probes.delete(number);
     if (probe === undefined || probe.onBehalf !== undefined) return;
-    this.feel(probe.asked === undefined ? 1 : Math.max(0, probe.asked - probe.nacks));
+    this.adjustHealth(probe.asked === undefined ? 1 : Math.max(0, probe.asked - probe.nacks));
     const target = this.members.get(probe.target);
     if (target === undefined || target.status === 'dead' || target.status === 'left') return;
     this.suspect(target, target.incarnation, this.name, nowMs);
@@ -296,13 +296,13 @@ export class SwimCore {
     const probe = this.probes.get(number);
     if (probe === undefined) return;
     this.probes.delete(number);
-    if (probe.onBehalf === undefined) this.feel(-1);
+    if (probe.onBehalf === undefined) this.adjustHealth(-1);
     else this.send(probe.onBehalf.address, { kind: 'ack', probe: probe.onBehalf.probe, news: [] });
   }
 
   /**
-   * `compared`: the news comes from a comparison. A member that is dead there may have come back, so it is suspected
-   * first.
+   * Applies one update. `compared` says that it comes from a push-pull exchange. A member reported dead there may have
+   * come back, so it is only suspected.
    */
   private learn(news: News, compared: boolean, nowMs: number): void {
     if (news.name === this.name) {
@@ -328,8 +328,8 @@ export class SwimCore {
     if (this.leaving || news.incarnation < this.self.incarnation) return;
     if (news.status === 'alive' && news.incarnation === this.self.incarnation) return;
     this.raiseIncarnation(news.incarnation);
-    // Somebody took this node for dead: it may have been slow.
-    if (news.status !== 'alive') this.feel(1);
+    // Another member suspected this node, so this node may be slow.
+    if (news.status !== 'alive') this.adjustHealth(1);
   }
 
   private raiseIncarnation(above: number): void {
@@ -337,7 +337,7 @@ export class SwimCore {
     this.tell(this.self, this.name);
   }
 
-  /** A new member, or a known one with a higher incarnation. */
+  /** Records a new member, or a higher incarnation of a known one. */
   private welcome(news: News, nowMs: number): void {
     const { name, incarnation, address, about } = news;
     const known = this.members.get(name);
@@ -359,7 +359,7 @@ export class SwimCore {
 
   // --- suspicion ---------------------------------------------------------------------------------------------------
 
-  /** `from` suspects this incarnation of the member. */
+  /** Records that `from` suspects this incarnation of the member. */
   private suspect(member: Known, incarnation: number, from: NodeName, nowMs: number): void {
     if (incarnation < member.incarnation || member.status === 'dead' || member.status === 'left') return;
     let suspicion = this.suspicions.get(member.name);
@@ -371,7 +371,7 @@ export class SwimCore {
       this.become(member, 'suspect', from, nowMs);
     } else if (suspicion.suspectedBy.has(from)) return;
     suspicion.suspectedBy.add(from);
-    // The first few are passed on with the name of who suspects it, so that others can count them.
+    // Gossip the first few suspicions with the suspecting member's name, so that others can count them.
     if (suspicion.suspectedBy.size <= suspicion.expected + 1) this.tell(member, from);
     this.awaitRefutation(member, suspicion, nowMs);
   }
@@ -388,13 +388,13 @@ export class SwimCore {
     if (member === undefined || suspicion === undefined || member.status !== 'suspect') return;
     if (member.incarnation !== incarnation) return;
     const lasts = suspicionMs(this.config, this.reachable(), suspicion.suspectedBy.size - 1, suspicion.expected);
-    if (nowMs < suspicion.startedMs + lasts || !this.isProven(suspicion)) return;
+    if (nowMs < suspicion.startedMs + lasts || !this.isConfirmed(suspicion)) return;
     this.become(member, 'dead', this.name, nowMs);
   }
 
-  /** Whether enough members have suspected it: a single one may be partitioned itself. */
-  private isProven(suspicion: Suspicion): boolean {
-    // Of the reachable members only the suspect itself cannot suspect it.
+  /** Whether enough members share the suspicion. A single one may be cut off itself. */
+  private isConfirmed(suspicion: Suspicion): boolean {
+    // Every reachable member except the suspect can confirm the suspicion.
     return suspicion.suspectedBy.size >= Math.min(this.config.suspecters, this.reachable() - 1);
   }
 
@@ -416,8 +416,8 @@ export class SwimCore {
   }
 
   private tell(member: Known, from: NodeName): void {
-    // For a suspect there is one piece of news for each member that suspects it; any other news replaces all earlier news
-    // about the member.
+    // A suspect has one update for each member that suspects it. Any other update replaces all earlier ones about the
+    // member.
     if (member.status === 'suspect') {
       this.news.drop(member.name);
       this.news.add(`${member.name} ${from}`, this.newsOf(member, from));
@@ -428,10 +428,12 @@ export class SwimCore {
   }
 
   private takeNews(): News[] {
-    return this.news.take(MAX_NEWS, tellings(this.config, this.reachable()));
+    return this.news.take(MAX_NEWS, retransmissions(this.config, this.reachable()));
   }
 
-  /** To each, at once: who heard it later would go on to ask what is not answered any more. */
+  /**
+   * Tells every member directly that this node leaves. With gossip, some would keep sending it requests for a while.
+   */
   private sayGoodbye(): void {
     const news = [this.newsOf(this.self, this.name)];
     const listens = ({ status }: Known): boolean => status !== 'left';
@@ -454,7 +456,7 @@ export class SwimCore {
   private compareWith(address: string, reply: boolean): void {
     const news: News[] = [];
     for (const member of this.members.values()) {
-      // A suspect is named by those that suspect it; a dead member in this node's name.
+      // Report a suspect once for each member that suspects it, and a dead member in this node's name.
       const suspectedBy = this.suspicions.get(member.name)?.suspectedBy;
       if (suspectedBy !== undefined) for (const from of suspectedBy) news.push(this.newsOf(member, from));
       else news.push(this.newsOf(member, member.status === 'dead' ? this.name : member.name));
@@ -464,14 +466,14 @@ export class SwimCore {
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  /** Number of members that take part, for the logarithms. */
+  /** Returns the number of members that are alive or suspect, which scales timeouts and retransmissions. */
   private reachable(): number {
     let count = 0;
     for (const member of this.members.values()) if (member.status === 'alive' || member.status === 'suspect') count++;
     return count;
   }
 
-  /** Up to `count` other members at random. */
+  /** Returns up to `count` other members, chosen at random. */
   private pick(count: number, wanted: (member: Known) => boolean): Known[] {
     const pool = [...this.members.values()].filter((member) => member !== this.self && wanted(member));
     for (let i = 0; i < Math.min(count, pool.length); i++) {
@@ -483,7 +485,7 @@ export class SwimCore {
     return pool.slice(0, count);
   }
 
-  private feel(worse: number): void {
+  private adjustHealth(worse: number): void {
     this.awareness = Math.max(0, Math.min(this.config.maxAwareness - 1, this.awareness + worse));
   }
 
@@ -496,8 +498,5 @@ export class SwimCore {
   }
 }
 
-/**
- * Part of the timeout after which an indirect probe without an answer is reported (nack), so that it arrives in time
- * (Lifeguard).
- */
+/** An indirect prober sends its nack after this fraction of the timeout, so that it arrives in time (Lifeguard). */
 const NACK_SHARE = 0.8;

@@ -65,8 +65,8 @@ const KEPT_DOCUMENTS = 4;
 const kept: { readonly bytes: Uint8Array; readonly topology: Topology }[] = [];
 
 /**
- * The decoded document, with copies of everything. Throws `DamagedError`. A node gets each document several times: to
- * promise, to accept, to fetch, and from two places on its disk. Since it is immutable, it is decoded only once.
+ * Decodes a document without keeping references to `bytes`. Throws `DamagedError`. Recent results are cached, because a
+ * node sees each document several times: in PREPARE, in ACCEPT, when it fetches it, and twice on its disk.
  */
 export function decodeTopology(bytes: Uint8Array): Topology {
   const at = kept.findIndex((each) => Buffer.compare(each.bytes, bytes) === 0);
@@ -80,18 +80,19 @@ export function decodeTopology(bytes: Uint8Array): Topology {
 }
 
 function readDocument(bytes: Uint8Array): Topology {
-  if (bytes.length > MAX_TOPOLOGY_BYTES) throw new DamagedError('a topology document too large');
+  if (bytes.length > MAX_TOPOLOGY_BYTES) throw new DamagedError('the topology document is too large');
   const header = new ByteReader(bytes, 0, Math.min(HEADER_BYTES, bytes.length));
-  if (header.u32() !== MAGIC) throw new DamagedError('no topology document');
-  if (header.u16() !== VERSION) throw new DamagedError('a topology document of another version');
-  if (header.u32() !== bytes.length - HEADER_BYTES) throw new DamagedError('a topology document of another length');
+  if (header.u32() !== MAGIC) throw new DamagedError('not a topology document');
+  if (header.u16() !== VERSION) throw new DamagedError('unknown version of the topology document');
+  if (header.u32() !== bytes.length - HEADER_BYTES) throw new DamagedError('wrong length of the topology document');
   const checksum = header.u32();
-  if (checksum !== crc32c(bytes.subarray(HEADER_BYTES))) throw new DamagedError('the checksum of a topology document');
+  if (checksum !== crc32c(bytes.subarray(HEADER_BYTES)))
+    throw new DamagedError('wrong checksum of the topology document');
   const topology = readBody(new ByteReader(bytes, HEADER_BYTES));
   try {
     checkTopology(topology);
   } catch (error) {
-    if (error instanceof AssertionError) throw new DamagedError(`a topology document: ${error.message}`);
+    if (error instanceof AssertionError) throw new DamagedError(`invalid topology document: ${error.message}`);
     throw error;
   }
   return topology;
@@ -118,13 +119,14 @@ function readBody(body: ByteReader): Topology {
 function readSlots(bytes: Uint8Array, sets: readonly Owners[], epoch: number): SlotEntry[] {
   const slots: SlotEntry[] = [];
   const shared = new Map<number, SlotEntry>();
-  /** The last entry for each set of owners: most sets have only one. */
+  /** The last entry for each replica set. Most sets have only one. */
   const last: (SlotEntry | undefined)[] = sets.map(() => undefined);
   for (let at = 0; at < bytes.length; at += SLOT_BYTES) {
     const index = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
     const age = readU32(bytes, at + 2);
     const owners = sets[index];
-    if (owners === undefined || age > epoch) throw new DamagedError('a slot of nobody or of the future');
+    if (owners === undefined || age > epoch)
+      throw new DamagedError('a slot has an unknown replica set or an invalid epoch');
     const since = epoch - age;
     let entry = last[index];
     if (entry === undefined || entry.since !== since) {
@@ -149,7 +151,7 @@ function readMember(body: ByteReader): Member {
   const port = body.u16();
   const busPort = body.u16();
   const weight = body.f64();
-  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('the weight of a member');
+  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('invalid member weight');
   return { id, identity, port, busPort, weight, host: body.text(), rack: body.text(), dataCentre: body.text() };
 }
 
@@ -173,7 +175,7 @@ function readIndexes(body: ByteReader): Indexes {
 function resolve(indexes: Indexes, members: readonly Member[]): Owners {
   const idAt = (index: number): MemberId => {
     const member = members[index];
-    if (member === undefined) throw new DamagedError('an owner that is no member');
+    if (member === undefined) throw new DamagedError('a replica or voter is not a member');
     return member.id;
   };
   return { current: indexes.current.map(idAt), incoming: indexes.incoming.map(idAt) };
@@ -184,9 +186,9 @@ function readPolicies(bytes: Uint8Array): Policy[] {
   try {
     policies = JSON.parse(textOf(bytes));
   } catch {
-    throw new DamagedError('policies that are no JSON');
+    throw new DamagedError('the policies are not valid JSON');
   }
-  if (!Array.isArray(policies) || !policies.every(isPolicy)) throw new DamagedError('policies that are none');
+  if (!Array.isArray(policies) || !policies.every(isPolicy)) throw new DamagedError('the policies are malformed');
   return policies;
 }
 

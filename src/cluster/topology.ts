@@ -1,15 +1,16 @@
 /**
- * The topology document: members, voters, policies, and who owns which slot since when. It is the value of a register
- * whose voters it names itself (DESIGN.md, section 8); every change makes the next epoch.
+ * The topology document: the members, the voters, the policies, and the replicas of each slot. It is the value of a
+ * CASPaxos register whose acceptors are the voters that it names (docs/design/topology.md). Each change starts a new
+ * epoch.
  *
  * Invariants (checked by `checkTopology`, kept by `applyChanges`):
- * - the epoch grows by one with each document; a slot's `since` is the epoch in which its owners last changed, so a
- *   request made in epoch e is addressed to the right owners if and only if e ≥ since;
- * - every owner and voter is a member; member numbers are never reused;
- * - a slot moves from `current` to `incoming`, or back, only as a whole, and has only one move at a time;
- * - voters change by one member at a time: any majority of the old and any of the new then have a voter in common.
+ * - The epoch grows by one with each document. A slot's `since` is the epoch in which its replicas last changed, so a
+ *   request made in epoch e is addressed to the right replicas if and only if e ≥ since.
+ * - Every replica and voter is a member, and member numbers are never reused.
+ * - A slot has at most one move at a time, which is either finished or cancelled as a whole.
+ * - Voters change by one member at a time, so any majority of the old voters intersects any majority of the new ones.
  *
- * Pure: documents are immutable values, and a slot whose owners do not change keeps its `Owners` object.
+ * Documents are immutable. A slot whose replicas do not change keeps its `Owners` object.
  */
 
 import { assert, unreachable } from '../util/assert.ts';
@@ -20,12 +21,12 @@ import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
 
-/** More than any cluster this is meant for; limits the memory that a document from the bus can use. */
+/** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
 export const MAX_MEMBERS = 1_024;
 const MAX_POLICIES = 1_024;
 export const MAX_REPLICAS = 9;
 
-/** From this many members on the document has five voters instead of three. */
+/** A cluster with at least this many members has five voters instead of three. */
 const MEMBERS_FOR_FIVE_VOTERS = 7;
 
 export interface SlotEntry {
@@ -38,19 +39,19 @@ export interface Topology {
   /** 32 hexadecimal digits, drawn at random when the cluster is founded. */
   readonly clusterId: string;
   readonly epoch: number;
-  /** The number of owners of a slot; fewer while there are fewer members. */
+  /** The replication factor. A slot has fewer replicas while there are fewer members. */
   readonly replicas: number;
-  /** By id. */
+  /** Sorted by id. */
   readonly members: readonly Member[];
   /** The next new member's number. */
   readonly nextId: MemberId;
   readonly voters: Owners;
   readonly policies: readonly Policy[];
-  /** 16,384 of them. */
+  /** One entry for each of the 16,384 slots. */
   readonly slots: readonly SlotEntry[];
 }
 
-/** A slot that is to get other owners. */
+/** A slot and its new replicas. */
 export interface Move {
   readonly slot: number;
   readonly to: readonly MemberId[];
@@ -60,7 +61,7 @@ export type TopologyChange =
   | { readonly kind: 'add-member'; readonly member: Omit<Member, 'id'> }
   /** A new weight, address, rack or data centre. */
   | { readonly kind: 'change-member'; readonly member: Member }
-  /** Requires: it owns nothing and does not vote. */
+  /** Requires: the member owns no slot and is not a voter. */
   | { readonly kind: 'remove-member'; readonly id: MemberId }
   | { readonly kind: 'start-moves'; readonly moves: readonly Move[] }
   | { readonly kind: 'finish-moves'; readonly slots: readonly number[] }
@@ -70,7 +71,7 @@ export type TopologyChange =
   | { readonly kind: 'finish-voters' }
   | { readonly kind: 'set-policies'; readonly policies: readonly Policy[] };
 
-/** The first document of a cluster: one member owns everything and is the only voter. */
+/** Returns the first document of a cluster, in which the founder owns every slot and is the only voter. */
 export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, replicas: number): Topology {
   const owners: Owners = { current: [1], incoming: [] };
   const entry: SlotEntry = { owners, since: 1 };
@@ -86,7 +87,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
   };
 }
 
-/** The document of the next epoch. */
+/** Returns the document of the next epoch. */
 export function applyChanges(topology: Topology, changes: readonly TopologyChange[]): Topology {
   let next: Topology = { ...topology, epoch: topology.epoch + 1 };
   for (const change of changes) next = apply(next, change);
@@ -103,7 +104,7 @@ function apply(topology: Topology, change: TopologyChange): Topology {
     case 'change-member': {
       assert(
         topology.members.some((each) => each.id === change.member.id),
-        'a member that is changed is there',
+        'a changed member exists',
       );
       const members = topology.members.map((each) => (each.id === change.member.id ? change.member : each));
       return { ...topology, members };
@@ -118,14 +119,14 @@ function apply(topology: Topology, change: TopologyChange): Topology {
       return { ...topology, slots: endMoves(topology, change.slots, (owners) => owners.current) };
     case 'start-voters': {
       const { current, incoming } = topology.voters;
-      assert(incoming.length === 0, 'voters do not change already');
+      assert(incoming.length === 0, 'no voter change is in progress');
       const gained = change.to.filter((id) => !current.includes(id)).length;
       const lost = current.filter((id) => !change.to.includes(id)).length;
       assert(gained + lost === 1, 'voters change by one member');
       return { ...topology, voters: { current, incoming: change.to } };
     }
     case 'finish-voters':
-      assert(topology.voters.incoming.length > 0, 'voters change');
+      assert(topology.voters.incoming.length > 0, 'a voter change is in progress');
       return { ...topology, voters: { current: topology.voters.incoming, incoming: [] } };
     case 'set-policies':
       return { ...topology, policies: change.policies };
@@ -134,13 +135,16 @@ function apply(topology: Topology, change: TopologyChange): Topology {
   }
 }
 
-/** If only the order of the owners changes, no data moves: neither quorums nor `since` change. */
+/** If only the order of a slot's replicas changes, no data moves, so neither its quorums nor `since` change. */
 function startMoves(topology: Topology, moves: readonly Move[]): SlotEntry[] {
   const slots = [...topology.slots];
   const shared = new Map<string, Owners>();
   for (const { slot, to } of moves) {
     const entry = slots[slot];
-    assert(entry !== undefined && entry.owners.incoming.length === 0, 'a slot that does not move already');
+    assert(
+      entry !== undefined && entry.owners.incoming.length === 0,
+      'a slot that starts to move is not moving already',
+    );
     const current = entry.owners.current;
     const reorders = sameMembers(current, to);
     const name = `${reorders ? '' : current.join()}>${to.join()}`;
@@ -160,7 +164,7 @@ function endMoves(
   const shared = new Map<string, Owners>();
   for (const slot of ended) {
     const entry = slots[slot];
-    assert(entry !== undefined && entry.owners.incoming.length > 0, 'a slot that moves');
+    assert(entry !== undefined && entry.owners.incoming.length > 0, 'a slot whose move ends is moving');
     const current = ownersAfter(entry.owners);
     const owners = shared.get(current.join()) ?? { current, incoming: [] };
     shared.set(current.join(), owners);
@@ -169,12 +173,12 @@ function endMoves(
   return slots;
 }
 
-/** The table of owners once the present moves are done. */
+/** Returns the replicas that each slot will have once the current moves are done. */
 export function tableOf(topology: Topology): SlotTable {
   return topology.slots.map(({ owners }) => (owners.incoming.length > 0 ? owners.incoming : owners.current));
 }
 
-/** The moves that give the members their shares. Slots that are already moving finish first. */
+/** Returns the moves that give each member its share. Slots that are already moving are left alone. */
 export function planMoves(topology: Topology): Move[] {
   const table = planTable(topology.members, topology.replicas, tableOf(topology));
   const moves: Move[] = [];
@@ -186,9 +190,11 @@ export function planMoves(topology: Topology): Move[] {
 }
 
 /**
- * The next single step towards the right voters: three, or five in larger clusters; from as many racks as possible;
- * members without weight (being drained) only if there are no others; present voters before new ones. undefined: they
- * are right, or a change is under way. `mayVote`: which members are considered; if none is, nothing changes.
+ * Returns the next single step towards the ideal voters, or undefined if they are ideal or already changing.
+ *
+ * There should be three voters, five in a large cluster, and one below three members. The preferences are, in order:
+ * members that are not being drained, as many racks as possible, current voters. Only members that pass `mayVote` are
+ * considered; if none does, nothing changes.
  */
 export function planVoters(
   topology: Topology,
@@ -216,7 +222,7 @@ export function planVoters(
   }
   const right = chosen.map((each) => each.id);
   const missing = right.find((id) => !current.includes(id));
-  // Voters that may no longer vote leave first: they may be gone, and the others must be enough without them.
+  // Remove ineligible voters first, because they may be down and the others must form a majority without them.
   const leaving = current.filter((id) => !right.includes(id));
   const surplus = leaving.find((id) => !members.some((member) => member.id === id)) ?? leaving[0];
   if (surplus !== undefined && (missing === undefined || current.length > wanted)) {
@@ -227,11 +233,11 @@ export function planVoters(
 
 /** Whether a request for `slot` made in `epoch` is addressed to the owners in this document. */
 export function isCurrent(topology: Topology, slot: number, epoch: number): boolean {
-  // Nearly always the first: the slot's entry would have to be fetched from memory.
+  // The first test nearly always decides, which saves a cache miss on the slot's entry.
   return epoch >= topology.epoch || epoch >= (topology.slots[slot] as SlotEntry).since;
 }
 
-/** `next` with the `Owners` objects of `previous` where nothing has changed, for documents that were decoded. */
+/** Returns the decoded document `next`, reusing the `Owners` objects of `previous` where nothing has changed. */
 export function adoptTopology(previous: Topology | undefined, next: Topology): Topology {
   if (previous === undefined) return next;
   const slots = next.slots.map((entry, slot) => {
@@ -257,16 +263,16 @@ export function checkTopology(topology: Topology): void {
   for (const entry of slots) {
     if (entry === last) continue;
     last = entry;
-    assert(entry.since <= topology.epoch, 'nothing changed in the future');
+    assert(entry.since <= topology.epoch, 'no slot changed after the epoch of the document');
     if (checked.has(entry.owners)) continue;
     checked.add(entry.owners);
     checkOwners(entry.owners, ids);
   }
-  assert(slots.length === SLOT_COUNT, 'every slot is there');
+  assert(slots.length === SLOT_COUNT, 'the document lists every slot');
 }
 
 function checkOwners(owners: Owners, members: ReadonlySet<MemberId>): void {
-  assert(owners.current.length > 0, 'somebody owns each slot and votes');
+  assert(owners.current.length > 0, 'each slot has a replica and there is a voter');
   assert(new Set(owners.current).size === owners.current.length, 'current owners are distinct');
   assert(new Set(owners.incoming).size === owners.incoming.length, 'incoming owners are distinct');
   assert(

@@ -12,7 +12,7 @@ export class WakeTimer {
     this.wake = wake;
   }
 
-  /** Calls `wake` at this time of the monotonic clock, or earlier if that was asked for before. */
+  /** Calls `wake` at this time on the monotonic clock, unless an earlier call is already scheduled. */
   wakeAt(wantedMs: number): void {
     if (wantedMs >= this.timerAtMs) return;
     this.timer?.cancel();

@@ -11,16 +11,16 @@ import type { Hlc } from '../keyspace/versions/hlc.ts';
 /** A higher `hz` has no effect, as in Redis. */
 const MAX_HZ = 500;
 
-/** A sweep that has taken this long pauses until the next tick, so that clients come first. */
+/** A sweep that has run this long stops until the next timer interval, so that clients come first. */
 const SWEEP_BUDGET_US = 25_000;
 
 export interface Background {
   /**
-   * To be called once it is known whether rows are shared. A member that ended a row of its old copy by itself would give that
-   * deletion a new version, which wins over all that was written while it was away.
+   * Allows sweeps. Call it once it is known whether the node is in a cluster: a member that expired a stale local row
+   * on its own would give the deletion a new version, which would win over everything written while it was down.
    */
   beginSweeps(): void;
-  /** Resolves when nothing runs any more. */
+  /** Resolves when the running sweep, if any, has ended. */
   stop(): Promise<void>;
 }
 
@@ -28,11 +28,11 @@ export interface BackgroundOptions {
   readonly server: Server;
   readonly hlc: Hlc;
   /**
-   * If rows are shared with other nodes: deletes expired ones by their registers, true if there are more. undefined:
-   * they are not.
+   * In a cluster, deletes expired rows through their registers and resolves to true if more are due. Returns undefined
+   * on a standalone node.
    */
   sweepShared(): Promise<boolean> | undefined;
-  /** Whether rows are shared with other nodes. */
+  /** Whether rows are replicated to other nodes. */
   isShared(): boolean;
 }
 
@@ -91,12 +91,12 @@ class Ticker implements Background {
       });
   }
 
-  /** Readers see expired rows as absent anyway, and the next tick tries again. Each reason is logged once. */
+  /** Logs each reason once. A failure is harmless: readers treat expired rows as absent, and the next sweep retries. */
   private noteFailure(error: unknown): void {
     if (!(error instanceof EngineError)) throw error;
     if (error.message === this.lastFailure) return;
     this.lastFailure = error.message;
-    this.server.env.log.warn('expired rows cannot be swept', { reason: error.message });
+    this.server.env.log.warn('failed to delete expired keys', { reason: error.message });
   }
 
   private async sweepExpired(startUs: number): Promise<void> {

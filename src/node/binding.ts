@@ -4,7 +4,7 @@ import type { Log } from '../env/env.ts';
 
 export interface Binding {
   readonly host: string;
-  /** A leading `-` in `bind`: no error if the machine does not have this address. */
+  /** Set by a leading `-` in `bind`: it is not an error if the machine lacks this address. */
   readonly optional: boolean;
 }
 
@@ -17,9 +17,7 @@ export function bindingsOf(bind: readonly string[]): readonly Binding[] {
   });
 }
 
-/**
- * Listens on each address. Rejects if a required address is unavailable, or all are; some listeners may be open then.
- */
+/** Listens on each address. Rejects if a required address, or every address, fails; some listeners may stay open. */
 export async function listenOnAll(
   bind: readonly string[],
   log: Log,
@@ -32,8 +30,8 @@ export async function listenOnAll(
       count++;
     } catch (error) {
       if (!optional) throw error;
-      log.debug('an optional address is not there', { host, error: String(error) });
+      log.debug('skipped an optional bind address that is unavailable', { host, error: String(error) });
     }
   }
-  if (count === 0) throw new Error(`none of the addresses '${bind.join(' ')}' can be had`);
+  if (count === 0) throw new Error(`failed to listen on any of the addresses '${bind.join(' ')}'`);
 }

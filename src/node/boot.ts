@@ -1,21 +1,21 @@
 /**
- * Whether this node may have lost writes that it had acknowledged: the machine stopped before everything was on disk
- * while `appendfsync` did not wait for the disk, `kvorum repair` could not save everything, or an older copy of the
- * data directory was put back.
+ * Detects at startup whether this node may have lost acknowledged writes. That happens if the machine crashed while
+ * `appendfsync` did not wait for the disk, if `kvorum repair` could not save everything, or if an older copy of the
+ * data directory was restored. The *boot mark* is the durable value "boot":
  *
  * ```
- * durable value "healing"  not empty: a damaged table was being healed (repl/recovery/damaged-tables.ts), as "lost records"
- * durable value "boot"   empty: everything acknowledged is on disk
- *                        "lost records": written by `kvorum repair`
- *                        "older copy": other members know of a later run
- *                        else the boot id at the start of a run that may acknowledge what is not on disk
+ * durable value "boot"     empty: every acknowledged write is on disk
+ *                          "lost records": written by `kvorum repair`
+ *                          "older copy": other members know of a later run
+ *                          otherwise the machine's boot id, during a run that may acknowledge writes before they are on disk
+ * durable value "healing"  not empty: a damaged table was being healed (damaged-tables.ts); treated like "lost records"
  * ```
  *
- * A killed process loses nothing, since its writes are in the memory of the machine; so after a start in the same
- * boot nothing is missing. Without boot ids, every run that did not stop cleanly may have lost something.
+ * A killed process loses nothing, because its writes are in the operating system's page cache. So if the boot id is
+ * unchanged, nothing is missing. On a system without boot ids, every unclean stop counts as a possible loss.
  *
- * Invariants: the mark is durable before the node serves clients with a policy that needs it, and is cleared only
- * once everything is on disk and no slot is suspect any more.
+ * Invariants: the mark is durable before the node serves clients with an fsync policy that needs it. It is cleared only
+ * when everything is on disk and no slot is recovering.
  */
 
 import type { DurableValues } from '../cluster/durable-values.ts';
@@ -27,30 +27,30 @@ import { localKey } from '../keyspace/rows/row-key.ts';
 import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
 import { HEALING } from '../repl/recovery/damaged-tables.ts';
 
-/** Written last: once it is durable, everything is. */
+/** The last record of a clean stop. Once it is durable, all earlier ones are. */
 const STOP_KEY = localKey('stop');
 
 const OLDER_COPY = 'older copy';
 
 const REASONS: ReadonlyMap<string, string> = new Map([
-  [LOST_RECORDS, 'a repair has lost records'],
-  [OLDER_COPY, 'the data directory is an older copy that was put back'],
+  [LOST_RECORDS, 'kvorum repair could not save all records'],
+  [OLDER_COPY, 'the data directory is an older copy that was restored'],
 ]);
 
-/** How long to wait at a stop for a disk that does not accept the last writes. */
+/** How long a stopping node waits for its last writes to reach the disk. */
 const STOP_WAIT_MS = 5_000;
 
 type BootStore = DurableValues & Pick<Engine, 'flush'>;
 
 export class BootMark {
-  /** Writes that earlier runs acknowledged may be lost. */
+  /** Whether writes that earlier runs acknowledged may have been lost. */
   readonly mayHaveForgotten: boolean;
-  /** Moreover, any record may be gone, or replaced by an older one. */
+  /** Whether the loss may go beyond recent writes: any record may be missing, or replaced by an older one. */
   readonly hasLostRecords: boolean;
-  /** Why that is so, for an operator. */
+  /** The cause of the possible loss, for the log. */
   readonly reason: string;
   private readonly values: BootStore;
-  /** The mark of this run, needed as soon as it may acknowledge what is not on disk. */
+  /** The mark that this run stores while it may acknowledge writes before they are on disk. */
   private readonly text: string;
   private written: string;
   private isSuspect: boolean;
@@ -67,15 +67,15 @@ export class BootMark {
     this.hasLostRecords = isHealing || this.written === LOST_RECORDS;
     this.mayHaveForgotten = isHealing || (this.written !== '' && (bootId === '' || this.written !== bootId));
     this.reason =
-      REASONS.get(isHealing ? LOST_RECORDS : this.written) ?? 'this machine stopped before its disk had everything';
+      REASONS.get(isHealing ? LOST_RECORDS : this.written) ?? 'this machine stopped before all writes were on disk';
     this.isSuspect = this.mayHaveForgotten;
   }
 
-  /** Reads the mark, and writes that of this run durably. `engine` has recovered its data. */
+  /** Reads the previous mark and durably writes that of this run. Requires: `engine` has replayed its log. */
   static async open(engine: Engine, bootId: string, policy: FsyncPolicy): Promise<BootMark> {
     const mark = new BootMark(engine, bootId, policy);
     if (policy === 'always' && mark.written !== '' && !mark.mayHaveForgotten) {
-      // Writes of an earlier run in this boot may still be only in the memory of the machine.
+      // Writes of an earlier run since the machine booted may still be only in the page cache.
       await engine.flush();
       await mark.write('');
     }
@@ -83,10 +83,11 @@ export class BootMark {
     return mark;
   }
 
-  /** No slot is suspect any more. */
+  /** Records that every slot has been recovered. */
   async recovered(): Promise<void> {
     if (this.isClosed) return;
-    // After a power failure only newer versions are fetched, not records that were lost under the same version.
+    // Flush first. A recovery after a power failure would fetch only newer versions, not records that were lost under
+    // the same version.
     if (this.hasLostRecords || (this.values.getValue(HEALING) ?? '').length > 0) await this.values.flush();
     if (this.isClosed || this.isOutdated) return;
     this.isSuspect = false;
@@ -94,7 +95,7 @@ export class BootMark {
     await this.write(this.wasWeak ? this.text : '');
   }
 
-  /** This directory is an older copy: the next run must fetch what is missing. */
+  /** Records that this directory is an older copy, so that the next run fetches the missing writes. */
   async outdated(): Promise<void> {
     if (this.isClosed) return;
     this.isSuspect = true;
@@ -102,17 +103,14 @@ export class BootMark {
     await this.write(OLDER_COPY);
   }
 
-  /** `appendfsync` was changed to `policy`. After a weak policy only a clean stop, or the next run, clears the mark. */
+  /** Called when `appendfsync` changes. After a weak policy, only a clean stop or the next run clears the mark. */
   async follow(policy: FsyncPolicy): Promise<void> {
     if (policy === 'always' || this.isClosed) return;
     this.wasWeak = true;
     if (!this.isSuspect) await this.write(this.text);
   }
 
-  /**
-   * Called when the node has stopped writing: clears the mark once everything is on disk, unless the disk takes too
-   * long.
-   */
+  /** Clears the mark once everything is on disk, unless that takes too long. Requires: the node has stopped writing. */
   async stop(engine: Engine, timers: Env['timers']): Promise<void> {
     this.isClosed = true;
     if (this.isSuspect || this.written === '' || engine.refusal !== undefined) return;
@@ -124,7 +122,7 @@ export class BootMark {
       engine.flushGroup();
       if (await isDurable(engine, sequence, timers)) await this.write('');
     } catch (error) {
-      // The mark remains: the next run assumes that this one has lost something.
+      // The mark remains, so after a reboot the next run assumes that writes were lost.
       if (!(error instanceof EngineError)) throw error;
     }
   }
@@ -136,7 +134,7 @@ export class BootMark {
   }
 }
 
-/** False: it was not durable within `STOP_WAIT_MS`. */
+/** Waits until `sequence` is durable. Returns false after `STOP_WAIT_MS`. */
 function isDurable(engine: Engine, sequence: number, timers: Env['timers']): Promise<boolean> {
   if (engine.durableSequence >= sequence) return Promise.resolve(true);
   return new Promise((resolve) => {

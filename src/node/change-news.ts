@@ -1,6 +1,6 @@
 /**
- * Who is told that rows have changed: blocked clients of other nodes that wait for them (`interest`), and clients that
- * keep copies (CLIENT TRACKING), for which nodes follow each other (`feed`, `follower`).
+ * Connects the feeds of repl/feeds/ to the bus and to clients. `interest` wakes blocked clients on other nodes. `feed`
+ * and `follower` invalidate the caches of clients that use CLIENT TRACKING.
  */
 
 import { busMethod } from '../cluster/bus-method.ts';

@@ -1,11 +1,11 @@
 /**
- * Where clients are served: the addresses of `bind` with `port` and with `tls-port`, and `unixsocket`; also after CONFIG
- * SET changes them.
+ * The listeners for clients: `port` and `tls-port` on each address of `bind`, and `unixsocket`. They are reopened when
+ * CONFIG SET changes these options.
  *
- * In a cluster also at the shard ports (run/cluster/shard.ts). If one of those is taken, that is a warning, and clients
- * of Redis Cluster are sent to the other ports.
+ * A cluster node also listens on its shard ports (run/cluster/layout/shard.ts). If one of those is in use, the node
+ * logs a warning and sends Redis Cluster clients to its ordinary ports.
  *
- * Invariant: except during a change, either all required addresses of `bind` are listened on at a port, or none (port 0).
+ * Invariant: except during a change, a port is open on all required addresses of `bind`, or on none (port 0).
  */
 
 import { resolve } from 'node:path';
@@ -15,24 +15,24 @@ import { tlsOptionNames } from '../config/tls-options.ts';
 import { hasShardPorts } from '../cluster/cluster-id.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import { type Listener, type Log, type TlsServerIdentity, messageOf } from '../env/env.ts';
-import { type ShardPorts, shardPortsOf, toldPorts } from './cluster-config.ts';
+import { type ShardPorts, shardPortsOf, advertisedPorts } from './cluster-config.ts';
 import { listenOnAll } from './binding.ts';
 import { clientTls, followCertificates } from './tls.ts';
 import type { Client } from '../run/client.ts';
 import type { Server } from '../run/server-state.ts';
 import type { RespServer } from '../resp/server.ts';
 
-/** What is listened on, and how: read at once, so that a change can be taken back. */
+/** A snapshot of the listening options, which allows a failed change to be undone. */
 interface Places {
   readonly bind: readonly string[];
   readonly port: number;
   readonly keepAliveSeconds: number;
   readonly tlsPort: number;
-  /** For `tlsPort`. */
+  /** The certificates for `tlsPort`. */
   readonly tls: TlsServerIdentity | undefined;
 }
 
-/** Changes of these need new listeners; those of the other TLS options reach the present ones. */
+/** Changing one of these options needs new listeners. Other TLS options are applied to the existing ones. */
 const REOPENING = ['bind', 'port', 'tls-port', 'tcp-keepalive', 'tls-auth-clients'] as const;
 
 const REFUSALS: Readonly<Record<(typeof REOPENING)[number], string>> = {
@@ -47,10 +47,10 @@ export class ClientListeners {
   private readonly server: Server;
   private readonly front: RespServer<Client>;
   private readonly log: Log;
-  /** At `port` first. `address`: a host, or the path of a socket file. */
+  /** Those on `port` come first. `address` is a host, or the path of a Unix socket. */
   private listeners: { readonly address: string; readonly listener: Listener }[] = [];
   private shardListeners: readonly Listener[] = [];
-  /** Those that are listened on, or will be when this node serves; 0: none. */
+  /** The shard ports that are open, or that will be opened. 0 means none. */
   private shards: ShardPorts;
   /** Undefined until `open`. */
   private places: Places | undefined = undefined;
@@ -76,12 +76,12 @@ export class ClientListeners {
     });
   }
 
-  /** As `toldPorts`. */
+  /** Returns the client ports that this node advertises (see `advertisedPorts`). */
   portsIn(clusterId: string | undefined, mayGuess: (port: number) => boolean): MemberPorts {
-    return toldPorts(this.server.config, this.shards, clusterId, mayGuess);
+    return advertisedPorts(this.server.config, this.shards, clusterId, mayGuess);
   }
 
-  /** Listens. Rejects if a required address is unavailable, or a certificate. */
+  /** Opens all listeners. Rejects if a required address or a certificate is unavailable. */
   async open(): Promise<void> {
     const { config } = this.server;
     const places = (this.places ??= this.readPlaces());
@@ -115,7 +115,7 @@ export class ClientListeners {
         await Promise.all(made.map((listener) => listener.close()));
         const reason = messageOf(error);
         this.log.warn(
-          'no port for clients of Redis Cluster: they use the one for all clients, and count keys several times; ' +
+          'failed to open the shard port; Redis Cluster clients will use the ordinary port and count keys several times; ' +
             'see cluster-shard-port',
           { port, reason },
         );
@@ -130,12 +130,12 @@ export class ClientListeners {
     const clusterId = this.server.cluster?.topology?.clusterId;
     if (clusterId === undefined || hasShardPorts(clusterId) || this.portsIn(clusterId, () => true).shard !== 0) return;
     this.log.info(
-      'this cluster is older than ports for clients of Redis Cluster: they use the one for all clients, and count keys several ' +
-        'times, until cluster-shard-port is set on every node',
+      'this cluster was founded without shard ports; Redis Cluster clients will use the ordinary port and count keys ' +
+        'several times until cluster-shard-port is set on every node',
     );
   }
 
-  /** Reads no certificates any more. */
+  /** Stops reloading certificates. */
   close(): void {
     this.reloads?.cancel();
   }
@@ -190,7 +190,7 @@ export class ClientListeners {
     try {
       wanted = this.readPlaces();
     } catch (error) {
-      this.log.warn('cannot listen as CONFIG SET asked', { error: String(error) });
+      this.log.warn('failed to load the listening options of CONFIG SET', { error: String(error) });
       throw new OptionError(refusal);
     }
     if (JSON.stringify(wanted) === JSON.stringify(before)) return;
@@ -200,26 +200,31 @@ export class ClientListeners {
       await this.open();
     } catch (error) {
       const { bind, port, tlsPort } = wanted;
-      this.log.warn('cannot listen as CONFIG SET asked; going back', { bind, port, tlsPort, error: String(error) });
+      this.log.warn('failed to listen with the options of CONFIG SET; restoring the previous listeners', {
+        bind,
+        port,
+        tlsPort,
+        error: String(error),
+      });
       this.places = before;
       await this.open();
       throw new OptionError(refusal);
     }
   }
 
-  /** Takes over certificates and ciphers for new connections. */
+  /** Applies the configured certificates and ciphers to new connections. */
   private renewTls(): void {
     const { config, env } = this.server;
     if (this.places?.tls === undefined) return;
     try {
       this.useTls(clientTls(config, env.disk));
     } catch (error) {
-      this.log.warn('the certificates cannot be used; the former ones stay', { error: String(error) });
+      this.log.warn('failed to load the new certificates; keeping the previous ones', { error: String(error) });
       throw new OptionError('Unable to update TLS configuration. Check server logs.');
     }
   }
 
-  /** Throws if they cannot be used. */
+  /** Throws if the certificates cannot be used. */
   private useTls(tls: TlsServerIdentity): void {
     if (this.places === undefined) return;
     for (const { listener } of this.listeners) listener.renewTls?.(tls);

@@ -1,6 +1,6 @@
 /**
- * How the parts of a node talk to other members over the bus: requests and notices to one or to all, and handlers for
- * those that arrive.
+ * A thin layer over the bus for the parts of a node: it sends requests and notices to one member or to all, and
+ * registers handlers for those that arrive.
  */
 
 import { copyOf, utf8 } from '../util/bytes.ts';
@@ -26,7 +26,7 @@ export class MemberCalls {
     this.keeper = options.keeper;
   }
 
-  /** Registers a handler, and notes the epoch of each request; an invalid request is answered as such. */
+  /** Registers a request handler. Each request's epoch is noted, and a malformed request is answered with an error. */
   serve(method: number, handler: RequestHandler): void {
     this.bus.onRequest(method, (arrival: Arrival, answer: Answer) => {
       this.keeper.heard(arrival.from, arrival.message.epoch);
@@ -34,20 +34,20 @@ export class MemberCalls {
         handler(arrival, answer);
       } catch (thrown) {
         if (!(thrown instanceof DamagedError)) throw thrown;
-        this.env.log.error('a request that is not to be read', { from: arrival.from, reason: thrown.message });
+        this.env.log.error('malformed request from peer', { from: arrival.from, reason: thrown.message });
         answer(utf8(thrown.message), METHOD_FAILED);
       }
     });
   }
 
-  /** Registers a listener to notices; invalid ones are dropped. */
+  /** Registers a notice handler. A malformed notice is logged and dropped. */
   hear(method: number, handler: (payload: Uint8Array, from: string) => void): void {
     this.bus.onNotice(method, (arrival) => {
       try {
         handler(arrival.message.payload, arrival.from);
       } catch (thrown) {
         if (!(thrown instanceof DamagedError)) throw thrown;
-        this.env.log.error('a notice that is not to be read', { from: arrival.from, reason: thrown.message });
+        this.env.log.error('malformed notice from peer', { from: arrival.from, reason: thrown.message });
       }
     });
   }
@@ -59,7 +59,7 @@ export class MemberCalls {
     for (const { id } of topology.members) if (id !== self) this.tell(this.keeper.nameOf(id), method, payload);
   }
 
-  /** The answers of the reachable members that answer in time, copied. */
+  /** Asks all other reachable members, and returns copies of the answers that arrive in time. */
   async askAll(method: number, payload: Uint8Array, timeoutMs = ANSWER_TIMEOUT_MS): Promise<Uint8Array[]> {
     const { topology, self } = this.keeper;
     const others = (topology?.members ?? []).filter(({ id }) => id !== self && this.keeper.isHealthy(id));
@@ -77,7 +77,7 @@ export class MemberCalls {
     return (await Promise.all(answers)).filter((answer) => answer !== undefined);
   }
 
-  /** `answered(undefined)`: there was no answer in time. The bytes are valid during the call. */
+  /** Sends a request. `answered` gets undefined on a failure or timeout; the bytes are valid only during the call. */
   ask(
     name: string,
     { method, payload }: { method: number; payload: Uint8Array },
@@ -89,7 +89,7 @@ export class MemberCalls {
     this.request(name, { method, priority: priority.CLIENT, deadlineMs, epoch, payload }, answered);
   }
 
-  /** As `ask`, with a deadline, priority and epoch of its own. */
+  /** Sends a request like `ask`, but with the caller's deadline, priority and epoch. */
   request(name: string, outgoing: Outgoing, answered: (answer: Uint8Array | undefined) => void): void {
     this.bus.request(name, outgoing, (outcome) => {
       const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;

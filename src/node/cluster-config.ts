@@ -1,4 +1,4 @@
-/** The configuration of a cluster node: where it listens, what it tells others of itself, and whom it joins. */
+/** Derives from the configuration where a cluster node listens, which addresses it advertises, and its seeds. */
 
 import type { Config } from '../config/config.ts';
 import { AUTO_PORT, BUS_PORT_OFFSET, formatHostPort, SHARD_PORT_OFFSET } from '../config/cluster-options.ts';
@@ -17,31 +17,31 @@ function isLoopback(host: string): boolean {
 }
 
 /**
- * What nodes prove to one another. Without a directive of its own it is `masterauth`, which the nodes of a Redis Cluster
- * have in common, too.
+ * Returns the secret that nodes prove to each other: `cluster-secret`, or else `masterauth`, which the nodes of a Redis
+ * Cluster have in common too.
  */
 export function secretOf(config: Config): string {
   return config.get('cluster-secret') || config.get('masterauth');
 }
 
-/** Throws, with a message for the operator, if the bus would be open to strangers. */
+/** Throws, with a message for the operator, if the bus would accept unauthenticated nodes from the network. */
 export function checkBinding(config: Config, random: Random): void {
   const open = bindingsOf(config.get('bind')).find(({ host }) => !isLoopback(host));
   if (open === undefined || secretOf(config) !== '' || isBusTls(config)) return;
   const secret = Buffer.from(random.bytes(SECRET_BYTES)).toString('hex');
   throw new Error(
-    `the bus would listen on ${open.host}, where whoever reaches it could join: set cluster-secret, the same on every node, ` +
+    `the bus would listen on ${open.host}, where any host that reaches it could join: set cluster-secret, the same on every node, ` +
       `for example cluster-secret ${secret}, or tls-cluster, or bind loopback addresses only`,
   );
 }
 
-/** Where others reach this node, unless configured: the first required address of `bind`. */
+/** Returns the default host at which other nodes reach this one: the first required address of `bind`. */
 function hostOf(config: Config): string {
   const bindings = bindingsOf(config.get('bind'));
   return (bindings.find(({ optional }) => !optional) ?? bindings[0])?.host ?? '127.0.0.1';
 }
 
-/** Where clients reach this node; of two ports the one without TLS. */
+/** Returns the client port, preferring the one without TLS. */
 function clientPortOf(config: Config): number {
   return config.get('port') || config.get('tls-port');
 }
@@ -50,7 +50,7 @@ export function busPortOf(config: Config): number {
   const clientPort = clientPortOf(config);
   const port = config.get('cluster-port') || clientPort + BUS_PORT_OFFSET;
   if (clientPort === 0 || port > 65_535) {
-    throw new Error(`the bus needs a port: ${port} is none; set cluster-port, or port to at most 55535`);
+    throw new Error(`the bus needs a port, and ${port} is not usable; set cluster-port, or port to at most 55535`);
   }
   return port;
 }
@@ -58,7 +58,7 @@ export function busPortOf(config: Config): number {
 /** This node's entry in the topology document. */
 export function entryOf(config: Config, identity: string): Entry {
   const bound = config.get('cluster-announce-ip') || hostOf(config);
-  // A machine without any other address can only be reached from itself.
+  // A machine without an external address can be reached only over loopback.
   const host = bound === '0.0.0.0' || bound === '::' ? (ownAddress() ?? '127.0.0.1') : bound;
   return {
     identity,
@@ -71,13 +71,13 @@ export function entryOf(config: Config, identity: string): Entry {
   };
 }
 
-/** Shard ports of this node; 0: none. */
+/** The shard ports of this node. 0 means none. */
 export interface ShardPorts {
   readonly plain: number;
   readonly tls: number;
 }
 
-/** Those to listen on. */
+/** Returns the shard ports to listen on. */
 export function shardPortsOf(config: Config): ShardPorts {
   const near = (port: number): number =>
     port === 0 || port + SHARD_PORT_OFFSET > 65_535 ? 0 : port + SHARD_PORT_OFFSET;
@@ -89,11 +89,14 @@ export function shardPortsOf(config: Config): ShardPorts {
 }
 
 /**
- * Where clients reach this node while it listens on these shard ports. One that was never configured is told only if
- * clients can be expected to reach it: not if `port` is mapped to another one, nor in a cluster that is older than shard
- * ports, whose firewalls do not know them, nor if `mayGuess` says no. `clusterId`: undefined before this node has joined.
+ * Returns the client ports that this node advertises while it listens on these shard ports. `clusterId` is undefined
+ * before the node has joined a cluster.
+ *
+ * An automatically chosen shard port is advertised only if clients can be expected to reach it. It is not advertised if
+ * `port` is mapped to another number, if the cluster was founded without shard ports (its firewalls may block them), or
+ * if `mayGuess` returns false.
  */
-export function toldPorts(
+export function advertisedPorts(
   config: Config,
   shards: ShardPorts,
   clusterId: string | undefined,
@@ -118,7 +121,7 @@ export function toldPorts(
   };
 }
 
-/** The bus addresses of the seeds: `join` has the ports of clients, as CLUSTER MEET does. */
+/** Returns the bus addresses of the seeds. The `join` option names their client ports, as CLUSTER MEET does. */
 export function seedsOf(config: Config): readonly string[] {
   return config.get('join').map(({ host, busPort }) => formatHostPort({ host, port: busPort }));
 }

@@ -1,4 +1,4 @@
-/** What the log of a node tells of the cluster: who is gone, stopped, back or forgotten, and when slots have found their owners. */
+/** Logs the events of the cluster: members that die, stop, return or are forgotten, and the progress of rebalancing. */
 
 import type { Membership } from '../cluster/membership.ts';
 import type { Known, MemberStatus, NodeName } from '../cluster/swim-message.ts';
@@ -6,14 +6,14 @@ import type { Topology } from '../cluster/topology.ts';
 import type { Env, Timer } from '../env/env.ts';
 import { busAddress, type TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
-/** Slots move in batches: they are there when none has moved for so long. */
+/** Slots move in batches, so rebalancing counts as finished when no slot has moved for this long. */
 const SETTLED_MS = 2_000;
 
 export interface ClusterLogOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly membership: Pick<Membership, 'onChange'>;
   readonly keeper: Pick<TopologyKeeper, 'onTopology'>;
-  /** Rows that this node still lacks. */
+  /** Returns the number of rows that still have to be copied to this node. */
   rowsToCopy(): number;
 }
 
@@ -41,12 +41,13 @@ export class ClusterLog {
 
   private noteStatus({ name, status, address }: Readonly<Known>): void {
     const before = this.statuses.get(name);
-    // A suspicion is no news before it is borne out.
+    // A suspicion is not logged unless it is confirmed.
     if (status === before || status === 'suspect') return;
     this.statuses.set(name, status);
     const member = { node: name, address };
     const { log } = this.env;
-    if (status === 'dead') log.warn('a member is gone: if it will not come back, CLUSTER FORGET its node', member);
+    if (status === 'dead')
+      log.warn('a member is down: if it will not come back, remove it with CLUSTER FORGET', member);
     else if (status === 'left') log.info('a member was stopped', member);
     else if (before !== undefined) log.info('a member is back', member);
   }
@@ -58,7 +59,8 @@ export class ClusterLog {
       log.info('a member was forgotten', { node: member.identity, address: busAddress(member) });
     }
     if (next.slots.some(({ owners }) => owners.incoming.length > 0)) {
-      if (!this.isMoving) log.info('slots move to other owners', { members: next.members.length });
+      if (!this.isMoving)
+        log.info('rebalancing started: slots are moving to other replicas', { members: next.members.length });
       this.isMoving = true;
       this.settled?.cancel();
       this.settled = undefined;
@@ -67,17 +69,17 @@ export class ClusterLog {
     }
   }
 
-  /** A move ends when a majority of the owners has each row: this node may not be among them. */
+  /** A move ends when a majority of the replicas has each row, so this node may still be receiving rows afterwards. */
   private noteSettled(isFirst: boolean): void {
     const { log, timers } = this.env;
     const rows = this.rowsToCopy();
     if (rows > 0) {
-      if (isFirst) log.info('slots have other owners now; rows are still copied to this one', { rows });
+      if (isFirst) log.info('slots have moved; keys are still being copied to this node', { rows });
       this.settled = timers.after(SETTLED_MS, () => this.noteSettled(false));
       return;
     }
     this.isMoving = false;
     this.settled = undefined;
-    log.info('slots are where they belong');
+    log.info('rebalancing finished');
   }
 }

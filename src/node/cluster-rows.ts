@@ -1,6 +1,6 @@
 /**
- * The rows of a node in a cluster: its own copies, the changes that it coordinates, and what brings to others what they have
- * missed. It only puts the parts together, each in a function.
+ * Assembles the replication of one node: its replica, its coordinator, and the parts that deliver missed writes to
+ * other replicas. One method creates each part.
  */
 
 import { utf8 } from '../util/bytes.ts';
@@ -43,7 +43,7 @@ import { NodeRepair } from './cluster-repair.ts';
 import type { Identity } from './identity.ts';
 import { RunCheck } from './run-check.ts';
 
-/** What the node has whether it is in a cluster or not. */
+/** The parts that every node has, whether or not it is in a cluster. */
 export interface NodeStorage {
   readonly env: Env;
   readonly config: Config;
@@ -51,9 +51,9 @@ export interface NodeStorage {
   readonly state: KeyspaceState;
   readonly identity: Identity;
   readonly server: Server;
-  /** Writes that this node acknowledged in earlier runs may be lost: see node/boot.ts. */
+  /** Whether writes that this node acknowledged in earlier runs may have been lost (see boot.ts). */
   readonly mayHaveForgotten: boolean;
-  /** A repair has lost records. */
+  /** Whether a repair has lost records. */
   readonly hasLostRecords: boolean;
 }
 
@@ -61,15 +61,15 @@ interface ClusterRowsOptions extends NodeStorage {
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
   readonly calls: MemberCalls;
-  /** Tells other nodes of changes, for client-side caching. */
+  /** Reports writes to other nodes, for client-side caching. */
   readonly feed: ChangeFeed;
   /** The highest ballot that earlier runs can have promised. */
   readonly promisedBefore: Version;
-  /** A node is reachable again. */
+  /** Called when a node is reachable again. */
   reached(name: string): void;
-  /** The epoch that a node has last told of; 0: none. */
+  /** Returns the topology epoch that a node last gossiped, or 0 if there is none. */
   epochOf(name: string): number;
-  /** The data directory is an older copy. */
+  /** Called if the data directory turns out to be an older copy. */
   outdated(): void;
 }
 
@@ -158,7 +158,7 @@ export class ClusterRows {
     });
   }
 
-  /** Gets back what this node may have lost. */
+  /** Creates the recovery of writes that this node may have lost. */
   private newRecovery(): SlotRecovery {
     const { env, hasLostRecords, keeper, promisedBefore } = this.options;
     return new SlotRecovery({
@@ -211,7 +211,7 @@ export class ClusterRows {
     return answerClientList({ owner, locked: this.options.state.locked, trees: this.repair.trees, answer }, payload);
   }
 
-  /** Deletes shared rows past their deadlines. */
+  /** Creates the sweeper of expired replicated rows. */
   private newExpiry(): ClusterExpiry {
     const { coordinator } = this;
     const { engine, env, keeper, server, state } = this.options;
@@ -276,7 +276,7 @@ export class ClusterRows {
     });
   }
 
-  /** Sends a request below quorum. A member of an earlier release gets it as an ordinary request. */
+  /** Returns the sender of requests below quorum. A member without the capability gets an ordinary request. */
   private newEventualDelivery(): Deliver {
     const { coordinator, parked } = this;
     const { keeper } = this.options;
@@ -321,7 +321,7 @@ export class ClusterRows {
 
   private readonly keepHint: KeepHint = (target, row, version, rowState, loose) => {
     if (isJournalRow(row)) {
-      // What matters are the rows that it names.
+      // Keep no hint for a journal. What the target lacks are the rows of its entries, so the slot needs repair.
       this.repair.suspect(target, [slotOfRow(row)]);
       return true;
     }
@@ -359,7 +359,7 @@ export class ClusterRows {
     });
   }
 
-  /** Asks a member, which may be this node; `answered` is called once, with nothing if there was no answer. */
+  /** Sends a request to a member, which may be this node. Calls `answered` once, with undefined if none came. */
   ask(
     to: MemberId,
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },

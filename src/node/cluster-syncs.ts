@@ -1,4 +1,4 @@
-/** Asks and answers the bus method SYNC, for WAITAOF (run/cluster/synced-copies.ts). */
+/** Sends and handles the bus method SYNC, for WAITAOF (run/cluster/synced-copies.ts). */
 
 import { EMPTY, utf8 } from '../util/bytes.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
@@ -20,7 +20,7 @@ interface SyncDeps extends Pick<SyncedCopiesDeps, 'view' | 'runs'> {
 export function connectSyncs({ server, calls, view, runs, isRecovering }: SyncDeps): SyncedCopies {
   const syncHere = async (): Promise<boolean> => {
     if (isRecovering()) return false;
-    // The log has reported its failure, and the node is about to exit.
+    // If the fsync fails, the engine has already reported it and the node is about to exit.
     return syncStore(server.keyspace.store).then(
       () => true,
       () => false,

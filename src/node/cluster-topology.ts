@@ -1,5 +1,5 @@
 /**
- * A node's part in the topology document: its vote, how it becomes a member, and the moves of slots.
+ * Assembles a node's part in the topology: its voter, joining a cluster, the rebalancer and the moves of slots.
  *
  * ```
  * joining, rebalancer ─ plan ─▶ register ─▶ voters, this node's among them ─▶ keeper: the document in force
@@ -20,13 +20,13 @@ import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../repl/topology/topology-register.ts';
 import { TopologyVoter } from '../repl/topology/topology-voter.ts';
 import type { ClusterRows, NodeStorage } from './cluster-rows.ts';
-import { moveWorld } from './move-deps.ts';
+import { moveDeps } from './move-deps.ts';
 import { OwnRows } from './own-rows.ts';
 
 export interface ClusterTopologyOptions extends NodeStorage {
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
-  /** This node, as it wants to be a member. */
+  /** The entry that this node wants to have in the topology. */
   readonly entry: Entry;
   readonly rows: ClusterRows;
   readonly promisedBefore: Version;
@@ -57,7 +57,7 @@ export class ClusterTopology {
     this.voter = voter;
     const register = new TopologyRegister({ env, keeper, voter, bus, hlc, actor: () => actor });
     this.register = register;
-    const deps = moveWorld({
+    const deps = moveDeps({
       env,
       keeper,
       coordinator: rows.coordinator,
@@ -84,7 +84,7 @@ export class ClusterTopology {
     });
   }
 
-  /** What other members ask about the document. */
+  /** Registers the handlers for topology requests. */
   serve(bus: Bus): void {
     bus.onRequest(busMethod.JOIN, this.joining.onJoin);
     bus.onRequest(busMethod.TOPOLOGY_GET, this.keeper.onGet);
@@ -97,7 +97,7 @@ export class ClusterTopology {
   }
 }
 
-/** Those of the cluster whose backup this node was restored from. */
+/** Returns the policies of the cluster from whose backup this node was restored. */
 function restoredPolicies(engine: Engine): readonly Policy[] {
   const stored = engine.getValue(RESTORED_POLICIES);
   return stored === undefined ? [] : (JSON.parse(textOf(stored)) as Policy[]);

@@ -1,6 +1,6 @@
 /**
- * Puts together one node's part in a cluster: bus → topology → membership → owner → coordinator → commands. It
- * decides nothing but their order, and which method of the bus belongs to which.
+ * Assembles the cluster side of a node: bus → topology → membership → replica → coordinator → commands. This file
+ * decides only the order of these parts, and which of them handles which bus method.
  */
 
 import { EMPTY } from '../util/bytes.ts';
@@ -49,18 +49,18 @@ const FINISH_POLL_MS = 2;
 
 export interface NodeClusterOptions extends NodeStorage {
   readonly dispatcher: Dispatcher;
-  /** Where clients reach this node: see node/cluster-config.ts. */
+  /** Returns the client ports that this node advertises (see cluster-config.ts). */
   ports(clusterId: string | undefined, mayGuess: (port: number) => boolean): MemberPorts;
-  /** Why, for the operator. */
+  /** Why this node may have lost acknowledged writes, for the log. */
   readonly whyForgotten: string;
-  /** Called once everything that may have been lost was fetched from the other owners. */
+  /** Called once everything that may have been lost has been fetched from the other replicas. */
   recovered(): Promise<void>;
   /**
    * Another running process has this node's identity. This one is already disconnected from the others, and must
    * exit.
    */
   foundDuplicate(reason: string): void;
-  /** The data directory is an older copy of what this node had: it must end, and get back what is missing in its next life. */
+  /** Called if the data directory is an older copy. The node must exit, and recovers the missing writes next time. */
   outdated(): void;
 }
 
@@ -84,7 +84,7 @@ export class NodeCluster {
   private readonly log: ClusterLog;
   private readonly seeds: readonly string[];
   private isOutdated = false;
-  /** Of the bus's certificates. */
+  /** The timer that reloads the bus's certificates. */
   private reloads: Timer | undefined = undefined;
 
   /** Whether a cluster is configured. */
@@ -98,7 +98,7 @@ export class NodeCluster {
     checkBinding(config, env.random);
     const entry = entryOf(config, identity.nodeId);
     const address = formatHostPort({ host: entry.host, port: entry.busPort });
-    // The bus and the topology need each other; the topology is not used before it exists.
+    // The bus and the topology keeper refer to each other, so callbacks find them in `made` once they exist.
     const made: { keeper?: TopologyKeeper; membership?: Membership; cluster?: NodeCluster; duplicate?: DuplicateNode } =
       {};
     const bus = new Bus({
@@ -161,7 +161,7 @@ export class NodeCluster {
     this.calls = new MemberCalls({ env, bus, keeper });
     const ports = (mayGuess: (port: number) => boolean): MemberPorts => options.ports(keeper.clusterId, mayGuess);
     this.reach = new ShardReach({ env, values: engine, keeper, calls: this.calls, ports });
-    // A snapshot that was put back has an older ceiling than the run that it has forgotten.
+    // A restored snapshot has an older clock ceiling than the lost run had, so use the present time in that case.
     const promisedBefore = ceilingVersion(options.mayHaveForgotten ? identity.hlc.newest : identity.ceilingBefore);
     keeper.load();
     this.news = new ChangeNews({ env, hlc: identity.hlc, keeper, calls: this.calls, server });
@@ -174,7 +174,8 @@ export class NodeCluster {
       promisedBefore,
       epochOf: (name) => aboutOf(membership.get(name)?.about ?? '').epoch,
       reached: (name) => {
-        // If only some nodes believe it dead, its rows have two coordinators, and changes become uncertain.
+        // Let the node refute its death at once. While only some nodes consider it dead, its rows have two coordinators
+        // and writes can become uncertain.
         membership.reached(name);
         this.transactions.holders.reached(name, env.clock.wallMs());
         server.blocked.shared?.askAgain();
@@ -214,8 +215,7 @@ export class NodeCluster {
     this.listenTo(run);
   }
 
-  /** Whether rows are shared with other nodes; then only their registers change them. */
-  /** Shared rows that are about to be read or changed. */
+  /** Prefetches the replicated rows that pipelined commands are about to use. */
   get expected(): ExpectedRows {
     return this.rows.expected;
   }
@@ -224,19 +224,19 @@ export class NodeCluster {
     return this.keeper.isShared;
   }
 
-  /** Whether this node does not vote on some of its slots until it has recovered writes that it may have lost. */
+  /** Whether this node abstains on some slots until it has recovered writes that it may have lost. */
   get isRecovering(): boolean {
     return this.owner.isUndecided || this.owner.recall.suspectSlots > 0;
   }
 
-  /** Deletes expired shared rows; true: there are more. undefined: rows are not shared. */
+  /** Deletes expired replicated rows, and resolves to true if more are due. Returns undefined while standalone. */
   sweepExpired(): Promise<boolean> | undefined {
     return this.isShared ? this.rows.expiry.sweep() : undefined;
   }
 
   /**
-   * Listens and becomes a member: at once if this node knows its cluster or founds one, else in the background, when
-   * a member lets it in. `failed`: that can never succeed.
+   * Starts the bus and becomes a member. A node that knows its cluster or founds one is a member when this resolves;
+   * otherwise it joins in the background. `failed` is called if joining can never succeed.
    */
   async start(failed: (reason: unknown) => void): Promise<void> {
     await this.rows.copies.deltas.load(this.options.engine);
@@ -250,9 +250,9 @@ export class NodeCluster {
     this.rows.rollCall.start();
     if (this.options.mayHaveForgotten) void this.recover();
     this.membership.onChange((member) => this.keeper.heard(member.name, aboutOf(member.about).epoch));
-    // A node met by CLUSTER MEET is unknown to membership until it is contacted.
+    // SWIM does not know a node that was added by CLUSTER MEET until it contacts it.
     this.keeper.onTopology(() => this.membership.meet(this.addresses()));
-    // Rows can now change at other nodes: tracking clients must hear of it, and blocked clients have to ask.
+    // Other nodes can now write rows, so tracking clients and blocked clients need subscriptions at those nodes.
     this.keeper.onTopology(() => {
       if (!this.isShared) return;
       const { tracking, blocked } = this.options.server;
@@ -265,13 +265,13 @@ export class NodeCluster {
   }
 
   /**
-   * The older process stays. The younger one sends nothing from here on, so that it neither votes nor leaves for
-   * both.
+   * Handles a second process with this node's identity. The older process continues. The younger one closes its bus at
+   * once, so that it neither votes nor announces a shutdown in the name of both.
    */
   foundDuplicate(duplicate: DuplicateNode): void {
     const reason = duplicateText(duplicate);
     if (!duplicate.isOlder) {
-      this.options.env.log.error('some members do not talk to this node', { reason });
+      this.options.env.log.error('some members refuse this node because another process has its identity', { reason });
       return;
     }
     void this.bus.close();
@@ -281,11 +281,11 @@ export class NodeCluster {
   private followCertificates(): void {
     const { config, env } = this.options;
     if (!isBusTls(config)) return;
-    const read = (): TlsIdentity => must(busTls(config, env.disk).tls, 'certificates of the bus');
+    const read = (): TlsIdentity => must(busTls(config, env.disk).tls, 'the bus has certificates');
     this.reloads = followCertificates(this.options, read(), read, (tls) => this.bus.renewTls(tls));
   }
 
-  /** Called once: silent from here on, since it would vote without what is missing. */
+  /** Closes the bus because the data directory is an older copy, with which this node must not vote. */
   outdated(): void {
     if (this.isOutdated) return;
     this.isOutdated = true;
@@ -293,29 +293,29 @@ export class NodeCluster {
     this.options.outdated();
   }
 
-  /** Fetches what may have been lost; until then this node votes on none of its slots. */
+  /** Fetches the writes that may have been lost. This node does not vote on a slot until it has recovered it. */
   private async recover(): Promise<void> {
     const { env, server } = this.options;
     const { owner } = this;
     const { recovery } = this.rows;
     server.backups.mayLackWrites = true;
-    env.log.warn(`${this.options.whyForgotten}: slots are got back from their other owners`, {
+    env.log.warn(`${this.options.whyForgotten}; recovering this node's slots from the other replicas`, {
       slots: owner.recall.suspectSlots,
     });
     await recovery.run();
     server.backups.mayLackWrites = false;
-    env.log.info('nothing that was acknowledged is missing any more', { restored: recovery.restored });
+    env.log.info('recovery is complete: no acknowledged write is missing any more', { restored: recovery.restored });
     try {
       await this.options.recovered();
     } catch (error) {
-      // In the next run the node is suspect again; nothing worse.
-      env.log.error('it cannot be noted that nothing is missing any more', { reason: String(error) });
+      // The only consequence is that the next run recovers again.
+      env.log.error('failed to record that recovery is complete', { reason: String(error) });
     }
   }
 
   /**
-   * Hands over to the other owners, unless it is to stop `atOnce`, tells the others that it leaves, and stops. Requests that are
-   * still under way are never answered.
+   * Hands this node's work over to the other replicas unless `atOnce` is set, announces that it leaves, and stops.
+   * Requests that are still in progress are never answered.
    */
   async close(atOnce: boolean): Promise<void> {
     const { env, server } = this.options;
@@ -347,8 +347,9 @@ export class NodeCluster {
   }
 
   /**
-   * Nothing that other nodes have sent here becomes uncertain: what was begun is finished, then they are told to turn to the next
-   * owners. Whoever answers after the goodbye has heard it, and has been told of all that it had sent before.
+   * Stops without making any forwarded write uncertain. This node finishes the writes that it has begun, then tells the
+   * other nodes to use the next replica. A member that answers the final ping has received that announcement, and
+   * everything that it sent earlier has arrived here.
    */
   private async handOver(): Promise<void> {
     this.forwardServer.finish();
@@ -360,7 +361,7 @@ export class NodeCluster {
     await this.finished();
   }
 
-  /** No change is under way here, or it takes too long. */
+  /** Waits until no forwarded write is in progress here, or until FINISH_TIMEOUT_MS has passed. */
   private async finished(): Promise<void> {
     const { coordinator, forwardServer } = this;
     const untilMs = coordinator.nowMs() + FINISH_TIMEOUT_MS;
@@ -371,7 +372,7 @@ export class NodeCluster {
 
   // --- the bus -----------------------------------------------------------------------------------------------------
 
-  /** What commands of this node need of other members. */
+  /** Gives this node's commands the means to contact other members. */
   private connect(rows: ClusterRun): void {
     const { calls, coordinator, news } = this;
     const { server } = this.options;
@@ -397,7 +398,7 @@ export class NodeCluster {
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 
-  /** What other members need of this one. */
+  /** Registers the handlers for the requests of other members. */
   private listenTo({ forwardServer, systemRows }: ClusterRun): void {
     const { bus } = this;
     this.topology.serve(bus);
@@ -429,7 +430,7 @@ export class NodeCluster {
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  /** Transactions on rows of one slot. */
+  /** Creates the leases, and connects them to the bus. */
   private newLeases(): Leases {
     const { calls, coordinator, keeper, news, owner, rows } = this;
     const { config, env } = this.options;
@@ -457,7 +458,7 @@ export class NodeCluster {
     return journals;
   }
 
-  /** What runs commands on shared rows. */
+  /** Creates the runner for commands on replicated rows. */
   private newRun(host: ClusterDeps): ClusterRun {
     const { keeper } = this;
     const { register } = this.topology;
@@ -483,7 +484,7 @@ export class NodeCluster {
 
   // --- other members -----------------------------------------------------------------------------------------------
 
-  /** Where other members are: by the document, and by the configuration, in case all of them have moved. */
+  /** Returns the other members' addresses from the topology, plus the seeds in case all members have moved. */
   private addresses(): readonly string[] {
     const { topology, self } = this.keeper;
     const known = (topology?.members ?? []).filter(({ id }) => id !== self).map((member) => busAddress(member));

@@ -1,8 +1,8 @@
 /**
- * Another running process with this node's identity: one data directory is a copy of the other. Two processes that
- * vote as one member could break each other's promises, so the one started later exits. It finds out by calling the
- * address at which the cluster knows it, before it votes or serves anybody; or from a member that has met the other
- * one (cluster/bus-meeting.ts).
+ * Detects another running process with this node's identity, which means that a data directory was copied. Two
+ * processes that vote as one member could break each other's promises, so the one that started later exits. It finds
+ * the other by connecting to its own address in the topology before it votes or serves clients, or is told by a member
+ * that is connected to the other (cluster/bus-meeting.ts).
  */
 
 import type { Bus } from '../cluster/bus.ts';
@@ -15,7 +15,7 @@ import { monotonicMs, type Env } from '../env/env.ts';
 import { EMPTY } from '../util/bytes.ts';
 import { busAddress, TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 
-/** How long a node whose address has changed waits for a process at the old one, if the call is not refused. */
+/** How long a node whose address has changed waits for an answer from its old address. */
 const FORMER_TIMEOUT_MS = 500;
 
 /** A message for the operator. */
@@ -26,7 +26,7 @@ export function duplicateText(duplicate: DuplicateNode): string {
   );
 }
 
-/** The address at which the cluster knows this node; undefined: none, or `address`. */
+/** Returns this node's address in the stored topology, or undefined if there is none or it equals `address`. */
 export function formerAddress(values: DurableValues, identity: string, address: string): string | undefined {
   const known = values.getValue(TOPOLOGY_KNOWN);
   if (known === undefined) return undefined;
@@ -35,7 +35,7 @@ export function formerAddress(values: DurableValues, identity: string, address: 
   return former === address ? undefined : former;
 }
 
-/** Calls an address. If another run of this node is there, the bus has reported it (`onDuplicate`) before this resolves. */
+/** Pings an address. If a duplicate of this node is there, the bus calls `onDuplicate` before this resolves. */
 export function callFormer(bus: Bus, env: Pick<Env, 'clock'>, address: string): Promise<void> {
   const deadlineMs = monotonicMs(env.clock) + FORMER_TIMEOUT_MS;
   const ping = { method: busMethod.PING, priority: priority.CONTROL, deadlineMs, epoch: 0, payload: EMPTY };

@@ -1,8 +1,8 @@
 /**
- * A node that serves nobody, for data that is brought into a directory or out of it.
+ * A node without listeners, which imports data into a directory or exports it.
  *
- * What Redis has written is brought into a new directory by way of `DIR/incoming` (engine/open.ts): as long as that is
- * there, no node starts on DIR. So an import that was cut short is noticed, and begins anew.
+ * An import of Redis files into a new directory is built in `DIR/incoming` (engine/open.ts), and no node starts on DIR
+ * while that exists. So an interrupted import is noticed and starts over.
  */
 
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ export interface FolderParts {
   readonly openManifest: (directory: string) => ManifestStore;
 }
 
-/** More than any server has; keys of higher ones cannot be reached anyway. */
+/** The highest number of databases that a server can be configured with. */
 const DATABASES = 255;
 
 /** Opens the data in a directory, which is created if necessary. */
@@ -40,25 +40,25 @@ export function openFolder({ env, openManifest }: FolderParts, directory: string
   });
 }
 
-/** Whether a directory has data of a node, or an unfinished import. */
+/** Returns whether a directory holds the data of a node, an unfinished import, or neither. */
 export function stateOfFolder(disk: Disk, directory: string): 'empty' | 'unfinished' | 'data' {
   const names = disk.exists(directory) ? disk.list(directory) : [];
   if (names.includes(UNFINISHED_COPY)) return 'unfinished';
   return names.some(isData) ? 'data' : 'empty';
 }
 
-/** The manifest has copies: engine/manifest/copy.ts. */
+/** Matches the manifest and the files of its second copy (engine/manifest/copy.ts). */
 const MANIFESTS = /^(?:manifest|table-list-|named-values-)/;
 
 function isData(name: string): boolean {
   return MANIFESTS.test(name) || isWalName(name) || tableNumber(name) !== undefined;
 }
 
-/** Where an import into this directory is made. What is left of an earlier one is removed. */
+/** Creates and returns the scratch directory for an import, after removing the remains of an earlier one. */
 export function beginFolder(disk: Disk, directory: string): string {
   const scratch = join(directory, UNFINISHED_COPY);
   disk.makeDirectory(scratch);
-  // Some of it may have been moved already.
+  // An interrupted `finishFolder` may have moved some files already.
   for (const name of disk.list(directory).filter(isData)) disk.unlink(join(directory, name));
   removeTree(disk, scratch);
   disk.makeDirectory(scratch);

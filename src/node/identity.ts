@@ -10,14 +10,11 @@ import { actorOf } from '../keyspace/versions/version.ts';
 
 export interface Identity {
   readonly hlc: Hlc;
-  /**
-   * The stamp that the last run persisted as the clock's ceiling: everything it promised is below. 0: this is the
-   * first run.
-   */
+  /** The clock ceiling that the previous run stored, which is above all its promises. 0 in the first run. */
   readonly ceilingBefore: number;
   /** The last sequence that the engine had when it was opened. */
   readonly sequenceBefore: number;
-  /** u32, not 0. */
+  /** This node's id in versions: a non-zero u32. */
   readonly actor: number;
   /** 40 hex digits. */
   readonly nodeId: string;

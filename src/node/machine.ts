@@ -1,4 +1,4 @@
-/** The machine and the process as Node knows them. */
+/** Reads facts about the machine and the process from Node.js. */
 
 import { spawn } from 'node:child_process';
 import { arch, constants, networkInterfaces, release, setPriority, totalmem, type } from 'node:os';
@@ -11,7 +11,7 @@ const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 
 
 let collectGarbage: (() => void) | undefined;
 
-/** What `node --expose-gc` has as a global function. */
+/** Returns the `gc` function that `node --expose-gc` would provide. */
 function garbageCollector(): () => void {
   setFlagsFromString('--expose-gc');
   return runInNewContext('gc') as () => void;
@@ -44,10 +44,10 @@ export function readMachine(supervisor: string): Machine {
   };
 }
 
-/** Characters kept of what a tool says. */
+/** How many of the last characters of a tool's output are kept. */
 const KEPT_OUTPUT = 2_000;
 
-/** With less claim to the processor than the server, where the system knows such a thing. */
+/** Runs a `kvorum` tool in a child process, at a lower CPU priority than the server if possible. */
 function runTool(args: readonly string[], signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [process.argv[1] ?? '', ...args], {
@@ -68,12 +68,12 @@ function runTool(args: readonly string[], signal: AbortSignal): Promise<void> {
     try {
       if (child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
     } catch {
-      // It is as good with the usual priority, only less polite.
+      // The tool works at normal priority too.
     }
   });
 }
 
-/** The first address that other machines can reach, IPv4 before IPv6; undefined: there is none. */
+/** Returns the first external address of this machine, preferring IPv4, or undefined if there is none. */
 export function ownAddress(): string | undefined {
   const addresses = Object.values(networkInterfaces())
     .flatMap((found) => found ?? [])

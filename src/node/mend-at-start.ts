@@ -1,7 +1,7 @@
 /**
- * A node of a cluster starts although a table is damaged that it needs for that: what can be read of it takes its place, and
- * what is lost comes from the other owners, as after `kvorum repair`. A node whose rows have no other owner does not start: its
- * operator decides.
+ * Lets a cluster node start although an SSTable that it needs for starting is damaged. The readable part replaces the
+ * table, and the rest is recovered from the other replicas, as after `kvorum repair`. If some slot has no other
+ * replica, the node does not start, and the operator must decide.
  */
 
 import { decodeTopology } from '../cluster/topology-codec.ts';
@@ -14,7 +14,7 @@ import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { localKey } from '../keyspace/rows/row-key.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 
-/** Runs a part of the start, again and again while a damaged table is in its way that can be replaced. */
+/** Runs one step of the startup. If it meets a damaged SSTable that can be replaced, replaces it and retries. */
 export async function mending<T>(engine: Engine, log: Log, run: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
@@ -25,7 +25,7 @@ export async function mending<T>(engine: Engine, log: Log, run: () => Promise<T>
   }
 }
 
-/** Finds damage in what belongs to this node alone, and is read by several parts of the start. */
+/** Reads all node-local rows, so that damage in them is found here instead of in a later step of the startup. */
 export async function readOwnRows(engine: Engine): Promise<void> {
   if (!hasOtherOwners(engine)) return;
   const cursor = engine.cursor({ lower: localKey('') });
@@ -44,7 +44,7 @@ function hasOtherOwners(engine: Engine): boolean {
   return decodeTopology(known).slots.every(({ owners }) => owners.current.length > 1);
 }
 
-/** False: no table is known to be damaged. */
+/** Replaces the SSTables that are known to be damaged. Returns false if none was replaced. */
 async function replaceDamaged(engine: Engine, log: Log): Promise<boolean> {
   let isReplaced = false;
   for (const { number } of engine.damagedTables) {
@@ -53,7 +53,9 @@ async function replaceDamaged(engine: Engine, log: Log): Promise<boolean> {
     await engine.setValue(RECOUNT, Uint8Array.of(1));
     await engine.setValue(HEALING, Uint8Array.of(1));
     await engine.endSalvage(saved, true);
-    log.warn('a damaged table is replaced; what it has lost is got back from the other owners', { table: number });
+    log.warn('replaced a damaged SSTable with its readable part; recovering the lost keys from other replicas', {
+      table: number,
+    });
     isReplaced = true;
   }
   return isReplaced;

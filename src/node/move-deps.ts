@@ -1,4 +1,4 @@
-/** What the moves of slots need of the node (repl/moves/slot-move.ts). */
+/** Builds the dependencies of slot moves (repl/moves/slot-move.ts). */
 
 import type { Env } from '../env/env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
@@ -8,10 +8,10 @@ import type { Owner } from '../repl/owner/owner.ts';
 import type { SlotMoveDeps } from '../repl/moves/slot-move.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
-/** A row of a moving slot that is not settled after this time is tried again. */
+/** The timeout of a no-op write of a row in a moving slot. The move retries it afterwards. */
 const SETTLE_TIMEOUT_MS = 5_000;
 
-export function moveWorld(options: {
+export function moveDeps(options: {
   env: Env;
   keeper: TopologyKeeper;
   coordinator: Coordinator;
@@ -35,7 +35,7 @@ export function moveWorld(options: {
         done(false);
         return;
       }
-      // A change of the row that changes nothing.
+      // A no-op write, which brings the row to a majority of the incoming replicas.
       const deadlineMs = coordinator.nowMs() + SETTLE_TIMEOUT_MS;
       const same = (state: Uint8Array | undefined): { state: typeof state; reply: undefined } => ({
         state,

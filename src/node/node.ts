@@ -1,6 +1,6 @@
 /**
- * Puts together one node: environment → engine → keyspace → commands → RESP server, and stops them in reverse order.
- * It decides nothing but the order.
+ * Assembles one node (environment → engine → keyspace → commands → RESP server), and stops the parts in reverse order.
+ * This file decides only that order.
  */
 
 import { resolve } from 'node:path';
@@ -40,7 +40,7 @@ import { defaultSessionLimits, type SessionLimits } from '../resp/limits.ts';
 /** How long clients may take to read their last replies when the node stops. */
 const SHUTDOWN_GRACE_MS = 5_000;
 
-/** The module that flushes and compacts, compiled next to this one. */
+/** The module that the worker thread for flushes and compactions loads. */
 const ROW_THREAD = import.meta.url.replace(/node\/node(\.\w+)$/, 'keyspace/rows/row-thread$1');
 
 export interface NodeOptions {
@@ -48,11 +48,11 @@ export interface NodeOptions {
   readonly config: Config;
   readonly machine: Machine;
   readonly version: string;
-  /** Opens the manifest in a directory; default: the one in plain files, which the simulated disk supports. */
+  /** Opens the manifest in a directory. The default uses plain files, which the simulated disk supports. */
   readonly openManifest?: (directory: string) => ManifestStore;
-  /** The disk has failed for good: nothing is acknowledged any more, and the process should exit. Called once. */
+  /** Called once if the disk fails permanently. No write is acknowledged afterwards, and the process should exit. */
   onFatal(error: EngineError): void;
-  /** The node is closed: by SHUTDOWN or, `failed`, because it cannot join its cluster. */
+  /** Called when the node has closed: after SHUTDOWN, or with `failed` after an error such as a failed join. */
   onShutdown(failed: boolean): void;
 }
 
@@ -75,7 +75,7 @@ export class Node {
     const { env, config } = options;
     const directory = resolve(config.get('dir'));
     const state = new KeyspaceState();
-    // As long as other copies may exist, tombstones are kept: such a copy could bring deleted rows back.
+    // Tombstones are kept while other replicas may exist, because a replica could bring deleted rows back.
     const purge = { isAllowed: () => false };
     const engine = await Engine.open({
       ...env,
@@ -126,12 +126,12 @@ export class Node {
     return node;
   }
 
-  /** After a repair that has lost records. */
+  /** Counts the rows again, after a repair has lost records. */
   private async recount(log: Log, state: KeyspaceState): Promise<void> {
-    log.warn('records were lost in a repair: the rows are counted anew');
+    log.warn('records were lost in a repair; counting the keys again');
     const { rows, isDurable } = await recountRows(this.engine, state, this.server.keyspace);
     if (isDurable) await this.engine.setValue(RECOUNT, new Uint8Array(0));
-    log.info('the rows are counted', { rows });
+    log.info('finished counting the keys', { rows });
   }
 
   private constructor(options: NodeOptions, engine: Engine, state: KeyspaceState, identity: Identity) {
@@ -181,7 +181,7 @@ export class Node {
     };
   }
 
-  /** Data that belongs to a cluster is served as part of it, whatever the configuration says. */
+  /** Sets up clustering. Data that belongs to a cluster is served as part of it, whatever the configuration says. */
   private async openCluster(options: NodeOptions, state: KeyspaceState, identity: Identity): Promise<void> {
     const { env, config } = options;
     const { engine, server, dispatcher } = this;
@@ -198,19 +198,19 @@ export class Node {
       hasLostRecords,
       whyForgotten,
       recovered: () => boot.recovered(),
-      foundDuplicate: (reason) => this.giveUp(options, { what: 'this node ends', reason, graceMs: 0 }),
+      foundDuplicate: (reason) => this.giveUp(options, { what: 'this node is shutting down', reason, graceMs: 0 }),
       outdated: () => void this.endOutdated(options, boot),
     });
   }
 
-  /** A restart repairs it: the next run votes on nothing before it has fetched what is missing. */
+  /** Stops a node whose directory is an older copy. Its next run fetches the missing writes before it votes. */
   private async endOutdated(options: NodeOptions, boot: BootMark): Promise<void> {
     if (this.closing !== undefined) return;
     const reason =
-      'its data directory is an older copy that was put back: start it again, and it fetches what is missing from the ' +
+      'its data directory is an older copy that was restored: start it again, and it fetches what is missing from the ' +
       'other members before it votes';
     await boot.outdated();
-    this.giveUp(options, { what: 'this node ends', reason, graceMs: 0 });
+    this.giveUp(options, { what: 'this node is shutting down', reason, graceMs: 0 });
   }
 
   /** Stops this node because of an error. */
@@ -223,12 +223,12 @@ export class Node {
     });
   }
 
-  /** `127.0.0.1:6379`, for each listener. */
+  /** The address of each listener, such as `127.0.0.1:6379`. */
   get addresses(): readonly string[] {
     return this.listeners.addresses;
   }
 
-  /** The page for Prometheus; `loopDelay`: since the last page. */
+  /** Returns the metrics page for Prometheus. `loopDelay` covers the time since the previous page. */
   metrics(loopDelay: LoopDelay): string {
     return metricsPage(this.server, loopDelay);
   }

@@ -1,4 +1,4 @@
-/** What a node must know of its own rows before it becomes a member of a cluster. */
+/** Checks and clears a node's local data before it forms a cluster with other nodes. */
 
 import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
@@ -27,12 +27,12 @@ export class OwnRows {
     return false;
   }
 
-  /** Why others cannot share the rows of this node; undefined: they can. */
+  /** Returns the reason why this node's rows cannot be replicated, or undefined if they can. */
   async whyAlone(): Promise<string | undefined> {
     return this.whySwapped() ?? (await this.whyTooLarge());
   }
 
-  /** Nodes know rows by the place of their database, and each node has its own map of the places. */
+  /** Returns a reason if SWAPDB was used. Rows are named by physical database, and the mapping is not replicated. */
   whySwapped(): string | undefined {
     const swapped = [...this.state.databases].flatMap((place, database) => (place === database ? [] : [database]));
     if (swapped.length === 0) return undefined;
@@ -42,7 +42,7 @@ export class OwnRows {
     );
   }
 
-  /** A row that is too large for others to fetch. */
+  /** Returns a reason if a string is too large for other nodes to fetch. */
   private async whyTooLarge(): Promise<string | undefined> {
     const { engine, env, keyspace } = this;
     const large = await findLargeRow({ store: engine, timers: env.timers, keyspace }, MAX_STATE_BYTES);
@@ -52,7 +52,7 @@ export class OwnRows {
     return `key ${JSON.stringify(key.slice(0, 100))} of database ${database} has ${bytes} bytes, ${limit}; delete or shorten it`;
   }
 
-  /** Deletes what remains of dropped rows, and puts each database in its place. */
+  /** Deletes all tombstones and flush markers, and undoes any SWAPDB. */
   async clear(): Promise<void> {
     const { engine, state } = this;
     const batch = engine.newBatch();

@@ -1,6 +1,6 @@
 /**
- * Writes the data of a directory (of a stopped server, a checkpoint or a backup) into an RDB file. A linked copy is
- * opened for it: the directory stays as it is, and a member of a cluster does not look for the others.
+ * Exports the data of a directory (of a stopped server, a checkpoint or a backup) to an RDB file. The export opens a
+ * hard-linked copy, so the directory stays unchanged and a cluster member does not contact its peers.
  */
 
 import { dirname, join } from 'node:path';
@@ -21,7 +21,7 @@ export function aboutFile(nowMs: number, version: string): ReadonlyMap<string, s
   ]);
 }
 
-/** The file appears whole, in place of an older one, or not at all. Rejects with an error for the operator. */
+/** Writes the file atomically, replacing any older one. Rejects with an error for the operator. */
 export async function exportFolder(
   parts: FolderParts,
   directory: string,
@@ -50,8 +50,8 @@ export async function exportFolder(
 }
 
 /**
- * The path of the copy, in the first of these directories that can have it: hard links need the same file system. In a
- * checkpoint it would be in the way of whoever removes that, if this process is killed.
+ * Makes the hard-linked copy in the first of `parents` that is on the same file system, and returns its path. The
+ * source directory is the last choice: if this process were killed, the copy would hinder removing a checkpoint.
  */
 async function linkedCopy(
   { env: { disk }, openManifest }: FolderParts,

@@ -1,5 +1,5 @@
 /**
- * Brings the files of Redis or Valkey into a directory or into a server.
+ * Imports the files of Redis or Valkey into a directory or a running server.
  *
  * ```
  * RDB file           ─► rows ───────────────────────────────────────────► sink: this directory, or the server
@@ -31,7 +31,7 @@ import type { Node } from './node.ts';
 export interface ImportRequest extends RowOptions {
   readonly source: Source;
   readonly filter: RowFilter;
-  /** Called with lines about the progress, every `everyMs` at most. */
+  /** Called with a line about the progress, at most once every `everyMs`. */
   readonly say: (line: string) => void;
   readonly everyMs: number;
 }
@@ -39,12 +39,12 @@ export interface ImportRequest extends RowOptions {
 export interface Imported {
   readonly counts: RowCounts;
   readonly seconds: number;
-  /** Commands of append-only files, and those that replied with an error. */
+  /** The number of commands replayed from append-only files. `refused` counts those that failed. */
   readonly commands: number;
   readonly refused: number;
 }
 
-/** Into a directory without a running server. Rejects with an error for the operator. */
+/** Imports into a directory on which no server runs. Rejects with an error for the operator. */
 export async function importIntoFolder(
   parts: FolderParts,
   directory: string,
@@ -75,7 +75,7 @@ export async function importIntoFolder(
   return imported;
 }
 
-/** Into a running server. Rejects with an error for the operator. */
+/** Imports into a running server. Rejects with an error for the operator. */
 export function importIntoServer(parts: FolderParts, server: RemoteServer, request: ImportRequest): Promise<Imported> {
   const run = new Import(parts, request);
   const { env } = parts;
@@ -97,7 +97,7 @@ class Import {
     this.request = request;
   }
 
-  /** Of the RDB file that is being read. */
+  /** The format of the RDB file that is being read. */
   get format(): typeof COMMON {
     return this.reading?.format ?? COMMON;
   }
@@ -106,14 +106,14 @@ class Import {
     return this.request.source.isAppendOnly ? this.byWayOfNode(sink) : this.read(sink, this.request.filter);
   }
 
-  /** Runs all of an append-only file on this node. */
+  /** Replays a whole append-only file on this node. */
   async whole(node: Node): Promise<Imported> {
     node.server.following.setHere(true);
     const sink = localSink(node, { ...this.request, isOfSource: true }, { format: () => this.format, isNew: true });
     const stream = new LocalStream(node.server, node.dispatcher);
     stream.client.isSource = true;
     const imported = await this.read(sink, EVERYTHING, stream);
-    // What matters is what the commands have left.
+    // Report the keys that exist after the replay, not those that were written along the way.
     const { counts } = sink;
     counts.written = 0;
     const { keyspace, config } = node.server;

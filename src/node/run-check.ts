@@ -1,6 +1,7 @@
 /**
- * Methods RUN and PROGRESS on the bus: members tell each other of their runs and of how far they have written, so that an older
- * copy of a data directory never votes (repl/recovery/roll-call.ts).
+ * Connects rollback detection (repl/recovery/roll-call.ts) to the bus. With the methods RUN and PROGRESS, members
+ * report their runs and how far they have written, so that an older copy of a data directory never votes. A *run* is
+ * one lifetime of a node's process.
  */
 
 import { EMPTY } from '../util/bytes.ts';
@@ -28,12 +29,12 @@ import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { Identity } from './identity.ts';
 
-/** So long an owner that is reached but silent, as when it is paused, keeps this node from voting. */
+/** How long a connected but silent replica, such as a paused one, can keep this node from voting. */
 const ANSWER_MS = 500;
 
 /**
- * A run is named by its first clock ceiling, less a random number below this one: two runs that start from copies of one
- * directory may get the same ceiling. It is less than the shortest step of the ceiling, so later runs have higher names.
+ * A run's id is its first clock ceiling minus a random number below this, because two runs that start from copies of
+ * one directory may get the same ceiling. The ceiling grows by more than this, so later runs have higher ids.
  */
 const RUN_SPREAD = 1 << 18;
 
@@ -48,7 +49,7 @@ export interface RunCheckOptions {
   readonly keeper: TopologyKeeper;
   readonly calls: MemberCalls;
   readonly owner: Owner;
-  /** This data directory is an older copy. */
+  /** Called if this data directory turns out to be an older copy. */
   outdated(): void;
 }
 
@@ -61,7 +62,7 @@ export class RunCheck {
   private readonly peers: PeerProgress;
   private isOutdated = false;
 
-  /** Answers other members from now on. */
+  /** Registers the bus handlers. */
   constructor(options: RunCheckOptions) {
     this.options = options;
     const { env, engine: store, identity, keeper: view, owner, state } = options;
@@ -86,7 +87,7 @@ export class RunCheck {
     this.serve();
   }
 
-  /** To be called before the bus listens. Rejects with an `EngineError` or a `DiskError`. */
+  /** Loads the stored state. Call it before the bus listens. Rejects with an `EngineError` or a `DiskError`. */
   async load(): Promise<void> {
     await this.own.begin();
     await this.peers.load(this.options.keeper.topology?.members.map(({ identity }) => identity) ?? []);
@@ -98,7 +99,7 @@ export class RunCheck {
     this.peers.close();
   }
 
-  /** Whether this run's recovery may go on without the member while it is unreachable. */
+  /** Whether this run's recovery may proceed without an unreachable member. */
   isExcused(member: MemberId): boolean {
     const { hasLostRecords, keeper, mayHaveForgotten } = this.options;
     return mayHaveForgotten && !hasLostRecords && this.own.excused.includes(member) && !keeper.isHealthy(member);
@@ -111,7 +112,7 @@ export class RunCheck {
     calls.serve(busMethod.RUN, ({ from, message }, answer) => {
       const run = decodeRun(message.payload);
       const seen = peers.of(from);
-      // What its earlier runs wrote no longer matters.
+      // The sender is recovering anyway, so the progress of its earlier runs no longer matters.
       if (run.isRecovering && seen.report.length > 0 && decodeProgress(seen.report).run !== run.first) {
         peers.take(from, EMPTY);
       }
@@ -126,7 +127,7 @@ export class RunCheck {
     });
   }
 
-  /** The report comes first in its frame, so that the member stores it together with the rows of that frame. */
+  /** Sends a progress report at the start of its frame, so the member stores it together with that frame's rows. */
   private tell(member: MemberId, payload: Uint8Array): void {
     const { bus, keeper } = this.options;
     const { epoch } = keeper;
@@ -160,8 +161,8 @@ export class RunCheck {
   }
 
   /**
-   * Returns the members that had no part in any write that this directory lacks. That is known only if the witness saw the run end
-   * from which the directory was copied, and knows of no other one.
+   * Returns the unreachable members that took no part in any write that this directory lacks. That is known only if the
+   * reporting member saw the end of the run from which the directory was copied, and knows of no other run.
    */
   private uninvolved({ progress, hasEnded, laterRun }: Witnessed): MemberId[] {
     const end = progress === undefined ? undefined : this.own.endOf(progress.run);

@@ -1,19 +1,19 @@
 /**
- * Whether clients can be expected to reach the shard ports that nobody has configured.
+ * Checks whether clients can be expected to reach a shard port that was chosen automatically.
  *
- * A firewall or a container may let through only the port of clients. So the other members are asked to connect to the shard
- * port; if none of them can, clients are sent to the port of all clients, until one can.
+ * A firewall or a container may expose only the ordinary client port. So this node asks the other members to connect to
+ * its shard port. While none of them can, clients are sent to the ordinary port.
  *
  * ```
- * this node ── REACH port ──▶ each member in reach ── connects to this node's host at that port
+ * this node ── REACH port ──▶ each reachable member ── connects to this node's host at that port
  *           ◀── 1 reached, 0 not ──
  * ```
  *
- * Closed ports are kept as the durable value `closed-shard-ports`, in decimal with blanks between them, so that a restart sends
- * nobody to them again.
+ * Closed ports are stored as the durable value `closed-shard-ports` (decimal, separated by spaces), so that they are
+ * not advertised again after a restart.
  *
- * Invariant: a port counts as open until MIN_FAILURES rounds in a row have failed at every member that answered. Members of an
- * earlier release do not answer.
+ * Invariant: a port counts as open until MIN_FAILURES consecutive rounds have failed at every member that answered.
+ * Members of release 967697f do not answer.
  */
 
 import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
@@ -28,15 +28,15 @@ import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 const CLOSED_PORTS = 'closed-shard-ports';
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
-/** How often an open port, and a closed one, is tried again, in looks. */
-const OPEN_LOOKS = 60;
-const CLOSED_LOOKS = 10;
+/** How often an open and a closed port are tested again, in multiples of POLL_MS. */
+const OPEN_POLLS = 60;
+const CLOSED_POLLS = 10;
 
 const MIN_FAILURES = 2;
 
-/** How long a member may take to connect; a firewall may not answer at all. */
+/** How long a member may try to connect. A firewall may drop the attempt silently. */
 const CONNECT_MS = 2_000;
 
 /** How long to wait for a member's answer. */
@@ -52,15 +52,15 @@ export interface ShardReachOptions {
   readonly values: DurableValues;
   readonly keeper: Pick<TopologyKeeper, 'topology'>;
   readonly calls: Pick<MemberCalls, 'askAll'>;
-  /** The ports of this node; `mayGuess` is asked about those that nobody has configured. */
+  /** Returns this node's ports. It calls `mayGuess` for each shard port that was chosen automatically. */
   ports(mayGuess: (port: number) => boolean): MemberPorts;
 }
 
 interface Trial {
   failures: number;
   isClosed: boolean;
-  /** Looks until the next round. */
-  rest: number;
+  /** The number of polls to skip before the next test. */
+  pollsLeft: number;
 }
 
 export class ShardReach {
@@ -71,17 +71,17 @@ export class ShardReach {
   constructor(options: ShardReachOptions) {
     this.options = options;
     const closed = textOf(options.values.getValue(CLOSED_PORTS) ?? EMPTY).match(/\d+/g) ?? [];
-    for (const port of closed) this.trials.set(Number(port), { failures: MIN_FAILURES, isClosed: true, rest: 0 });
+    for (const port of closed) this.trials.set(Number(port), { failures: MIN_FAILURES, isClosed: true, pollsLeft: 0 });
   }
 
-  /** The ports that other nodes are told. */
+  /** Returns the ports that this node advertises. */
   told(): MemberPorts {
     return this.options.ports((port) => this.trials.get(port)?.isClosed !== true);
   }
 
-  /** Call it when the ports are listened on. */
+  /** Starts testing. Call it once the ports are open. */
   start(): void {
-    this.timer ??= this.options.env.timers.every(LOOK_MS, () => this.look());
+    this.timer ??= this.options.env.timers.every(POLL_MS, () => this.poll());
   }
 
   close(): void {
@@ -89,7 +89,7 @@ export class ShardReach {
     this.timer = undefined;
   }
 
-  /** Method REACH: tries the port at the host of the member that asks. Throws `DamagedError`. */
+  /** Handles REACH: connects to the given port of the sender's host. Throws `DamagedError`. */
   readonly serve = ({ message, from }: Arrival, answer: Answer): void => {
     const reader = new ByteReader(message.payload);
     const port = reader.u16();
@@ -113,15 +113,15 @@ export class ShardReach {
     });
   };
 
-  private look(): void {
+  private poll(): void {
     const guessed: number[] = [];
     this.options.ports((port) => guessed.push(port) > 0);
     for (const port of guessed) {
-      const trial = this.trials.get(port) ?? { failures: 0, isClosed: false, rest: 0 };
+      const trial = this.trials.get(port) ?? { failures: 0, isClosed: false, pollsLeft: 0 };
       this.trials.set(port, trial);
-      if (trial.rest-- > 0) continue;
-      // Until the answers are there.
-      trial.rest = Number.POSITIVE_INFINITY;
+      if (trial.pollsLeft-- > 0) continue;
+      // Start no other test of this port until the answers arrive.
+      trial.pollsLeft = Number.POSITIVE_INFINITY;
       const question = new ByteWriter().u16(port).finish();
       void this.options.calls
         .askAll(busMethod.REACH, question, REACH_TIMEOUT_MS)
@@ -130,31 +130,31 @@ export class ShardReach {
   }
 
   private judge(port: number, trial: Trial, answers: readonly Uint8Array[]): void {
-    trial.rest = 0;
+    trial.pollsLeft = 0;
     if (answers.length === 0) return;
     const isReached = answers.some((answer) => answer[0] === REACHED[0]);
     trial.failures = isReached ? 0 : trial.failures + 1;
     const isClosed = trial.failures >= MIN_FAILURES;
-    if (isClosed || isReached) trial.rest = isClosed ? CLOSED_LOOKS : OPEN_LOOKS;
+    if (isClosed || isReached) trial.pollsLeft = isClosed ? CLOSED_POLLS : OPEN_POLLS;
     if (isClosed === trial.isClosed || (!isClosed && !isReached)) return;
     trial.isClosed = isClosed;
     this.keep();
     const { log } = this.options.env;
     if (isClosed) {
       log.warn(
-        'no other node reaches the port for clients of Redis Cluster: they use the one for all clients, and count keys several ' +
-          'times; open it in firewall and container, or see cluster-shard-port',
+        'no other node can reach the shard port; Redis Cluster clients will use the ordinary port and count keys ' +
+          'several times; open it in the firewall or container, or see cluster-shard-port',
         { port },
       );
-    } else log.info('other nodes reach the port for clients of Redis Cluster', { port });
+    } else log.info('other nodes can reach the shard port again', { port });
   }
 
   private keep(): void {
     const closed = [...this.trials].filter(([, { isClosed }]) => isClosed).map(([port]) => port);
     const { env, values } = this.options;
     values.setValue(CLOSED_PORTS, utf8(closed.join(' '))).catch((error: unknown) => {
-      // The next life finds out by itself.
-      env.log.warn('closed ports cannot be noted', { reason: String(error) });
+      // The next run will test the port again.
+      env.log.warn('failed to store the list of unreachable shard ports', { reason: String(error) });
     });
   }
 }

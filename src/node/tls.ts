@@ -1,4 +1,7 @@
-/** Reads the configured certificate files. Everything here throws, with a message for the operator, if one is missing or incomplete. */
+/**
+ * Reads the configured certificate files. These functions throw, with a message for the operator, if a file is missing
+ * or incomplete.
+ */
 
 import { join, resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
@@ -6,12 +9,12 @@ import { readText } from '../config/config-file.ts';
 import { readPem } from '../config/pem.ts';
 import type { Disk, Env, Timer, TlsServerIdentity, TlsIdentity } from '../env/env.ts';
 
-/** How often the files are read, if `tls-auto-reload-interval` does not say it. */
+/** How often the files are read if `tls-auto-reload-interval` is not set. */
 const RELOAD_SECONDS = 10;
 
 /**
- * Reads the certificates again and again, and hands them over when they have changed. If they cannot be used, that is
- * logged once, and the former ones stay: the next round may find the files complete.
+ * Reads the certificates periodically, and calls `use` when they have changed. A failure is logged once and the
+ * previous certificates are kept, because the files may be complete at the next attempt.
  */
 export function followCertificates<T>(
   { config, env }: { readonly config: Config; readonly env: Env },
@@ -28,21 +31,21 @@ export function followCertificates<T>(
       if (text !== known) {
         use(fresh);
         known = text;
-        env.log.info('the certificates have changed: new connections use them');
+        env.log.info('reloaded the certificates; new connections use them');
       }
       failure = '';
     } catch (error) {
       if (String(error) === failure) return;
       failure = String(error);
-      env.log.warn('the certificates have changed but cannot be used; the former ones stay', { error: failure });
+      env.log.warn('failed to reload the certificates; keeping the previous ones', { error: failure });
     }
   };
   return env.timers.every((config.get('tls-auto-reload-interval') || RELOAD_SECONDS) * 1000, look);
 }
 
 /**
- * Whether nodes use TLS between them. `tls-replication` includes the bus, which carries the copies. On a node without a
- * certificate it can only mean the connections that the node opens to other servers.
+ * Whether the bus uses TLS. `tls-replication` implies it, because the bus carries replication. On a node without a
+ * certificate, that option applies only to the connections that the node opens to other servers.
  */
 export function isBusTls(config: Config): boolean {
   return config.get('tls-cluster') || (config.get('tls-replication') && config.get('tls-cert-file') !== '');
@@ -57,8 +60,8 @@ export function busTls(config: Config, disk: Disk): { readonly tls?: TlsIdentity
 }
 
 /**
- * TLS for the connections of REPLICAOF and MIGRATE; undefined: they are plain. Managed services ask for no client
- * certificate and have one of a public authority, so every file is optional here.
+ * Returns the TLS settings for REPLICAOF and MIGRATE, or undefined if they do not use TLS. Every file is optional,
+ * because managed services need no client certificate and have theirs from a public authority.
  */
 export function outgoingTls(config: Config, disk: Disk): TlsIdentity | undefined {
   if (!config.get('tls-cluster') && !config.get('tls-replication')) return undefined;
@@ -116,7 +119,9 @@ function ownTls(config: Config, disk: Disk, needer: string): Omit<TlsIdentity, '
   };
 }
 
-/** The ciphers of TLS 1.3 are always on; a list that names only older ones leaves them as they are, and vice versa. */
+/**
+ * The default TLS 1.3 cipher suites. Configuring the ciphers of older versions leaves these enabled, and vice versa.
+ */
 const SUITES_1_3 = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
 
 function ciphersOf(config: Config): string {

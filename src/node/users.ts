@@ -1,14 +1,14 @@
-/** The users of `aclfile` and of `user` lines, when the node starts: see server/acl-file.ts. */
+/** Loads the ACL users of `aclfile` and of `user` directives when the node starts (server/acl-file.ts). */
 
 import { type ConfiguredUsers, configuredUsers, differingUsers } from '../server/acl-file.ts';
 import type { Server } from '../run/server-state.ts';
 
 /**
- * Takes them over if there are none yet, and from then on tells of differences.
+ * Stores the configured users if none are stored yet. Otherwise the stored users apply, and differences are logged.
  *
- * `isOwn`: the rows are this node's alone, so it may store users. If not, they are in force here until it has read those
- * of its cluster, so that nobody comes in meanwhile who may not. Rejects with an error for the operator if a rule cannot
- * be had here: the user could do more than it says.
+ * `isOwn` says that the node is standalone, so it may store users itself. In a cluster the configured users apply only
+ * until the node has read those of the cluster, which keeps unauthorized clients out meanwhile. Rejects with an error
+ * for the operator if a rule is unsupported, because ignoring it would give the user too many rights.
  */
 export async function takeOverUsers(server: Server, isOwn: boolean): Promise<void> {
   server.users.isTentative = !isOwn;
@@ -18,7 +18,10 @@ export async function takeOverUsers(server: Server, isOwn: boolean): Promise<voi
   if (!isOwn) server.users.beginWith(users);
   else if (await server.users.store(users)) {
     const names = users.map(({ name }) => name);
-    server.env.log.info('users are taken over, and kept with the data from now on', { source, users: names });
+    server.env.log.info('imported the configured users; from now on they are stored with the data', {
+      source,
+      users: names,
+    });
   }
   server.users.onFirstRead = () => tellDifferences(server, configured, isOwn);
 }
@@ -30,8 +33,8 @@ function tellDifferences(
 ): void {
   const differing = differingUsers(wanted, users.list());
   if (differing.length === 0) return;
-  const how = isOwn && config.get('aclfile') !== '' ? 'ACL LOAD takes the file over' : 'ACL SETUSER changes them';
-  env.log.warn(`users kept with the data differ from those of the configuration, and count: ${how}`, {
+  const how = isOwn && config.get('aclfile') !== '' ? 'ACL LOAD applies the file' : 'ACL SETUSER changes them';
+  env.log.warn(`the stored users differ from the configured ones and take precedence; ${how}`, {
     source,
     users: differing,
   });

@@ -252,7 +252,7 @@ void test('a shard port that is taken is a warning, and clients are served at th
   const other = createServer().listen(at + SHARD_OFFSET, '127.0.0.1');
   const node = await startKvorum({ port: at, flags: ['--cluster-enabled', 'yes', '--bind', '127.0.0.1'] });
   try {
-    assert.match(node.output, /no port for clients of Redis Cluster/);
+    assert.match(node.output, /failed to open the shard port/);
     const client = new Cluster([{ host: '127.0.0.1', port: at }]);
     assert.equal(await client.set('k', 'v'), 'OK');
     client.disconnect();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NewsQueue } from '../../src/cluster/news-queue.ts';
-import { LAN, shortestSuspicionMs, suspicionMs, tellings } from '../../src/cluster/swim-config.ts';
+import { LAN, shortestSuspicionMs, suspicionMs, retransmissions } from '../../src/cluster/swim-config.ts';
 import { SwimCore } from '../../src/cluster/swim-core.ts';
 import type { SwimEvent } from '../../src/cluster/swim-message.ts';
 import { SwimScene } from '../sim/cluster/swim-scene.ts';
@@ -150,10 +150,10 @@ void test('suspicion shortens with each confirmation, and is shortest when there
   assert.equal(both, shortestSuspicionMs(LAN, 5));
   assert.equal(none, 6 * both);
   assert.equal(suspicionMs(LAN, 2, 0, 0), shortestSuspicionMs(LAN, 2));
-  assert.equal(tellings(LAN, 9), 4);
+  assert.equal(retransmissions(LAN, 9), 4);
 });
 
-void test('news that was told least goes first and is forgotten after its tellings; newer news replaces older', () => {
+void test('news that was told least goes first and is forgotten after its retransmissions; newer news replaces older', () => {
   const queue = new NewsQueue<string>();
   queue.add('a', 'a1');
   queue.add('b', 'b1');

@@ -4,7 +4,7 @@ import { CLUSTER_ID_RANDOM_BYTES, hasShardPorts, newClusterId } from '../../src/
 import { aboutOf } from '../../src/cluster/membership.ts';
 import { portWords, portsOf } from '../../src/cluster/member-ports.ts';
 import { Config } from '../../src/config/config.ts';
-import { shardPortsOf, toldPorts } from '../../src/node/cluster-config.ts';
+import { shardPortsOf, advertisedPorts } from '../../src/node/cluster-config.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 
 const NEW = newClusterId(new Uint8Array(CLUSTER_ID_RANDOM_BYTES));
@@ -13,7 +13,7 @@ const OLD = '4307d17d8db0816a715fc610a6ccadd1';
 /** What a node with these flags tells of its ports: plain, TLS, shard, shard with TLS. */
 function told(flags: string, clusterId: string | undefined = NEW, mayGuess = true): readonly number[] {
   const config = Config.load(new MemoryDisk(), { args: flags.split(' ') });
-  const { plain, tls, shard, shardTls } = toldPorts(config, shardPortsOf(config), clusterId, () => mayGuess);
+  const { plain, tls, shard, shardTls } = advertisedPorts(config, shardPortsOf(config), clusterId, () => mayGuess);
   return [plain, tls, shard, shardTls];
 }
 

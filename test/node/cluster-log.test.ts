@@ -25,7 +25,7 @@ void test('the log tells once who is gone, back or forgotten, and when slots hav
   for (const status of ['alive', 'alive', 'suspect', 'alive', 'suspect', 'dead', 'dead', 'alive', 'left'] as const) {
     become(status);
   }
-  assert.deepEqual(lines.splice(0), ['a member is gone', 'a member is back', 'a member was stopped']);
+  assert.deepEqual(lines.splice(0), ['a member is down', 'a member is back', 'a member was stopped']);
   const document = (ids: readonly number[], incoming: readonly number[]): Topology => {
     const members = ids.map((id) => ({ id, identity: String(id), host: 'h', busPort: id }));
     return { members, slots: [{ owners: { current: [1], incoming } }] } as unknown as Topology;
@@ -36,11 +36,11 @@ void test('the log tells once who is gone, back or forgotten, and when slots hav
     await loop.advance(100);
   }
   await loop.advance(10_000);
-  const copying = 'slots have other owners now; rows are still copied to this one';
-  assert.deepEqual(lines.splice(0), ['slots move to other owners', copying]);
+  const copying = 'slots have moved; keys are still being copied to this node';
+  assert.deepEqual(lines.splice(0), ['rebalancing started', copying]);
   rowsToCopy = 0;
   await loop.advance(3_000);
   listeners.topology?.(document([1], []), still);
-  assert.deepEqual(lines, ['slots are where they belong', 'a member was forgotten']);
+  assert.deepEqual(lines, ['rebalancing finished', 'a member was forgotten']);
   watched.close();
 });

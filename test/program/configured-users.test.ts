@@ -56,7 +56,7 @@ test('the users of an ACL file are taken over at the first start, and ACL SAVE a
   writeFileSync(acl, saved.replace('user app on', 'user app off'));
   const second = await start(first.directory);
   try {
-    assert.match(second.output, /"users":\["app"\],"msg":"users kept with the data differ/);
+    assert.match(second.output, /"users":\["app"\],"msg":"the stored users differ/);
     const app = await login(second, 'app', 'pw');
     assert.match(text(await app.call('GET', 'other')), /^NOPERM/);
     const again = await login(second, 'default', 'sesame');

@@ -49,7 +49,10 @@ async function refused(directory: string, ...flags: string[]): Promise<string> {
 }
 
 function endedConnections(): number {
-  return cluster.nodes.reduce((sum, { output }) => sum + output.split('a connection has ended').length - 1, 0);
+  return cluster.nodes.reduce(
+    (sum, { output }) => sum + output.split('the connection to a node has ended').length - 1,
+    0,
+  );
 }
 
 test('a copy ends and says why, whoever tells it, and the original keeps its connections', async () => {

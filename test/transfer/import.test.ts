@@ -136,7 +136,7 @@ test('a server takes over dump.rdb at its first start, and leaves the file', wit
   assert.equal(await client.call('GET', 'string'), 'value');
   await client.call('SET', 'string', 'newer');
   await client.close();
-  assert.match(server.output, /taken over/);
+  assert.match(server.output, /imported the Redis data/);
   await server.stop();
   assert.deepEqual(readFileSync(join(directory, 'dump.rdb')), readFileSync(rdb));
   const again = await start(startKvorum({ directory }));

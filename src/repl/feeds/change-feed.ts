@@ -1,16 +1,16 @@
 /**
- * Reports the rows that this owner writes to other nodes, which need it for client-side caching (CLIENT TRACKING). The
- * receiving end is change-follower.ts.
+ * Reports the rows that this replica writes to the nodes that subscribe, which need them for client-side caching
+ * (CLIENT TRACKING). The receiving end is change-follower.ts.
  *
  * ```
- * FOLLOW        request   u32 lease in ms; answer: u64 feed | u64 notices sent so far
- * ROWS_WRITTEN  notice    u64 feed | u64 number | u8 1: other rows were written too, 0: none
+ * FOLLOW        request   u32 duration of the subscription in ms; answer: u64 feed | u64 notices sent so far
+ * ROWS_WRITTEN  notice    u64 feed | u64 number | u8 1: any row may have changed, 0: only those listed
  *                         | rows, each u64 stamp | u32 actor | u32 length | name
  * ```
- * Integers are big-endian. A feed is one follower's subscription, with a number that is never reused; its notices are
- * numbered from 0 and sent at the end of a turn. Anything else is a `DamagedError`.
+ * Integers are big-endian, and a malformed message is a `DamagedError`. A feed is one follower's subscription, and its
+ * id is never reused. Its notices are numbered from 0 and sent at the end of a tick.
  *
- * Invariant: until its lease ends, a follower is sent every row written, in order.
+ * Invariant: until its subscription expires, a follower is sent every written row, in order.
  */
 
 import { type Bytes, latin1 } from '../../util/bytes.ts';
@@ -23,17 +23,17 @@ import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** Size limit of a notice. If a turn writes more, followers are told that any row may have changed. */
+/** The size limit of a notice. If one tick writes more, the notice says instead that any row may have changed. */
 const MAX_NOTICE_BYTES = 256 * 1024;
 
 export interface ChangeFeedDeps {
   readonly timers: Pick<Timers, 'atTurnEnd'>;
-  /** Of the monotonic clock. */
+  /** Reads the monotonic clock. */
   nowMs(): number;
-  /** A number that was never used before. */
+  /** Returns a feed id that has never been used. */
   newFeed(): number;
   tell(name: string, method: number, payload: Uint8Array): void;
-  /** Reports a row to this node itself, at once; `undefined` for a flush. */
+  /** Reports a row to this node itself, synchronously. `row` is undefined for a flush. */
   tellSelf(row: RowName | undefined, version: Version): void;
 }
 
@@ -44,7 +44,7 @@ interface Follower {
 }
 
 export class ChangeFeed implements RowListener {
-  /** Whether anybody follows. */
+  /** Whether any node follows, including this one. */
   isListening = false;
   private readonly deps: ChangeFeedDeps;
   private readonly followers = new Map<string, Follower>();
@@ -78,7 +78,7 @@ export class ChangeFeed implements RowListener {
     return new ByteWriter().u64(follower.feed).u64(follower.sent).finish();
   }
 
-  /** Reports a row that was written, unless readers see what they saw before. */
+  /** Reports a written row, unless the write is invisible to readers. */
   wrote(bytes: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
     const isFlush = bytes[start + 2] === SYSTEM_DATABASE;
     if (isFlush ? !isMarkRow(latin1(bytes, start, end)) : looksAsBefore(before, after)) return;
@@ -117,7 +117,7 @@ export class ChangeFeed implements RowListener {
   }
 }
 
-/** Locks, confirmations and moves leave the version of the last modification as it is. */
+/** Whether readers see the same value as before. Locks, no-op writes and moves keep the modification version. */
 function looksAsBefore(before: Head | undefined, after: Head): boolean {
   if ((before?.type ?? rowType.DELETED) !== after.type) return false;
   if (before === undefined || after.type === rowType.DELETED) return true;

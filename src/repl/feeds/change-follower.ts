@@ -1,15 +1,15 @@
 /**
- * Learns which rows other members write (change-feed.ts), for client-side caching (CLIENT TRACKING).
+ * Subscribes to the change feed of every other member (change-feed.ts), for client-side caching (CLIENT TRACKING).
  *
- * Why no change is missed: a value returned by a quorum read can only be overwritten by a majority of the row's owners.
- * That majority includes an owner that was asked by the read, and which accepts the new value after it has answered. It
- * reports the change, since this node follows every member that it can read from. When a member starts or stops
- * reporting, or a notice is missing, a change may have been missed; then clients are told to forget everything
- * (`anyChanged`). This is repeated every `DOUBT_MS` while a member is unreachable for this node, since others may still
- * reach it.
+ * No change is missed, because only a majority of a row's replicas can overwrite the value that a quorum read returned.
+ * That majority includes a replica that answered the read, and this node follows every member that it can read from.
  *
- * Several owners report the same change. If this node owns the row too, those reports are dropped once its own copy has
- * the version, because later reads return at least that version.
+ * A change may have been missed when a member starts or stops reporting, or when a notice is lost. Clients are then
+ * told to drop their whole cache (`anyChanged`). While a member is unreachable from this node, other nodes may still
+ * write to it, so the caches are dropped again every `INVALIDATE_INTERVAL_MS`.
+ *
+ * Several replicas report the same change. If this node is a replica too, it ignores their reports once its own copy
+ * has that version, because later reads return at least that version.
  *
  * ```
  * silent ── answer to FOLLOW ─▶ reporting ── no answer for TRUST_MS ─▶ silent
@@ -24,48 +24,48 @@ import { sleep, type Timer, type Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** How often the leases are renewed. */
+/** How often the subscriptions are renewed. */
 const ASK_MS = 1_000;
 
-/** How long a member is trusted to report, from when it was asked. */
+/** How long this node relies on a member's feed, counted from the last FOLLOW request that the member answered. */
 const TRUST_MS = 3_000;
 
-/** How long members report without being asked again; longer than they are trusted. */
-const LEASE_MS = 10_000;
+/** How long a member keeps reporting without a renewal. This must be longer than TRUST_MS. */
+const SUBSCRIPTION_MS = 10_000;
 
-/** How often everything is invalidated while a member is unreachable. */
-const DOUBT_MS = 30_000;
+/** How often all caches are invalidated while a member is unreachable. */
+const INVALIDATE_INTERVAL_MS = 30_000;
 
-/** A flush is reported slot by slot, so reports that any row may have changed are collected for this long. */
+/** A flush is reported slot by slot, so reports that any row may have changed are coalesced for this long. */
 const GATHER_MS = 20;
 
-/** Length of an answer to FOLLOW. */
+/** The length of an answer to FOLLOW. */
 const ANSWER_BYTES = 16;
 
-/** Limit of remembered versions of this node's own copies; they are kept for a second or two. */
+/** The maximum number of entries in `own`. */
 const MAX_OWN = 100_000;
 
 export interface ChangeFollowerDeps {
   readonly timers: Pick<Timers, 'after' | 'every'>;
-  /** Of the monotonic clock. */
+  /** Reads the monotonic clock. */
   nowMs(): number;
-  /** The other members, as the bus names them. */
+  /** Returns the bus names of the other members. */
   members(): readonly string[];
   /** Calls `answered(undefined)` if there is no answer in time. */
   ask(name: string, method: number, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
   /** Starts or stops the reports of this node's own feed. */
   followSelf(follows: boolean): void;
   changed(row: RowName): void;
-  /** Any row may have changed. */
+  /** Called when any row may have changed. */
   anyChanged(): void;
 }
 
-/** A member that reports. */
+/** The state of one member's feed. */
 interface Source {
   feed: number;
-  /** Number of the next notice. */
+  /** The number of the next expected notice. */
   next: number;
-  /** Notices that it had sent by its last answer. */
+  /** How many notices the member had sent when it last answered FOLLOW. */
   sent: number;
   trustedUntilMs: number;
 }
@@ -73,21 +73,21 @@ interface Source {
 export class ChangeFollower {
   private readonly deps: ChangeFollowerDeps;
   private readonly sources = new Map<string, Source>();
-  /** Versions written to this node's own copies, since the last renewal and between the two before. */
+  /** The versions written to this node's own copies since the last renewal. `ownBefore` covers the period before. */
   private own = new Map<RowName, Version>();
   private ownBefore = new Map<RowName, Version>();
   private timer: Timer | undefined = undefined;
   private started: Promise<void> | undefined = undefined;
-  private isDoubtful = false;
-  private doubtedAtMs = 0;
+  private isInvalidationPlanned = false;
+  private invalidatedAtMs = 0;
 
   constructor(deps: ChangeFollowerDeps) {
     this.deps = deps;
   }
 
   /**
-   * Follows from now on. Settles once all members have answered or timed out, and clients know what that invalidates;
-   * called again, it settles with the first call.
+   * Starts following. Resolves once every member has answered or timed out, and the resulting invalidation has been
+   * sent to clients. Later calls return the same promise.
    */
   start(): Promise<void> {
     this.started ??= this.begin();
@@ -98,7 +98,7 @@ export class ChangeFollower {
     this.timer = this.deps.timers.every(ASK_MS, () => void this.askAll());
     this.deps.followSelf(true);
     await this.askAll();
-    if (this.isDoubtful) await sleep(this.deps.timers, GATHER_MS);
+    if (this.isInvalidationPlanned) await sleep(this.deps.timers, GATHER_MS);
   }
 
   stop(): void {
@@ -122,7 +122,7 @@ export class ChangeFollower {
     if (source === undefined || source.feed !== feed || source.next !== number) {
       const trustedUntilMs = source?.trustedUntilMs ?? this.deps.nowMs() + TRUST_MS;
       this.sources.set(from, { feed, next: number + 1, sent: 0, trustedUntilMs });
-      this.doubt();
+      this.invalidateAll();
     } else source.next = number + 1;
     this.read(reader, (row, version) => {
       const known = this.own.get(row) ?? this.ownBefore.get(row);
@@ -130,42 +130,42 @@ export class ChangeFollower {
     });
   }
 
-  /** This node has written a row itself; `undefined`: a flush. */
+  /** Called when this node has written a row itself. `row` is undefined for a flush. */
   onOwn(row: RowName | undefined, version: Version): void {
-    if (row === undefined) this.doubt();
+    if (row === undefined) this.invalidateAll();
     else {
-      if (this.own.size >= MAX_OWN) this.turnOwn();
+      if (this.own.size >= MAX_OWN) this.rotateOwn();
       this.own.set(row, version);
       this.deps.changed(row);
     }
   }
 
   private read(reader: ByteReader, visit: (row: RowName, version: Version) => void): void {
-    if (reader.u8() !== 0) this.doubt();
+    if (reader.u8() !== 0) this.invalidateAll();
     while (reader.left > 0) {
       const version = { stamp: reader.u64(), actor: reader.u32() };
       visit(latin1(reader.block()), version);
     }
   }
 
-  private turnOwn(): void {
+  private rotateOwn(): void {
     this.ownBefore = this.own;
     this.own = new Map();
   }
 
-  /** Renews all leases, and drops members that have not answered for too long. */
+  /** Renews all subscriptions, and drops the members that have not answered for too long. */
   private async askAll(): Promise<void> {
     const { deps, sources } = this;
-    this.turnOwn();
+    this.rotateOwn();
     const nowMs = deps.nowMs();
     const members = new Set(deps.members());
     for (const [name, { trustedUntilMs }] of sources) {
       if (trustedUntilMs >= nowMs && members.has(name)) continue;
       sources.delete(name);
-      this.doubt();
+      this.invalidateAll();
     }
-    if (sources.size < members.size && nowMs - this.doubtedAtMs >= DOUBT_MS) this.doubt();
-    const request = new ByteWriter().u32(LEASE_MS).finish();
+    if (sources.size < members.size && nowMs - this.invalidatedAtMs >= INVALIDATE_INTERVAL_MS) this.invalidateAll();
+    const request = new ByteWriter().u32(SUBSCRIPTION_MS).finish();
     await Promise.all(
       [...members].map(
         (name) =>
@@ -187,24 +187,24 @@ export class ChangeFollower {
     const source = this.sources.get(name);
     if (source === undefined || source.feed !== feed) {
       this.sources.set(name, { feed, next: sent, sent, trustedUntilMs });
-      this.doubt();
+      this.invalidateAll();
       return;
     }
-    // What it had sent before its last answer has arrived by now, or never will.
+    // A notice that was sent before the previous answer and has not arrived by now is lost.
     if (source.next < source.sent) {
       source.next = sent;
-      this.doubt();
+      this.invalidateAll();
     }
     source.sent = sent;
     source.trustedUntilMs = trustedUntilMs;
   }
 
-  private doubt(): void {
-    if (this.isDoubtful) return;
-    this.isDoubtful = true;
+  private invalidateAll(): void {
+    if (this.isInvalidationPlanned) return;
+    this.isInvalidationPlanned = true;
     this.deps.timers.after(GATHER_MS, () => {
-      this.isDoubtful = false;
-      this.doubtedAtMs = this.deps.nowMs();
+      this.isInvalidationPlanned = false;
+      this.invalidatedAtMs = this.deps.nowMs();
       if (this.timer !== undefined) this.deps.anyChanged();
     });
   }

@@ -1,16 +1,17 @@
 /**
- * Which nodes want to hear of changes of which rows: a node whose clients wait for a row asks its owners, for a
- * limited time, to be told when they have coordinated a change of it. These notices are only hints: the waiting node
- * looks for itself, and polls in case none arrives.
+ * Wakes blocked clients (BLPOP, XREAD BLOCK) across nodes. A node whose clients wait for a row subscribes at the row's
+ * replicas for a limited time, and a replica notifies the subscribers when it has coordinated a write of that row. A
+ * notice is only a wake-up call: the waiting node runs the command itself, and polls in case a notice is lost.
  *
  * ```
- * WANT_ROWS    u32 lease in ms | rows, each u32 length | name          a notice to the owners of the rows
- * ROW_CHANGED  u8 type of the row now (0: not there) | its name        a notice to whoever wants to hear of it
+ * WANT_ROWS    u32 duration in ms | rows, each u32 length | name        a notice to the replicas of the rows
+ * ROW_CHANGED  u8 new type of the row (0: absent) | its name            a notice to each subscriber
  * ```
- * Big-endian; names are latin1. Anything else is a `DamagedError`.
+ * Integers are big-endian and names are latin1. A malformed message is a `DamagedError`.
  *
- * Invariants: the number of remembered rows is bounded by MAX_WANTED_ROWS, and ends with the lease; a change is told
- * after it is done or may have been done, never before.
+ * Invariants:
+ * - At most MAX_WANTED_ROWS rows have subscribers, and every subscription expires.
+ * - A write is reported only after it has succeeded or its outcome has become uncertain.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -26,32 +27,32 @@ import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** Rows that others want to hear of; for more they have to rely on polling. */
+/** The maximum number of rows with subscribers. For further rows, the waiting nodes rely on polling. */
 const MAX_WANTED_ROWS = 100_000;
 
-/** How often expired leases are removed. */
+/** How often expired subscriptions are removed. */
 const SWEEP_MS = 5_000;
 
 /** Approximate limit for the names in one notice, in bytes. */
 const NOTICE_BYTES = 256 * 1024;
 
-/** A node as the bus names it; `undefined`: this one. */
+/** The bus name of a subscriber, or undefined for this node. */
 type Listener = string | undefined;
 
 export interface RowInterestDeps {
   readonly self: MemberId;
   owners(slot: number): Owners;
   nameOf(id: MemberId): string;
-  /** The monotonic clock. */
+  /** Reads the monotonic clock. */
   nowMs(): number;
   tell(name: string, method: number, payload: Uint8Array): void;
-  /** A row that this node wants to hear of has changed; `type`: its type now. */
+  /** Called when a row to which this node subscribes has changed. `type` is its new type. */
   heard(row: RowName, type: RowType): void;
 }
 
 export class RowInterest {
   private readonly deps: RowInterestDeps;
-  /** By row and listener: until when it wants to hear of the row. */
+  /** For each row and subscriber, the time at which the subscription expires. */
   private readonly wanted = new Map<RowName, Map<Listener, number>>();
   private sweepAtMs = 0;
 
@@ -59,8 +60,8 @@ export class RowInterest {
     this.deps = deps;
   }
 
-  /** Asks the owners of the rows, which may include this node. */
-  want(rows: readonly RowName[], leaseMs: number): void {
+  /** Subscribes to the rows at their replicas, which may include this node. */
+  want(rows: readonly RowName[], durationMs: number): void {
     const { deps } = this;
     const byOwner = new Map<MemberId, ByteWriter>();
     const send = (owner: MemberId, notice: ByteWriter): void =>
@@ -68,11 +69,11 @@ export class RowInterest {
     for (const row of rows) {
       for (const owner of deps.owners(slotOfRow(row)).current) {
         if (owner === deps.self) {
-          this.note(undefined, row, leaseMs);
+          this.note(undefined, row, durationMs);
           continue;
         }
         let notice = byOwner.get(owner);
-        if (notice === undefined) byOwner.set(owner, (notice = new ByteWriter().u32(leaseMs)));
+        if (notice === undefined) byOwner.set(owner, (notice = new ByteWriter().u32(durationMs)));
         notice.name(row);
         if (notice.length < NOTICE_BYTES) continue;
         send(owner, notice);
@@ -82,38 +83,38 @@ export class RowInterest {
     for (const [owner, notice] of byOwner) send(owner, notice);
   }
 
-  /** The notice WANT_ROWS. Throws `DamagedError`. */
+  /** Handles the notice WANT_ROWS. Throws `DamagedError`. */
   onWant(from: string, payload: Uint8Array): void {
     const reader = new ByteReader(payload);
-    const leaseMs = reader.u32();
+    const durationMs = reader.u32();
     while (reader.left > 0) {
       const row = reader.name();
-      if (!isRowName(row)) throw new DamagedError('somebody wants to hear of what is no row');
-      this.note(from, row, leaseMs);
+      if (!isRowName(row)) throw new DamagedError('invalid row name in WANT_ROWS');
+      this.note(from, row, durationMs);
     }
   }
 
-  /** The notice ROW_CHANGED. Throws `DamagedError`. */
+  /** Handles the notice ROW_CHANGED. Throws `DamagedError`. */
   onChanged(payload: Uint8Array): void {
     const reader = new ByteReader(payload);
     const type = reader.u8();
-    if (!isRowType(type)) throw new DamagedError('a type of rows');
+    if (!isRowType(type)) throw new DamagedError('unknown row type in ROW_CHANGED');
     this.deps.heard(latin1(reader.raw(reader.left)), type);
   }
 
-  /** The task; wrapped if somebody wants to hear of its row. */
+  /** Returns the task, wrapped to notify the subscribers of its row if there are any. */
   readonly watched = (row: RowName, task: RowTask): RowTask => {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return task;
     return new WatchedTask(task, (type) => this.changed(row, type));
   };
 
-  /** The row was changed, and has this state now. */
+  /** Notifies the subscribers of a row that was changed to this state. */
   noteChange(row: RowName, state: Uint8Array | undefined): void {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return;
     this.changed(row, state === undefined ? rowType.DELETED : decodeRowState(state).type);
   }
 
-  private note(listener: Listener, row: RowName, leaseMs: number): void {
+  private note(listener: Listener, row: RowName, durationMs: number): void {
     const { wanted } = this;
     const nowMs = this.deps.nowMs();
     if (nowMs >= this.sweepAtMs) this.sweep(nowMs);
@@ -122,7 +123,7 @@ export class RowInterest {
       if (wanted.size >= MAX_WANTED_ROWS) return;
       wanted.set(row, (listeners = new Map()));
     }
-    listeners.set(listener, nowMs + leaseMs);
+    listeners.set(listener, nowMs + durationMs);
   }
 
   private changed(row: RowName, type: RowType): void {
@@ -155,7 +156,7 @@ function isRowType(value: number): value is RowType {
   return value >= rowType.DELETED && value <= rowType.STREAM;
 }
 
-/** Tells those who want to hear of the row once the change is done. */
+/** Wraps a task, and notifies the row's subscribers when the task has changed the row. */
 class WatchedTask implements RowTask {
   readonly passOn?: () => void;
   private readonly task: RowTask;

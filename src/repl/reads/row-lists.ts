@@ -1,21 +1,20 @@
 /**
- * Rows of the whole cluster: what the owners of slots list and count, merged.
+ * Lists and counts the keys of the whole cluster (SCAN, KEYS, DBSIZE), by merging the answers of a quorum of each
+ * slot's replicas.
  *
- * ```
- * list    a quorum of the owners of each slot lists its rows, deleted ones too; the highest version of a row counts;
- *         the result ends where the first list ends whose owner has more rows; a row that only some list may be
- *         under a flush mark that the others have, which is then read
- * count   a quorum of the owners of each slot counts its live rows; where the counts or the digests differ, their lists of
- *         the slot decide if those are short, and otherwise the highest number
- * ```
+ * - A list includes tombstones, and the highest version of each row wins. The result ends at the earliest point where a
+ *   replica's list was cut off. If only some replicas list a row, the others may have flushed it, so the slot's flush
+ *   marker is read.
+ * - A count adds up live rows. Where the replicas' counts or digests differ, the slot is listed if it is small;
+ *   otherwise the highest count is used.
  *
- * Owners also name their locked rows (owner/client-lists.ts). If one of these transactions is over, its locks are ended, which
- * writes what it has committed, and the owners are asked once more.
+ * Replicas also name their locked rows (owner/client-lists.ts). If the transaction of a lock is decided, this node
+ * resolves its locks, which applies the committed writes, and asks the replicas once more.
  *
- * Every row that was committed at a quorum before the call, and still exists, is listed. There is no single
- * snapshot: each slot and owner is read at its own moment, as SCAN and DBSIZE do not promise more.
+ * The result has every row that was committed at a quorum before the call and still exists. It is not a snapshot: each
+ * slot and replica is read at a different moment, and SCAN and DBSIZE promise no more than that.
  *
- * Invariants: one call asks each member at most once per round; rounds, rows and slots of a call are bounded.
+ * Invariants: a call asks each member at most once per round, and its rounds, rows and slots are bounded.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -48,21 +47,21 @@ import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { ReadOutcome } from '../coordinator/row-tasks.ts';
 
 /**
- * Rounds of questions before the call fails. Members that do not answer are replaced, or asked again if there are no
- * others: while slots move, an owner may not know the epoch of the request yet.
+ * The number of rounds before a call fails. A member that does not answer is replaced, or asked again if there is no
+ * other: while slots move, a replica may not know the epoch of the request yet.
  */
 const MAX_ROUNDS = 8;
 
-/** Wait before the second round; it doubles. */
+/** The delay before the second round. It doubles with each further round. */
 const RETRY_MS = 20;
 
-/** How long one member may take: it may have to read from disk. */
+/** How long one member may take to answer. It may have to read from disk. */
 const ROUND_TIMEOUT_MS = 5_000;
 
-/** Lists that a count may take. They have deleted rows too, so few live rows may need several. */
+/** The maximum number of list pages for one count. Pages include tombstones, so a few live rows may need several. */
 const MAX_COUNTED_PAGES = 8;
 
-/** Locks that are ended at a time. */
+/** How many locks are resolved concurrently. */
 const LOCKS_AT_ONCE = 256;
 
 const NO_LOCKS: Locks = new Map();
@@ -72,12 +71,12 @@ interface SlotsAnswer extends ClientList {
   readonly ranges: readonly SlotRange[];
 }
 
-/** What the owners have counted. */
-interface ToldCounts {
+/** The counts that the replicas have reported. */
+interface ReportedCounts {
   readonly highest: Uint32Array;
   /** Slots whose counts differ. */
   readonly disputed: readonly number[];
-  /** These slots, and those that have equal counts but different rows. */
+  /** The disputed slots, plus those with equal counts but different digests. */
   readonly differing: readonly number[];
 }
 
@@ -85,7 +84,7 @@ type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; re
 
 /** What lists need to include committed transactions. */
 export interface ListedLocks {
-  /** Ends the lock, unless its transaction is still undecided. */
+  /** Applies or discards the locked write and releases the lock, unless its transaction is still undecided. */
   resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
 }
 
@@ -96,7 +95,7 @@ export interface AskRequest {
   readonly timeoutMs: number;
 }
 
-/** Asks a member, which may be this node; `answered` is called once, with nothing if there was no answer. */
+/** Sends a request to a member, which may be this node. Calls `answered` once, with undefined if no answer came. */
 export type AskMember = (
   to: MemberId,
   request: AskRequest,
@@ -104,18 +103,18 @@ export type AskMember = (
 ) => void;
 
 export interface ListOptions {
-  /** Slots [from, end). */
+  /** The slots [from, end). */
   readonly slots: SlotRange;
-  /** Physical. */
+  /** The physical database number. */
   readonly database: number;
   readonly limit: number;
   readonly after: RowName | undefined;
 }
 
 export interface MergedRows {
-  /** In the order of their names, without deleted ones. */
+  /** The live rows, sorted by name. */
   readonly rows: readonly ListedRow[];
-  /** Where the next call goes on; undefined: there are no more rows. */
+  /** The position at which the next call continues, or undefined if there are no more rows. */
   readonly after: RowName | undefined;
 }
 
@@ -139,7 +138,7 @@ export class RowLists {
     this.coordinator = options.coordinator;
   }
 
-  /** undefined: a quorum of some slot did not answer. */
+  /** Lists rows. Returns undefined if some slot had no quorum. */
   list({ slots, ...options }: ListOptions): Promise<MergedRows | undefined> {
     return this.listOf(slotsIn(slots), options);
   }
@@ -169,7 +168,10 @@ export class RowLists {
     return kept.includes(undefined) ? undefined : { rows: kept.flat() as ListedRow[], after };
   }
 
-  /** The rows of a slot that are under no flush mark; undefined: that is not known. `asked`: so many owners have listed it. */
+  /**
+   * Returns the rows of a slot that are newer than its flush markers, or undefined if the markers cannot be read.
+   * `asked` is the number of replicas that listed the slot.
+   */
   private async unflushed(
     slot: number,
     database: number,
@@ -187,16 +189,16 @@ export class RowLists {
     return rows.filter(({ version }) => marks.every(({ mark }) => compareVersions(version, mark) > 0));
   }
 
-  /** Number of live rows of each slot in [from, end). undefined: a quorum of some slot did not answer. */
+  /** Returns the number of live rows in each slot of [from, end), or undefined if some slot had no quorum. */
   async counts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
-    const told = await this.toldCounts(slots, database);
-    if (told === undefined) return undefined;
-    const { highest: counts } = told;
+    const reported = await this.reportedCounts(slots, database);
+    if (reported === undefined) return undefined;
+    const { highest: counts } = reported;
     const isShort = (some: readonly number[]): boolean =>
       some.reduce((sum, slot) => sum + (counts[slot - slots.from] as number), 0) <= MAX_LISTED;
-    const disputed = [told.differing, told.disputed].find(isShort);
+    const disputed = [reported.differing, reported.disputed].find(isShort);
     if (disputed === undefined || disputed.length === 0) return counts;
-    // Mostly an owner has not heard yet of a deletion that is acknowledged.
+    // Usually the counts differ because one replica has not yet received an acknowledged deletion.
     const exact = counts.slice();
     for (const slot of disputed) exact[slot - slots.from] = 0;
     let after: RowName | undefined;
@@ -214,14 +216,14 @@ export class RowLists {
   }
 
   /**
-   * As `counts`, but the highest number that an owner tells: it is not 0 where a row is acknowledged, even if one owner has a deletion of it
-   * that will never be chosen.
+   * Returns the highest count that a replica reports for each slot. Unlike `counts`, it is never 0 for a slot with an
+   * acknowledged row, even if one replica holds a deletion of that row that will never be chosen.
    */
   async highestCounts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
-    return (await this.toldCounts(slots, database))?.highest;
+    return (await this.reportedCounts(slots, database))?.highest;
   }
 
-  private async toldCounts(slots: SlotRange, database: number): Promise<ToldCounts | undefined> {
+  private async reportedCounts(slots: SlotRange, database: number): Promise<ReportedCounts | undefined> {
     const wanted = slotsIn(slots);
     const answers = await this.ofQuorums(wanted, (ranges) => ({
       method: busMethod.COUNT,
@@ -251,7 +253,7 @@ export class RowLists {
     return { highest, disputed, differing: wanted.filter((_, i) => lowest[i] !== highest[i] || differs[i] === 1) };
   }
 
-  /** The answers of a quorum for each slot, which include every transaction that was committed before the call. */
+  /** Returns the answers of a quorum of each slot. They include every transaction committed before the call. */
   private async ofQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
     const answers = await this.askQuorums(slots, requestOf);
     if (answers === undefined) return undefined;
@@ -261,7 +263,7 @@ export class RowLists {
     return resolution === 'standing' ? answers : await this.askQuorums(slots, requestOf);
   }
 
-  /** `gone`: at least one lock was ended. `standing`: all their transactions are undecided. */
+  /** Returns `gone` if at least one lock was released, and `standing` if all their transactions are undecided. */
   private async endLocks(answers: readonly SlotsAnswer[]): Promise<Resolution> {
     const byTransaction = new Map<string, Map<RowName, RowLock>>();
     for (const { locks } of answers) {
@@ -273,7 +275,7 @@ export class RowLists {
     return combined(await Promise.all([...byTransaction.values()].map((locks) => this.endLocksOfOne([...locks]))));
   }
 
-  /** The first lock shows whether the transaction is decided. */
+  /** Resolves the locks of one transaction. The first is tried alone, to see whether the transaction is decided. */
   private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
     let resolution: Resolution = 'gone';
     for (let at = 0, count = 1; at < locks.length && resolution === 'gone'; at += count, count = LOCKS_AT_ONCE) {
@@ -284,20 +286,20 @@ export class RowLists {
     return resolution;
   }
 
-  /** Ending a lock may be repeated, and fails for a moment when a node dies. */
+  /** Retries until the deadline, because resolving a lock is idempotent and fails briefly when a node dies. */
   private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     for (;;) {
       const resolution = (await this.locks?.resolveLock(row, lock, deadlineMs)) ?? 'standing';
       if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
-      await this.rest(RETRY_MS);
+      await this.backOff(RETRY_MS);
     }
   }
 
-  /** Asks a quorum of the owners of each slot; members that do not answer are replaced if possible. */
+  /** Asks a quorum of the replicas of each slot. Members that do not answer are replaced if possible. */
   private async askQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
     const failed = new Set<MemberId>();
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      if (round > 0) await this.rest(RETRY_MS * 2 ** (round - 1));
+      if (round > 0) await this.backOff(RETRY_MS * 2 ** (round - 1));
       let byMember = this.quorums(slots, failed);
       if (byMember === undefined) {
         failed.clear();
@@ -319,7 +321,7 @@ export class RowLists {
     return undefined;
   }
 
-  private rest(ms: number): Promise<void> {
+  private backOff(ms: number): Promise<void> {
     return sleep(this.timers, ms);
   }
 
@@ -337,11 +339,11 @@ export class RowLists {
   }
 
   private askOne(to: MemberId, request: AskRequest): Promise<Uint8Array | undefined> {
-    // The answer is valid only during the call.
+    // Copy the answer, because its bytes are valid only during the callback.
     return new Promise((resolve) => this.ask(to, request, (payload) => resolve(payload && Uint8Array.from(payload))));
   }
 
-  /** The slots to ask each member for; undefined: too few members are left for one of the slots. */
+  /** Returns the slots to ask each member for, or undefined if too few replicas are left for some slot. */
   private quorums(slots: readonly number[], failed: ReadonlySet<MemberId>): Map<MemberId, number[]> | undefined {
     const chosen = new Map<Owners, readonly MemberId[] | undefined>();
     const byMember = new Map<MemberId, number[]>();
@@ -385,13 +387,13 @@ function slotsIn({ from, end }: SlotRange): number[] {
   return slots;
 }
 
-/** The highest version of a row, and in how many lists it is in any version. */
+/** The highest version of a row, and the number of lists that have the row in any version. */
 interface MergedRow {
   row: ListedRow;
   lists: number;
 }
 
-/** The live rows in the order of their names, as far as every list reaches. */
+/** Returns the live rows, sorted by name, up to the last name that every list covers. */
 function mergeLists(lists: readonly RowList[]): { readonly rows: MergedRow[]; readonly after: RowName | undefined } {
   let frontier: RowName | undefined;
   for (const { rows, complete } of lists) {

@@ -1,15 +1,15 @@
 /**
- * The one way in which commands read a shared row.
+ * The single entry point through which commands read a replicated row.
  *
- * ```
- * which version?    a quorum (row-reads.ts), or as many owners as another level asks for (level-run.ts)
- * is it locked?     then what its transaction has decided, unless the level takes any copy (transactions/transaction.ts)
- * too old?          for its session: then a majority is asked, and at last all, since its own write may have reached only one owner
- * a reference?      a collection in cells comes without its elements; they are this node's, if its copy has that version
- * ```
+ * 1. Find the newest version at a quorum (row-reads.ts), or at as many replicas as the level asks for (level-run.ts).
+ * 2. If the row is locked, look up what its transaction has decided (transactions/transaction.ts). Levels that accept
+ *    any copy skip this step.
+ * 3. If the version is older than what the session has seen, ask a majority, and finally all replicas: the session's
+ *    own write may have reached only one.
+ * 4. The state of a large collection is only a reference to its elements. Use this node's copy if it has that version.
  *
- * Whatever finds the version carries a reference like a value; only this file resolves one for a read, as change-runner.ts does
- * for a change.
+ * The layers below treat a reference like any value. Only this file resolves one for a read, and only change-runner.ts
+ * for a write.
  */
 
 import { baseOf, isDelta, isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
@@ -28,11 +28,14 @@ export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
   readonly level: Level;
   readonly elements: E;
   readonly deadlineMs: number;
-  /** At level `session`: what the connection has seen. */
+  /** What the connection has seen so far. Used at level `session`. */
   readonly session?: SessionToken | undefined;
 }
 
-/** This node has no copy of the collection, or another version. `isLarge`: it is not sent whole without need (owner/row-copies.ts). */
+/**
+ * The result if this node has no copy of the collection, or has another version. `isLarge` says that the collection is
+ * normally copied in parts instead of being sent whole (owner/row-copies.ts).
+ */
 export interface Elsewhere {
   readonly kind: 'elsewhere';
   readonly isLarge: boolean;
@@ -55,8 +58,11 @@ export class RowReader {
   }
 
   /**
-   * `done` is called once, perhaps at once. Elements that are `here` are so during that call; later `isHere` tells.
-   * Returns false, having done nothing, if `task` wants to join a series and cannot. Only reads at `quorum` may want to.
+   * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the local elements match the
+   * state during that callback; afterwards, check with `isHere`.
+   *
+   * Returns false, having done nothing, if `task` asks to join a series and cannot. Only reads at `quorum` may ask
+   * that.
    */
   read(row: RowName, options: ReadOptions, done: (read: RowRead) => void, task?: SeriesRead): boolean {
     const { coordinator, levelRun, transactions } = this.options;
@@ -79,12 +85,12 @@ export class RowReader {
     return true;
   }
 
-  /** As `read`, as a promise. */
+  /** Reads a row like `read`, but returns a promise. */
   readLater<E extends ElementsNeeded>(row: RowName, options: ReadOptions<E>): Promise<RowRead<E>> {
     return new Promise((resolve) => this.read(row, options, (read) => resolve(read as RowRead<E>)));
   }
 
-  /** Whether a handler can run on this state now: it is a value, or refers to the version that this node's copy has. */
+  /** Whether a handler can run on this state now: it is a plain value, or refers to the version of the local copy. */
   isHere(row: RowName, state: Uint8Array | undefined): boolean {
     return !isDelta(state) || this.ownCopy(row, baseOf(state)) !== undefined;
   }
@@ -101,7 +107,7 @@ export class RowReader {
     const { version, state } = outcome;
     const own = this.ownCopy(row, version);
     if (own === undefined) return { kind: 'elsewhere', isLarge: this.options.coordinator.isCopied(state) };
-    // The copy still has the lock that the read has seen through.
+    // The local copy may still carry a lock whose transaction the read has already looked up.
     return { kind: 'done', version, state: isLockedState(own) && !isLockedState(state) ? unlockedState(own) : own };
   }
 
@@ -111,7 +117,7 @@ export class RowReader {
   }
 }
 
-/** Of the levels that a session's read goes through. */
+/** Returns how many replicas a session's read has asked at this level. */
 function reachOf(level: Level): Reach {
   if (level.name === 'session') return 'few';
   return level === QUORUM ? 'majority' : 'all';

@@ -1,7 +1,7 @@
 /**
- * Looks for strings that are too large to be shared: they would not fit into one message between nodes, so no owner
- * could ever get them from another one. (Collections are copied in parts.) A node that was alone may have strings of
- * 512 MB; it lets nobody into its cluster until they are gone.
+ * Finds strings that are too large to replicate, because they would not fit into one bus message. (Collections are
+ * copied in parts, so they have no such limit.) A standalone node may hold strings of up to 512 MB, and refuses to let
+ * other nodes join until those are deleted.
  */
 
 import { textOf } from '../../util/bytes.ts';
@@ -18,20 +18,20 @@ import {
   SYSTEM_DATABASE,
 } from '../../keyspace/rows/row-key.ts';
 
-/** Cells looked at in one turn: about a millisecond. */
+/** The number of records scanned in one tick of the event loop, which takes about a millisecond. */
 const CELLS_IN_TURN = 2_000;
 
 export interface LargeRow {
   readonly database: number;
-  /** As UTF-8. */
+  /** The key, decoded as UTF-8. */
   readonly key: string;
-  /** Size of its cells, including deleted ones that are not collected yet. */
+  /** The size of the row's records, including deleted ones that have not been collected yet. */
   readonly bytes: number;
 }
 
 /**
- * The first row whose cells exceed `maxBytes`; undefined: there is none. Rows that grow meanwhile may be missed.
- * Rejects with an `EngineError`.
+ * Returns the first string whose records exceed `maxBytes`, or undefined if there is none. A string that grows during
+ * the scan may be missed. Rejects with an `EngineError`.
  */
 export async function findLargeRow(
   deps: { readonly store: Store; readonly timers: Env['timers']; readonly keyspace: Pick<Keyspace, 'isFlushed'> },

@@ -1,22 +1,23 @@
 /**
- * The rebalancer's decisions: what to do next so that the members own their shares and the right ones vote.
+ * Decides what the rebalancer does next, so that each member stores its share of the slots and the right members vote
+ * on the topology.
  *
  * ```
  * members changed ─▶ plan (once) ─▶ start-moves, a batch ─▶ run each slot's move ─▶ finish-moves, a batch ─▶ …
- *                    start-voters ─▶ finish-voters ─▶ …                 cancel-moves, where the newcomers are gone
+ *                    start-voters ─▶ finish-voters ─▶ …                 cancel-moves, if the new replicas are down
  * ```
  *
- * The rebalancer is the lowest-numbered healthy voter. For a while there may be several, or the wrong one, since each
- * node judges health for itself. That is safe: moving a slot twice does no harm, and each change is planned again on
- * the document that the register holds, where a move is identified by the epoch in which it started.
+ * The rebalancer is the lowest-numbered healthy voter. Each node judges health for itself, so for a while several nodes
+ * may take that role. This is safe: moving a slot twice does no harm, and each change is planned again on the document
+ * that the register holds, in which a move is identified by the epoch at which it started.
  *
- * A pure state machine: `step(event, nowMs)` returns effects. Everything it knows can be found in the document again.
+ * This is a pure state machine: `step(event, nowMs)` returns effects. All its state can be rebuilt from the document.
  *
  * Invariants:
- * - At most `movingSlots` slots move, and at most `concurrency` moves run here; one change of the document is under
- *   way at a time.
- * - A slot starts to move only while all incoming owners are healthy: during a move every write needs a majority of
- *   them.
+ * - At most `movingSlots` slots move, and this node runs at most `concurrency` moves. It makes one change of the
+ *   document at a time.
+ * - A slot starts to move only while all its new replicas are healthy, because during a move every write needs a
+ *   majority of the incoming replicas.
  */
 
 import { minOf, pushAll } from '../../util/arrays.ts';
@@ -26,26 +27,24 @@ import type { TopologyPlan } from './topology-register.ts';
 
 export interface RebalancerLimits {
   /**
-   * Slots that move at the same time, at first and at most. Each change of the document costs every node about 100
-   * KB, and every write to a moving slot waits for the incoming owners. So the rebalancer begins with few, and doubles
-   * the number as long as moves are quick, as those of empty slots are.
+   * The initial and the largest number of slots that move at the same time. Each change of the document costs every
+   * node about 100 KB, which favours large batches, but every write to a moving slot waits for the incoming replicas.
+   * So the rebalancer starts small and doubles the batch while moves are quick, as those of empty slots are.
    */
   readonly firstSlots: number;
   readonly movingSlots: number;
-  /** After moves within this time the next batch is larger; after moves of more than four times this it is smaller. */
+  /** The batch doubles if its moves took less than this, and halves if they took more than four times this. */
   readonly batchTimeMs: number;
-  /** Moves that this node runs at the same time: those requested in one turn share their messages (slot-moves.ts). */
+  /** How many moves this node runs at once. Moves that start in the same tick share their messages (slot-moves.ts). */
   readonly concurrency: number;
-  /** Members that join within this time of one another are planned for together. */
+  /** Members that join within this time of one another are covered by one plan. */
   readonly planDelayMs: number;
-  /** Delay of the first plan of a node that finds every member in its place, as after a restart. */
-  readonly calmDelayMs: number;
-  /** Wait before a failed move is run again. */
+  /** The delay before the first plan if the cluster looks balanced already, as it does after a restart. */
+  readonly balancedDelayMs: number;
+  /** The delay before a failed move is retried. */
   readonly retryMs: number;
-  /**
-   * A move whose incoming owners have been gone for this long is cancelled: every write to the slot fails until then.
-   */
-  readonly patienceMs: number;
+  /** A move is cancelled once its incoming replicas have been down this long. Until then, writes to the slot fail. */
+  readonly cancelAfterMs: number;
 }
 
 const REBALANCER_LIMITS: RebalancerLimits = {
@@ -54,9 +53,9 @@ const REBALANCER_LIMITS: RebalancerLimits = {
   batchTimeMs: 1_000,
   concurrency: 1_024,
   planDelayMs: 300,
-  calmDelayMs: 3_000,
+  balancedDelayMs: 3_000,
   retryMs: 500,
-  patienceMs: 1_500,
+  cancelAfterMs: 1_500,
 };
 
 /** The cluster as the rebalancer sees it. */
@@ -67,20 +66,20 @@ export interface RebalancerView {
 }
 
 export type RebalancerEvent =
-  /** Something may have changed: the document, somebody's health, the time. */
+  /** The document or a member's health may have changed, or time has passed. */
   | { readonly kind: 'look'; readonly view: RebalancerView }
-  /** A `run` has ended. */
+  /** A `run` effect has ended. `done` is false if it failed. */
   | { readonly kind: 'moved'; readonly slot: number; readonly since: number; readonly done: boolean }
-  /** A `change` has ended, well or not; what became of it stands in the document. */
+  /** A `change` effect has ended. Only the document shows whether it succeeded. */
   | { readonly kind: 'changed' };
 
 export type RebalancerEffect =
-  /** Move this slot as the document says, then report `moved`; at the latest when the document no longer says so. */
+  /** Move this slot as the document says. Report `moved` when that ends, or when the move leaves the document. */
   | { readonly kind: 'run'; readonly slot: number; readonly since: number }
   /** Change the document, then report `changed`. */
   | { readonly kind: 'change'; readonly plan: TopologyPlan };
 
-/** A moving slot, and the epoch in which its move began: together they identify the move. */
+/** A moving slot and the epoch at which its move started. Together they identify the move. */
 interface Running {
   readonly slot: number;
   readonly since: number;
@@ -96,9 +95,9 @@ export class RebalancerCore {
   private moving = 0;
   private readonly running = new Map<number, number>();
   private readonly finished = new Map<number, number>();
-  /** Failed moves, and when to run them again. */
+  /** For each slot whose move failed, the time of the next attempt. */
   private readonly failed = new Map<number, number>();
-  /** Moves that are planned but not yet in the document; undefined: there is no plan. */
+  /** Moves that are planned but not yet in the document. Undefined if there is no plan. */
   private planned: Move[] | undefined = undefined;
   private plannedFor = '';
   /** Epoch of the document that the plan was made for. */
@@ -108,11 +107,11 @@ export class RebalancerCore {
   private membersIn: Topology | undefined = undefined;
   private planAtMs = 0;
   private readonly unhealthySinceMs = new Map<MemberId, number>();
-  /** Slots that may move at the same time now, and when the last ones started. */
+  /** The current batch size. `begunMs` is when the last batch started. */
   private batch: number;
   private begunMs = 0;
   private changing = false;
-  /** The change under way cancels moves: they must be planned again when it is done. */
+  /** The change in progress cancels moves, which must be planned again afterwards. */
   private cancelling = false;
   private effects: RebalancerEffect[] = [];
 
@@ -121,19 +120,19 @@ export class RebalancerCore {
     this.batch = Math.min(this.limits.firstSlots, this.limits.movingSlots);
   }
 
-  /** Slots that are moving, and slots that are planned to. */
+  /** How many slots are moving, and how many are planned to move. */
   get progress(): { readonly moving: number; readonly planned: number } {
     return { moving: this.moving, planned: this.planned?.length ?? 0 };
   }
 
-  /** `nowMs`: monotonic milliseconds. */
+  /** `nowMs` is a time on the monotonic clock. */
   step(event: RebalancerEvent, nowMs: number): RebalancerEffect[] {
     switch (event.kind) {
       case 'look':
         this.view = event.view;
         break;
       case 'moved':
-        // If the move was cancelled, or finished by another rebalancer, nothing more is to be done.
+        // Ignore a move that was cancelled, or that another rebalancer has finished.
         if (this.running.get(event.slot) !== event.since) break;
         this.running.delete(event.slot);
         if (event.done) this.finished.set(event.slot, event.since);
@@ -167,7 +166,7 @@ export class RebalancerCore {
     if (!this.changing) this.change(view, isMoved, nowMs);
   }
 
-  /** Reads the moves in the document. */
+  /** Rebuilds the queue from the moves in the document. */
   private read(topology: Topology): void {
     this.seen = topology;
     for (const moves of [this.finished, this.running]) {
@@ -186,7 +185,8 @@ export class RebalancerCore {
   }
 
   private run(nowMs: number): void {
-    // Slots that begin together share their lists: filling each gap at once would make these groups smaller and smaller.
+    // Moves that start together share their list requests. Refilling after each finished move would make these groups
+    // smaller and smaller.
     if (this.running.size > this.limits.concurrency / 2) return;
     let waiting: Running[] | undefined;
     while (this.running.size < this.limits.concurrency) {
@@ -204,20 +204,20 @@ export class RebalancerCore {
     if (waiting !== undefined) pushAll(this.queue, waiting);
   }
 
-  // --- what shall be -----------------------------------------------------------------------------------------------
+  // --- planning ----------------------------------------------------------------------------------------------------
 
   /**
-   * Planning takes a tenth of a second, so it is done once for each set of members; and again when everything is done
-   * but the document is another one: another rebalancer may have cancelled moves that were begun here.
+   * Planning takes a tenth of a second, so it runs once for each set of members. It runs again if all planned moves are
+   * done and the document has changed, because another rebalancer may have cancelled some of them.
    */
   private plan(topology: Topology, nowMs: number): void {
-    const members = this.membersIn === topology ? this.membersSeen : namesOf(topology);
+    const members = this.membersIn === topology ? this.membersSeen : fingerprintOf(topology);
     this.membersIn = topology;
     if (members !== this.membersSeen) {
-      const isCalm = this.membersSeen === '' && isInPlace(topology);
+      const isBalanced = this.membersSeen === '' && isInPlace(topology);
       this.membersSeen = members;
-      // Alone there is nothing to wait for; otherwise more members are likely to follow.
-      const delayMs = isCalm ? this.limits.calmDelayMs : this.limits.planDelayMs;
+      // A single member plans at once. Otherwise wait, because more members are likely to join.
+      const delayMs = isBalanced ? this.limits.balancedDelayMs : this.limits.planDelayMs;
       this.planAtMs = topology.members.length === 1 ? nowMs : nowMs + delayMs;
     }
     const isIdle = this.moving === 0 && this.planned?.length === 0 && !this.changing;
@@ -229,7 +229,7 @@ export class RebalancerCore {
     this.planned = isSplit ? planMoves(topology) : [];
   }
 
-  /** `isMoved`: the only news is that a move has ended, so counting is enough. */
+  /** Proposes the next change of the document, if any. `isMoved` says that the only news is the end of one move. */
   private change(view: RebalancerView, isMoved: boolean, nowMs: number): void {
     const isEnded = this.running.size === 0 && this.queue.length === 0;
     const finishes = isEnded || 2 * this.finished.size >= this.batch;
@@ -237,10 +237,10 @@ export class RebalancerCore {
     if (isMoved && !finishes) return;
     if (finish.size > 0) this.pace(nowMs - this.begunMs);
     const room = this.batch - this.moving + finish.size;
-    // A few at a time would make as many documents.
+    // Wait until half a batch is free, because each small start would cost a new document.
     const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];
     if (start.length > 0) this.begunMs = nowMs;
-    const cancel = this.hopeless(view, nowMs);
+    const cancel = this.movesToCancel(view, nowMs);
     const voters = this.nextVoters(view);
     if (finish.size + start.length + cancel.size === 0 && voters === undefined) return;
     this.changing = true;
@@ -254,7 +254,7 @@ export class RebalancerCore {
     else if (tookMs > 4 * batchTimeMs) this.batch = Math.max(Math.min(firstSlots, movingSlots), this.batch >>> 1);
   }
 
-  /** Takes up to `room` planned moves that can start now. */
+  /** Returns up to `room` planned moves that can start now. */
   private nextMoves(view: RebalancerView, room: number): Move[] {
     const { planned } = this;
     if (planned === undefined || planned.length === 0 || room <= 0) return [];
@@ -264,7 +264,7 @@ export class RebalancerCore {
       const entry = view.topology.slots[move.slot];
       const owners = entry?.owners;
       if (owners === undefined) continue;
-      // It is in the document already, or needs no move.
+      // Skip a move that is already in the document or has become unnecessary.
       if (
         owners.incoming.length > 0
           ? owners.incoming.join() === move.to.join()
@@ -278,17 +278,20 @@ export class RebalancerCore {
       if (canBegin) taken.push(move);
       left.push(move);
     }
-    // They leave the plan when they are in the document.
+    // The returned moves stay in the plan until they appear in the document.
     this.planned = left;
     return taken;
   }
 
-  /** Moves, by slot and epoch, whose incoming owners are gone while the current ones could go on without them. */
-  private hopeless(view: RebalancerView, nowMs: number): Map<number, number> {
+  /**
+   * Returns the moves to cancel (slot → starting epoch): their incoming replicas have lost their majority, while the
+   * current replicas still have one.
+   */
+  private movesToCancel(view: RebalancerView, nowMs: number): Map<number, number> {
     const cancel = new Map<number, number>();
     if (this.moving === 0 || this.unhealthySinceMs.size === 0) return cancel;
     const isGone = (id: MemberId): boolean =>
-      nowMs - (this.unhealthySinceMs.get(id) ?? Number.POSITIVE_INFINITY) >= this.limits.patienceMs;
+      nowMs - (this.unhealthySinceMs.get(id) ?? Number.POSITIVE_INFINITY) >= this.limits.cancelAfterMs;
     for (const [slot, { owners, since }] of view.topology.slots.entries()) {
       if (owners.incoming.length === 0 || this.finished.has(slot)) continue;
       const there = owners.incoming.filter((id) => !isGone(id)).length;
@@ -303,7 +306,8 @@ export class RebalancerCore {
     if (topology.voters.incoming.length > 0) return 'finish';
     const step = planVoters(topology, (member) => mayVote(member, view));
     if (step === undefined) return undefined;
-    // Until the voters have changed, both sets must agree to everything, including the end of the change.
+    // While the voters change, every change of the document needs a majority of both sets, including the one that
+    // completes the voter change.
     const { current } = topology.voters;
     const isMajority = (ids: readonly MemberId[]): boolean => 2 * ids.filter(view.isHealthy).length > ids.length;
     const areThere = step.to.every((id) => current.includes(id) || view.isHealthy(id));
@@ -323,8 +327,8 @@ export class RebalancerCore {
 }
 
 /**
- * Whether nothing moves, and exactly the members with weight own slots: a plan would change little, and its tenth of a
- * second is better spent on clients while the process is young.
+ * Whether no slot moves and exactly the members with a weight own slots. A plan would then change little, so a process
+ * that has just started serves its clients first.
  */
 function isInPlace({ members, slots }: Topology): boolean {
   const owning = new Set<MemberId>();
@@ -339,8 +343,8 @@ function isInPlace({ members, slots }: Topology): boolean {
 type VoterStep = 'finish' | Extract<TopologyChange, { kind: 'start-voters' }>;
 
 /**
- * Whether to change to these voters. An even number, on the way to the next odd one, is worse than before, since one
- * more voter must be present. So the change starts only if that next voter is there too.
+ * Whether to change to these voters. Growing to an even number is worse than staying, because a majority then needs one
+ * more voter. So that step starts only if the next voter, which makes the number odd again, is healthy too.
  */
 function canGoOn(view: RebalancerView, to: readonly MemberId[]): boolean {
   const { topology } = view;
@@ -351,24 +355,24 @@ function canGoOn(view: RebalancerView, to: readonly MemberId[]): boolean {
   return next.to.every((id) => to.includes(id) || view.isHealthy(id));
 }
 
-/** A member without weight votes only while it is reachable: it may be about to be forgotten. */
+/** A member of weight 0 may vote only while it is reachable, because it may be about to be forgotten. */
 function mayVote(member: Member, view: RebalancerView): boolean {
   return member.weight > 0 || view.isHealthy(member.id);
 }
 
-/** The member that plans and runs moves; undefined: no voter is healthy. */
+/** Returns the member that plans and runs moves, or undefined if no voter is healthy. */
 export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => boolean): MemberId | undefined {
   const voters = [...topology.voters.current, ...topology.voters.incoming].filter(isHealthy);
   return voters.length === 0 ? undefined : minOf(voters);
 }
 
-/** Everything that a plan depends on besides the table of slots. */
-function namesOf(topology: Topology): string {
+/** Returns a fingerprint of everything that a plan depends on, apart from the slot table. */
+function fingerprintOf(topology: Topology): string {
   const members = topology.members.map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
   return JSON.stringify([topology.replicas, members]);
 }
 
-/** A plan that does what is left to be done of this, on whatever document it meets. */
+/** Returns a plan that applies to any document those of the wanted changes that are still possible and necessary. */
 function changing(wanted: {
   readonly finish: ReadonlyMap<number, number>;
   readonly start: readonly Move[];
@@ -400,7 +404,7 @@ function changing(wanted: {
   };
 }
 
-/** Whether these voters are members, and one step away from the present voters. */
+/** Whether `to` differs from the current voters by exactly one member. */
 function isVoterStep(topology: Topology, to: readonly MemberId[]): boolean {
   const { current, incoming } = topology.voters;
   const gained = to.filter((id) => !current.includes(id));

@@ -1,6 +1,7 @@
 /**
- * The shell of the rebalancer: every node has one, and one node's core finds itself to be the rebalancer. It looks
- * whenever the document changes, and at intervals; it runs moves of slots, and changes the document.
+ * Carries out the effects of rebalancer-core.ts: it runs slot moves and changes the topology document. Every node has
+ * an instance, but only the one on the lowest-numbered healthy voter acts. The core is stepped whenever the document
+ * changes, and periodically.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -9,10 +10,10 @@ import { type RebalancerEffect, RebalancerCore, type RebalancerLimits } from './
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
-/** How often it looks at other times: nobody announces changes of health. */
+/** The interval of the periodic step, which notices changes in the members' health. */
 export const LOOK_INTERVAL_MS = 250;
 
-/** Pause after a change that failed. */
+/** The delay before a failed change of the document is retried. */
 const CHANGE_RETRY_MS = 500;
 
 /** How long one change of the document may take. */
@@ -23,9 +24,8 @@ export interface RebalancerOptions {
   readonly keeper: TopologyKeeper;
   readonly register: Pick<TopologyRegister, 'change'>;
   /**
-   * Moves a slot from its current owners to the incoming ones, as the document in force says: fulfilled when every
-   * row is safe with a majority of the incoming ones. Rejected if that failed (it is tried again), or if the document
-   * no longer says that the slot moves.
+   * Moves a slot from its current replicas to the incoming ones. Resolves when a majority of the incoming replicas
+   * stores every row. Rejects if the move failed, in which case it is retried, or if it has left the document.
    */
   runMove(slot: number): Promise<void>;
   readonly limits?: Partial<RebalancerLimits>;
@@ -52,7 +52,7 @@ export class Rebalancer {
     this.timer = this.env.timers.every(LOOK_INTERVAL_MS, () => this.look());
   }
 
-  /** Slots that are moving by the document, and slots that are planned to; 0 if this node is not the rebalancer. */
+  /** How many slots are moving, and how many are planned to move. Only the acting rebalancer tracks this. */
   get progress(): { readonly moving: number; readonly planned: number } {
     return this.core.progress;
   }
@@ -86,7 +86,7 @@ export class Rebalancer {
     this.runMove(slot).then(
       () => moved(true),
       (error: unknown) => {
-        this.env.log.debug('a slot could not be moved; trying again', { slot, reason: String(error) });
+        this.env.log.debug('failed to move a slot; retrying', { slot, reason: String(error) });
         moved(false);
       },
     );
@@ -96,7 +96,7 @@ export class Rebalancer {
     const changed = (): void => this.carryOut(this.core.step({ kind: 'changed' }, this.nowMs()));
     this.register.change(plan, this.nowMs() + CHANGE_TIMEOUT_MS).then(changed, (error: unknown) => {
       const level = error instanceof TopologyError && error.code === 'no-quorum' ? 'warn' : 'error';
-      this.env.log[level]('the rebalancer could not change the topology; trying again', { reason: String(error) });
+      this.env.log[level]('the rebalancer failed to change the topology; retrying', { reason: String(error) });
       this.retry = this.env.timers.after(CHANGE_RETRY_MS, changed);
     });
   }

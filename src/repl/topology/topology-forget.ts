@@ -1,8 +1,8 @@
 /**
- * CLUSTER FORGET: a member leaves the document for good. A living one must have been drained (weight 0) before. A
- * dead one is drained now: its slots go to others, from the majorities that are left.
+ * CLUSTER FORGET: removes a member from the topology permanently. A running member must have been drained (weight 0)
+ * first. A dead one is drained now: its slots are copied to other members from the remaining replicas.
  *
- * All progress is in the document, so that after a failure the command goes on where it stopped.
+ * All progress is recorded in the document, so after a failure the command can be repeated and continues from there.
  */
 
 import type { NodeName } from '../../cluster/swim-message.ts';
@@ -14,16 +14,13 @@ export interface ForgetOptions {
   readonly keeper: Pick<TopologyKeeper, 'topology' | 'onTopology' | 'isHealthy'>;
   readonly register: Pick<TopologyRegister, 'change'>;
   readonly name: NodeName;
-  /** On the monotonic clock. */
+  /** A time on the monotonic clock. */
   readonly deadlineMs: number;
-  /** Fulfilled at the deadline, or never. */
+  /** Resolves at the deadline, unless the node stops first. */
   timeUp(): Promise<void>;
 }
 
-/**
- * Fulfilled once the member is no longer in the document. Rejects with `TopologyError` of code `refused` or
- * `no-quorum`.
- */
+/** Resolves once the member is no longer in the document. Rejects with a `TopologyError`. */
 export async function forgetMember(options: ForgetOptions): Promise<void> {
   const { keeper, register, name, deadlineMs } = options;
   const member = keeper.topology?.members.find((each) => each.identity === name);
@@ -33,14 +30,17 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
     if (keeper.isHealthy(member.id) && member.weight > 0) {
       throw new TopologyError(
         'refused',
-        `the node is there and owns ${owned} slots: stop it for good, or restart it with weight 0 and wait until it owns none`,
+        `the node is running and owns ${owned} slots: stop it permanently, or restart it with weight 0 and wait until it owns none`,
       );
     }
     await register.change(draining(name), deadlineMs);
     await Promise.race([drained(keeper, member.id), options.timeUp()]);
     const left = keeper.topology === undefined ? 0 : slotsOf(keeper.topology, member.id);
     if (left > 0)
-      throw new TopologyError('no-quorum', `its slots go to other members, ${left} are left; try again soon`);
+      throw new TopologyError(
+        'no-quorum',
+        `the node's slots are moving to other members and ${left} remain; try again soon`,
+      );
   }
   for (;;) {
     const next = await register.change(removing(name), deadlineMs);
@@ -48,25 +48,25 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
   }
 }
 
-/** A plan by which the member gives away what it owns. */
+/** Returns a plan that sets the member's weight to 0, so that the rebalancer moves its slots away. */
 export function draining(name: NodeName): TopologyPlan {
   return (topology) => {
     const member = topology.members.find((each) => each.identity === name);
     if (member === undefined || member.weight === 0) return [];
     if (topology.members.every((each) => each.weight === 0 || each === member)) {
-      throw new TopologyError('refused', 'there would be nobody to own its slots');
+      throw new TopologyError('refused', 'no other member could take over the slots of this node');
     }
     return [{ kind: 'change-member', member: { ...member, weight: 0 } }];
   };
 }
 
-/** A plan for the next step of the member's removal: it stops voting, then it is gone. */
+/** Returns a plan for the next step of a removal: first the member stops being a voter, then it is removed. */
 export function removing(name: NodeName): TopologyPlan {
   return (topology): TopologyChange[] => {
     const member = topology.members.find((each) => each.identity === name);
     if (member === undefined) return [];
     const { id } = member;
-    if (slotsOf(topology, id) > 0) throw new TopologyError('refused', 'it owns slots again');
+    if (slotsOf(topology, id) > 0) throw new TopologyError('refused', 'the node owns slots again');
     const { current, incoming } = topology.voters;
     const remove: TopologyChange = { kind: 'remove-member', id };
     if (incoming.length > 0) {
@@ -76,14 +76,14 @@ export function removing(name: NodeName): TopologyPlan {
     if (!current.includes(id)) return [remove];
     const others = current.filter((each) => each !== id);
     if (others.length > 0) return [{ kind: 'start-voters', to: others }];
-    // It is the only voter: first another member becomes one.
+    // The member is the only voter, so another member must become one first.
     const heir = topology.members.find((each) => each.id !== id);
-    if (heir === undefined) throw new TopologyError('refused', 'it is the only member');
+    if (heir === undefined) throw new TopologyError('refused', 'the node is the only member');
     return [{ kind: 'start-voters', to: [...current, heir.id] }];
   };
 }
 
-/** Number of slots that the member owns, or is about to own. */
+/** Returns the number of slots of which the member is a current or an incoming replica. */
 export function slotsOf(topology: Topology, id: number): number {
   let count = 0;
   for (const { owners } of topology.slots) if (owners.current.includes(id) || owners.incoming.includes(id)) count++;

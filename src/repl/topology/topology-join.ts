@@ -1,19 +1,19 @@
 /**
- * How a node becomes a member of a cluster: it founds one, asks a member to let it in, or is introduced to another
- * node by CLUSTER MEET; and how its entry in the document is corrected when it comes back at another address.
+ * How a node becomes a member of a cluster: it founds one, asks a seed to admit it, or is introduced by CLUSTER MEET.
+ * This file also updates a member's entry in the document when the member restarts with another address.
  *
- * Only a node without keys joins another cluster: nobody could say which of two values of a key is the right one. So
- * a cluster of one node with keys lets others in, and of two clusters at least one must be a single node without
- * keys. Nobody is let in while the rows here cannot be shared, for example since one is too large.
+ * Only a node without keys may join another cluster, because there is no way to tell which of two values of a key is
+ * the right one. So when two clusters meet, at least one of them must be a single node without keys. A single node with
+ * keys admits others, unless its data cannot be replicated, for example because a string is too large.
  *
- * Method JOIN, the only one that passes between clusters (big-endian; text: u8 length, UTF-8):
+ * JOIN is the only bus method that is allowed between clusters (big-endian; text: u8 length, UTF-8):
  * ```
  * request  u8 version (1) | u8 kind | …
  *   1 join    u8 holds keys | 20 bytes identity | u16 port | u16 bus port | f64 weight | texts host, rack, data centre
  *   2 invite  text bus address at which to join
- * answer   to join: the document that has the member; to invite: nothing. METHOD_FAILED and a text: it was refused
+ * answer   to join: the document with the new member; to invite: empty; a refusal: METHOD_FAILED and the reason
  * ```
- * Valid if and only if version and kind are known and nothing is left over.
+ * A request is valid if and only if its version and kind are known and no bytes are left over.
  */
 
 import type { Policy } from '../../cluster/policy.ts';
@@ -34,10 +34,10 @@ import { TopologyError, type TopologyPlan, type TopologyRegister } from './topol
 import type { TopologyVoter } from './topology-voter.ts';
 import { actorOf } from '../../keyspace/versions/version.ts';
 
-/** How long a member may take to let somebody in: a change of the document, and some for busy voters. */
+/** How long a member may take to admit a node. That needs one change of the document, and voters may be busy. */
 const JOIN_TIMEOUT_MS = 10_000;
 
-/** Pause between rounds of asking the seeds. */
+/** The delay between two rounds of asking the seeds. */
 const JOIN_RETRY_MS = 250;
 
 const VERSION = 1;
@@ -62,18 +62,18 @@ function encodeJoin(request: JoinRequest): Uint8Array {
 /** Throws `DamagedError`. */
 function decodeJoin(bytes: Uint8Array): JoinRequest {
   const reader = new ByteReader(bytes);
-  if (reader.u8() !== VERSION) throw new DamagedError('a request to join of another version');
+  if (reader.u8() !== VERSION) throw new DamagedError('unknown version of a JOIN request');
   const kind = KINDS[reader.u8() - 1];
   if (kind === 'invite') {
     const address = reader.text();
     reader.finish();
     return { kind, address };
   }
-  if (kind === undefined) throw new DamagedError('a request to join of no known kind');
+  if (kind === undefined) throw new DamagedError('unknown kind of JOIN request');
   const holdsKeys = reader.u8() !== 0;
   const identity = Buffer.from(reader.raw(IDENTITY_BYTES)).toString('hex');
   const [port, busPort, weight] = [reader.u16(), reader.u16(), reader.f64()];
-  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('the weight of a member');
+  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('invalid member weight');
   const entry = {
     identity,
     port,
@@ -87,7 +87,7 @@ function decodeJoin(bytes: Uint8Array): JoinRequest {
   return { kind, holdsKeys, entry };
 }
 
-/** A plan that puts the member into the document with this entry. A weight of 0 stays: the member is being drained. */
+/** Returns a plan that adds the node to the document, or updates its entry if it is a member already. */
 function entering(entry: Entry): TopologyPlan {
   return (topology: Topology): TopologyChange[] => {
     const known = topology.members.find((member) => member.identity === entry.identity);
@@ -95,16 +95,16 @@ function entering(entry: Entry): TopologyPlan {
     if (topology.members.length >= MAX_MEMBERS) {
       throw new TopologyError('refused', `the cluster has ${MAX_MEMBERS} members already`);
     }
-    // Two members with one actor could issue the same version.
+    // The actor id is a prefix of the identity. Two members with the same one could issue the same version.
     if (topology.members.some((member) => actorOf(member.identity) === actorOf(entry.identity))) {
-      const reason = 'the identity of the node begins like that of a member; start it with an empty directory';
+      const reason = 'the id of the node has the same prefix as that of a member; start it with an empty directory';
       throw new TopologyError('refused', reason);
     }
     return [{ kind: 'add-member', member: entry }];
   };
 }
 
-/** A plan that corrects a member's entry, if it is a member at all. */
+/** Returns a plan that updates a member's entry. A weight of 0 is kept, because the member is being drained. */
 function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
   return (topology) => {
     const known = topology.members.find((member) => member.identity === entry.identity);
@@ -118,34 +118,34 @@ function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
 export interface TopologyJoinOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly keeper: TopologyKeeper;
-  /** Of a cluster that is founded; default: none. */
+  /** The initial policies if this node founds a cluster. The default is none. */
   readonly policies?: readonly Policy[];
   readonly register: TopologyRegister;
   readonly voter: TopologyVoter;
   readonly bus: Pick<Bus, 'requestAt' | 'whyMissed'>;
   readonly entry: Entry;
-  /** N of a cluster founded here. */
+  /** The replication factor if this node founds a cluster. */
   readonly replicas: number;
-  /** Whether there is any key here, in any database, expired or not. */
+  /** Whether this node has any key in any database, expired or not. */
   holdsKeys(): boolean;
   /**
-   * Durably removes what is left of deleted rows (tombstones, flush marks): their versions mean nothing in another
-   * cluster. Requires: there is no key.
+   * Durably removes tombstones and flush markers, whose versions would be meaningless in another cluster. Requires: the
+   * node has no keys.
    */
   clear(): Promise<void>;
-  /** Why the rows here cannot be shared, for example since one is too large; undefined: they can. */
+  /** Scans the data, and returns the reason why it cannot be replicated, or undefined if it can. */
   whyAlone(): Promise<string | undefined>;
-  /** The part of it that is known at once. */
+  /** Returns a reason if SWAPDB prevents replication. Unlike `whyAlone`, this needs no scan. */
   whySwapped(): string | undefined;
 }
 
-/** Named value: the policies of a cluster that was restored from a backup, as JSON. */
+/** The name of the durable value with the policies of a cluster that was restored from a backup, as JSON. */
 export const RESTORED_POLICIES = 'restored-policies';
 
-/** How long a look at the rows stays valid: whoever asked to be let in may have given up before it was done. */
-const LOOK_VALID_MS = 60_000;
+/** How long the result of `whyAlone` is reused. A joining node may time out during the scan and ask again. */
+const SCAN_VALID_MS = 60_000;
 
-/** Whether the engine takes no writes for now. */
+/** Whether the error says that the engine refuses writes for now. */
 function isRefusal(error: unknown): error is EngineError {
   return error instanceof EngineError && error.code === 'refused';
 }
@@ -160,8 +160,8 @@ export class TopologyJoin {
   private isJoining = false;
   private isClosed = false;
   private lastReason = '';
-  /** Whether the rows can be shared; undefined: nobody looks, or what was found is outdated. */
-  private looking: Promise<string | undefined> | undefined = undefined;
+  /** The running or cached result of `whyAlone`. Undefined if there is none, or it has expired. */
+  private scan: Promise<string | undefined> | undefined = undefined;
 
   constructor(options: TopologyJoinOptions) {
     this.options = options;
@@ -170,14 +170,14 @@ export class TopologyJoin {
   }
 
   /**
-   * Makes this node a member: of the cluster that it knows; else of the seeds' (`host:busPort`), which are asked
-   * until one lets it in; else of one that it founds. Fulfilled once it is a member. Rejects, with an error fit for
-   * an operator, if that can never be.
+   * Makes this node a member. If it knows its cluster, it stays in it. Otherwise it asks the seeds (`host:busPort`)
+   * until one admits it, or founds a cluster if there are no seeds. Resolves once it is a member. Rejects, with a
+   * message for the operator, if it can never become one.
    */
   async enter(seeds: readonly string[]): Promise<void> {
     if (this.keeper.topology !== undefined) {
       if (this.keeper.topology.members.length === 1 && seeds.length > 0) {
-        this.env.log.warn('this node keeps the cluster that it founded: join is passed over, see CLUSTER MEET');
+        this.env.log.warn('ignoring the join option because this node has founded its own cluster; use CLUSTER MEET');
       }
       this.warnOfNoWeight(this.keeper.topology);
       void this.keepEntry();
@@ -201,32 +201,32 @@ export class TopologyJoin {
     }
   }
 
-  /** A member that was told to give its slots away is about to leave, whatever its configuration says now. */
+  /** A drained member keeps weight 0 even if its configuration now has another weight, so warn the operator. */
   private warnOfNoWeight({ members }: Topology): void {
     const own = members.find(({ id }) => id === this.keeper.self);
     if (own?.weight !== 0 || this.options.entry.weight === 0) return;
     this.env.log.warn(
-      'this node had weight 0 and owns nothing any more: CLUSTER FORGET it, and let it join with an empty dir',
+      'this node was drained and keeps weight 0; to use it again, CLUSTER FORGET it and let it join with an empty dir',
     );
   }
 
-  /** False: the disk is full and takes nothing. Rejects on any other error of the engine. */
+  /** Returns false if the disk is full. Rejects on any other error of the engine. */
   private async tryToClear(): Promise<boolean> {
     try {
       await this.options.clear();
       return true;
     } catch (error) {
       if (!isRefusal(error)) throw error;
-      const reason = `what is left here of rows that are no more cannot be removed: ${error.message}`;
-      if (reason !== this.lastReason) this.env.log.warn('not joining yet', { reason });
+      const reason = `failed to remove the tombstones of deleted keys: ${error.message}`;
+      if (reason !== this.lastReason) this.env.log.warn('cannot join the cluster yet; retrying', { reason });
       this.lastReason = reason;
       return false;
     }
   }
 
   /**
-   * CLUSTER MEET: makes the node at this address (`host:busPort`) and this one members of one cluster. Rejects with
-   * the reason if neither can join the other.
+   * CLUSTER MEET: puts this node and the one at `address` (`host:busPort`) into one cluster. Rejects with the reasons
+   * if neither can join the other.
    */
   async meet(address: string): Promise<void> {
     if (this.isMet(address)) return;
@@ -239,7 +239,7 @@ export class TopologyJoin {
     throw new TopologyError('refused', `the other node cannot join this one: ${other}; nor this one the other: ${own}`);
   }
 
-  /** Method JOIN of the bus. */
+  /** Handles the bus method JOIN. */
   readonly onJoin = (arrival: Arrival, answer: Answer): void => {
     let request: JoinRequest;
     try {
@@ -249,7 +249,7 @@ export class TopologyJoin {
       answer(utf8(thrown.message), METHOD_FAILED);
       return;
     }
-    const answered = request.kind === 'join' ? this.letIn(request) : this.follow(request.address);
+    const answered = request.kind === 'join' ? this.admit(request) : this.follow(request.address);
     answered.then(
       (payload) => answer(payload, METHOD_ANSWERED),
       (error: unknown) => answer(utf8(messageOf(error)), METHOD_FAILED),
@@ -262,48 +262,48 @@ export class TopologyJoin {
     this.waits.clear();
   }
 
-  // --- of others ---------------------------------------------------------------------------------------------------
+  // --- requests of other nodes -------------------------------------------------------------------------------------
 
-  private async letIn(request: Extract<JoinRequest, { kind: 'join' }>): Promise<Uint8Array> {
+  private async admit(request: Extract<JoinRequest, { kind: 'join' }>): Promise<Uint8Array> {
     const { keeper } = this;
-    if (keeper.self === 0)
-      throw new TopologyError('refused', 'the node that was asked is no member of a cluster itself');
+    if (keeper.self === 0) throw new TopologyError('refused', 'the contacted node is not a member of a cluster');
     const { entry, holdsKeys } = request;
     const isMember = keeper.topology?.members.some((member) => member.identity === entry.identity) === true;
     if (holdsKeys && !isMember) throw new TopologyError('refused', 'a node that has keys of its own cannot join');
     if (!isMember && keeper.topology?.members.length === 1) {
-      // A look at the rows stays valid for a while, in which clients may go on with SWAPDB.
+      // The result of the scan is cached, and a client may have run SWAPDB since.
       const reason = (await this.whyAlone()) ?? this.options.whySwapped();
-      if (reason !== undefined) throw new TopologyError('refused', `nobody can be let in: ${reason}`);
+      if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     }
     const plan = entering(entry);
-    // An existing member may be the very voter without which nothing can be changed: it crashed while it joined.
+    // Answer an existing member without a change. It may have crashed while it joined, and may be the very voter that a
+    // change would need.
     let topology = must(keeper.topology, 'a member has a document');
     if (plan(topology).length > 0) {
       topology = await this.options.register.change(plan, this.deadlineMs());
-      this.env.log.info('a node is a member now', { identity: entry.identity, address: busAddress(entry) });
+      this.env.log.info('admitted a node to the cluster', { identity: entry.identity, address: busAddress(entry) });
     }
     return copyOf(keeper.bytesOf(topology));
   }
 
   private whyAlone(): Promise<string | undefined> {
-    this.looking ??= this.options.whyAlone().then(
+    this.scan ??= this.options.whyAlone().then(
       (reason) => {
         if (reason !== undefined) {
-          this.env.log.warn('a node that wants to become a member is refused', { reason });
-          this.looking = undefined;
-        } else this.later(LOOK_VALID_MS, () => (this.looking = undefined));
+          this.env.log.warn('refused a node that asked to join', { reason });
+          this.scan = undefined;
+        } else this.later(SCAN_VALID_MS, () => (this.scan = undefined));
         return reason;
       },
       (error: unknown) => {
-        this.looking = undefined;
+        this.scan = undefined;
         throw error;
       },
     );
-    return this.looking;
+    return this.scan;
   }
 
-  /** This node was invited to the cluster of the member at `address`. */
+  /** Accepts an invitation to the cluster of the member at `address`. */
   private async follow(address: string): Promise<Uint8Array> {
     const refusal = this.cannotLeave();
     const attempt: Attempt = refusal === undefined ? await this.moveTo(address) : { kind: 'failed', reason: refusal };
@@ -311,7 +311,7 @@ export class TopologyJoin {
     return EMPTY;
   }
 
-  // --- of this node ------------------------------------------------------------------------------------------------
+  // --- joining a cluster -------------------------------------------------------------------------------------------
 
   private async found(): Promise<void> {
     const clusterId = newClusterId(this.env.random.bytes(CLUSTER_ID_RANDOM_BYTES));
@@ -320,7 +320,7 @@ export class TopologyJoin {
     this.env.log.info('founded a cluster', { cluster: clusterId });
   }
 
-  /** Why this node cannot leave its present cluster; undefined: it can. */
+  /** Returns the reason why this node cannot leave its cluster, or undefined if it can. */
   private cannotLeave(): string | undefined {
     const { topology } = this.keeper;
     if (this.isJoining) return 'it is joining a cluster already';
@@ -329,10 +329,10 @@ export class TopologyJoin {
     return this.options.holdsKeys() ? 'it has keys of its own' : undefined;
   }
 
-  /** Leaves the cluster in which it is alone, and joins that of the member at `address`. */
+  /** Leaves the cluster of which this node is the only member, and joins that of the member at `address`. */
   private async moveTo(address: string): Promise<Attempt> {
     this.isJoining = true;
-    // From here on clients are told that there is no cluster, so that no write is accepted that would be lost.
+    // From here on clients get an error, so that the node accepts no write that joining would discard.
     const former = this.keeper.withdraw();
     try {
       if (this.options.holdsKeys()) return { kind: 'failed', reason: 'it has keys of its own' };
@@ -353,7 +353,8 @@ export class TopologyJoin {
       const attempt = await this.joinAt(seed);
       if (attempt.kind === 'joined') return true;
       const reason = `${seed}: ${attempt.reason}`;
-      if (reason !== this.lastReason) this.env.log.warn('not let in yet', { at: seed, reason: attempt.reason });
+      if (reason !== this.lastReason)
+        this.env.log.warn('failed to join the cluster through a seed; retrying', { at: seed, reason: attempt.reason });
       this.lastReason = reason;
     }
     return false;
@@ -366,7 +367,7 @@ export class TopologyJoin {
     try {
       const topology = decodeTopology(outcome.payload);
       const isMember = topology.members.some((member) => member.identity === entry.identity);
-      if (!isMember) return { kind: 'failed', reason: 'the document that came back does not know this node' };
+      if (!isMember) return { kind: 'failed', reason: 'the returned topology does not list this node' };
       if (this.isClosed) return { kind: 'failed', reason: 'this node is closing' };
       voter.forget();
       await this.keeper.changeCluster(topology);
@@ -378,7 +379,7 @@ export class TopologyJoin {
     }
   }
 
-  /** Corrects this node's address in the document, until it is right. */
+  /** Updates this node's entry in the document, and retries until that succeeds. */
   private async keepEntry(): Promise<void> {
     while (!this.isClosed) {
       const { topology, self } = this.keeper;
@@ -388,7 +389,9 @@ export class TopologyJoin {
         await this.options.register.change(plan, this.deadlineMs());
         return;
       } catch (error) {
-        this.env.log.warn('the cluster does not know the address of this node yet', { reason: String(error) });
+        this.env.log.warn('failed to update the address of this node in the topology; retrying', {
+          reason: String(error),
+        });
         await this.pause();
       }
     }
@@ -396,9 +399,7 @@ export class TopologyJoin {
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  /**
-   * Both are members and the other one answers; if it is out of reach, its address may belong to another node by now.
-   */
+  /** Whether the address belongs to a healthy member. An unreachable member's address may have a new node by now. */
   private isMet(address: string): boolean {
     const { keeper } = this;
     const member = keeper.topology?.members.find((known) => busAddress(known) === address);

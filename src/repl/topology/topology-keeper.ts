@@ -1,18 +1,19 @@
 /**
- * Keeps the newest topology document known to be chosen, and provides it to all others as the `ClusterView`.
+ * Keeps the newest topology document that is known to be chosen, and offers it to the rest of the node as the
+ * `ClusterView`. A document is *in force* once it is durable on this node; only then does the node use it.
  *
  * ```
- * heard of a newer epoch (bus, SWIM, STALE) ─▶ TOPOLOGY_GET ─┐
- * a change of our own was chosen ────────────────────────────┼─▶ adopt ─▶ durable ─▶ in force ─▶ listeners
- * found, JOIN ───────────────────────────────────────────────┘
+ * a peer mentions a newer epoch ─▶ TOPOLOGY_GET ─┐
+ * this node's own change was chosen ─────────────┼─▶ adopt ─▶ durable ─▶ in force ─▶ listeners
+ * this node founds or joins a cluster ───────────┘
  * ```
  *
  * Invariants:
- * - The document in force is durable here, as the value `topology-known`: what this node has promised or refused in
- *   an epoch, it still knows after a crash.
- * - The epoch in force only grows, except when a node that was alone in its cluster joins another one.
- * - A slot's `Owners`, and the voters, are the same object as long as they do not change.
- * - Only documents in force are handed out, so that whoever hears of an epoch from this node can fetch it here.
+ * - The document in force is stored as the durable value `topology-known`, so a crash never takes the node back to an
+ *   epoch that it has left.
+ * - The epoch in force only grows, except when the only member of a cluster joins another cluster.
+ * - A slot's `Owners` object, and that of the voters, keep their identity as long as they do not change.
+ * - This node mentions only epochs that are in force, so a peer that hears of one can fetch its document here.
  */
 
 import { assert, must } from '../../util/assert.ts';
@@ -33,25 +34,25 @@ import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
 
-/** Name of the durable value that holds the newest document known to be chosen, as topology-codec.ts writes it. */
+/** The name of the durable value that holds the document in force, encoded by topology-codec.ts. */
 export const TOPOLOGY_KNOWN = 'topology-known';
 
-/** Wait for a document, which has about 100 KB. */
+/** The timeout for fetching a document, which has about 100 KB. */
 const FETCH_TIMEOUT_MS = 2_000;
 
-/** Wait before a fetch, or making a document durable, is tried again. */
+/** The delay before a failed fetch, or a failed write of a document, is retried. */
 const FETCH_RETRY_MS = 100;
 
-/** An epoch is dropped after this many fetches without result, until somebody mentions it again. */
+/** After this many failed fetches an epoch is given up, until a peer mentions it again. */
 const MAX_FETCHES = 20;
 
-/** Nodes remembered as knowing the wanted epoch: if one is gone, the next is asked. */
+/** How many nodes are remembered as having the wanted epoch. They are asked in rotation. */
 const MAX_SOURCES = 8;
 
-/** Requests of voters and owners that may wait for a newer epoch. */
+/** The maximum number of requests that wait for a newer epoch. */
 const MAX_AWAITING = 100_000;
 
-/** The identity of no node. */
+/** A name that no node has. */
 const NOBODY: NodeName = '';
 
 export interface KeeperOptions {
@@ -59,14 +60,14 @@ export interface KeeperOptions {
   readonly identity: NodeName;
   readonly values: DurableValues;
   readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'>;
-  /** SWIM says that the node is dead or has left. */
+  /** Whether SWIM reports the node as dead or as having left. */
   isGone(name: NodeName): boolean;
 }
 
 export type TopologyListener = (next: Topology, previous: Topology | undefined) => void;
 
 export class TopologyKeeper implements ClusterView {
-  /** In force. */
+  /** The document in force. */
   topology: Topology | undefined = undefined;
   self: MemberId = 0;
   isShared = false;
@@ -76,14 +77,14 @@ export class TopologyKeeper implements ClusterView {
   private readonly bus: KeeperOptions['bus'];
   private readonly isGone: (name: NodeName) => boolean;
   private members: ReadonlyMap<MemberId, Member> = new Map();
-  /** While this node belongs to no cluster for the moment: the document of the one in which it was alone. */
+  /** Between `withdraw` and the next document: the document of the single-node cluster that this node is leaving. */
   private former: Topology | undefined = undefined;
-  /** Of that one, or of the one in force; made when it is first asked for. */
+  /** An index of `topology` or `former`, built on first use. */
   private bySlot: OwnersBySlot | undefined = undefined;
-  /** Known to be chosen; in force as soon as it is durable. */
+  /** The newest document known to be chosen. It comes into force as soon as it is durable. */
   private newest: Topology | undefined = undefined;
   private persisting = false;
-  /** The highest epoch heard of, and the nodes that know it. */
+  /** The highest epoch that a peer has mentioned. `sources` lists the peers that have it. */
   private wanted = 0;
   private sources: NodeName[] = [];
   private fetching = false;
@@ -102,7 +103,7 @@ export class TopologyKeeper implements ClusterView {
     this.isGone = (name) => options.isGone(name);
   }
 
-  /** Loads what an earlier process knew. Throws `DamagedError` if it is damaged. Call once, before the bus listens. */
+  /** Loads the stored document. Throws `DamagedError`. Call it once, before the bus listens. */
   load(): void {
     const bytes = this.values.getValue(TOPOLOGY_KNOWN);
     if (bytes === undefined) return;
@@ -112,7 +113,7 @@ export class TopologyKeeper implements ClusterView {
 
   // --- the view ----------------------------------------------------------------------------------------------------
 
-  /** 0 before this node belongs to a cluster. */
+  /** The epoch in force, or 0 before this node belongs to a cluster. */
   get epoch(): number {
     return this.topology === undefined ? 0 : this.topology.epoch;
   }
@@ -122,7 +123,7 @@ export class TopologyKeeper implements ClusterView {
   }
 
   owners(slot: number): Owners {
-    // What was begun in the former cluster finds that its only owner, this node, refuses it.
+    // Work that began in the former cluster still finds its only replica, this node, which then refuses it.
     const topology = must(this.topology ?? this.former, 'owners are known once there is a document');
     return slot === LOCAL_PREFIX ? topology.voters : (this.bySlot ??= new OwnersBySlot(topology.slots)).of(slot);
   }
@@ -132,7 +133,7 @@ export class TopologyKeeper implements ClusterView {
   }
 
   memberOf(id: MemberId): Member {
-    return must(this.members.get(id), 'a member');
+    return must(this.members.get(id), 'the id is that of a member');
   }
 
   isHealthy(id: MemberId): boolean {
@@ -166,7 +167,7 @@ export class TopologyKeeper implements ClusterView {
 
   // --- newer documents ---------------------------------------------------------------------------------------------
 
-  /** `name`, a member of this cluster, has mentioned this epoch: cheap enough to call for every message. */
+  /** Notes that a member has mentioned this epoch, and fetches it if it is new. Cheap enough for every message. */
   heard(name: NodeName, epoch: number): void {
     if (this.newest === undefined || epoch <= this.newest.epoch || name === this.identity) return;
     if (epoch > this.wanted) {
@@ -181,8 +182,8 @@ export class TopologyKeeper implements ClusterView {
   }
 
   /**
-   * Calls `run` once a document of this epoch or a later one is in force, at once if it is. False: too many wait.
-   * This fetches nothing: call `heard` too.
+   * Calls `run` once this epoch or a later one is in force, possibly at once. Returns false if too many callers are
+   * waiting. This does not fetch the document, so call `heard` too.
    */
   reach(epoch: number, run: () => void): boolean {
     if (epoch <= this.epoch) run();
@@ -192,20 +193,23 @@ export class TopologyKeeper implements ClusterView {
   }
 
   /**
-   * Takes a chosen document. Fulfilled once it, or a later one, is durable and in force; never rejected. Requires: it
-   * is of this node's cluster, if it has one.
+   * Adopts a chosen document. Resolves once that document or a later one is in force, and never rejects. Requires: the
+   * document belongs to this node's cluster, if the node has one.
    */
   adopt(next: Topology): Promise<void> {
     const { newest } = this;
-    assert(newest === undefined || newest.clusterId === next.clusterId, 'a document of our own cluster');
+    assert(
+      newest === undefined || newest.clusterId === next.clusterId,
+      'an adopted document belongs to the same cluster',
+    );
     if (newest === undefined || next.epoch > newest.epoch) this.take(next);
     return this.reached(next.epoch);
   }
 
-  /** Makes this node a member of another cluster. Requires: it was alone in its own and keeps nothing of it. */
+  /** Makes this node a member of another cluster. Requires: it was the only member of its own, and has no keys. */
   changeCluster(next: Topology): Promise<void> {
     const { newest } = this;
-    assert(newest === undefined || newest.members.length === 1, 'nobody is left behind');
+    assert(newest === undefined || newest.members.length === 1, 'only the sole member of a cluster may join another');
     this.wanted = 0;
     this.take(next);
     return new Promise((resolve) => {
@@ -216,18 +220,18 @@ export class TopologyKeeper implements ClusterView {
     });
   }
 
-  /** Whether no document is being made durable: the newest one known is in force. */
+  /** Whether the newest known document is in force, so that no write of a document is in progress. */
   get isSettled(): boolean {
     return !this.persisting;
   }
 
   /**
-   * Belongs to no cluster for the moment, in order to join another one: clients and nodes are told so. Returns the
-   * argument for `restore`. Nothing durable changes. Requires: `isSettled`.
+   * Leaves the current cluster in memory only, in order to join another one. Clients and peers then see a node without
+   * a cluster. Returns the argument for `restore`. Requires: `isSettled`.
    */
   withdraw(): Topology | undefined {
     const { topology } = this;
-    assert(!this.persisting, 'nothing is under way in a cluster of one');
+    assert(!this.persisting, 'no document is being stored when a node withdraws');
     this.former = topology;
     this.topology = undefined;
     this.newest = undefined;
@@ -242,7 +246,7 @@ export class TopologyKeeper implements ClusterView {
     this.enforce(topology);
   }
 
-  /** The encoded document; made once. */
+  /** Returns the encoded document, which is cached. */
   bytesOf(topology: Topology): Uint8Array {
     let bytes = this.encoded.get(topology);
     if (bytes === undefined) {
@@ -252,7 +256,9 @@ export class TopologyKeeper implements ClusterView {
     return bytes;
   }
 
-  /** Method TOPOLOGY_GET: the payload is the asker's epoch, u64; the answer the document, empty if not newer. */
+  /**
+   * Handles TOPOLOGY_GET. The request is the sender's epoch (u64). The answer is the document, or empty if not newer.
+   */
   readonly onGet = (arrival: Arrival, answer: Answer): void => {
     const { payload } = arrival.message;
     const known = payload.length === 8 ? readU64(payload, 0) : 0;
@@ -288,7 +294,7 @@ export class TopologyKeeper implements ClusterView {
       try {
         await this.values.setValue(TOPOLOGY_KNOWN, this.bytesOf(newest));
       } catch (error) {
-        this.env.log.error('the topology cannot be made durable; trying again', { reason: String(error) });
+        this.env.log.error('failed to store the topology document; retrying', { reason: String(error) });
         this.later(() => void this.persist());
         return;
       }
@@ -304,12 +310,12 @@ export class TopologyKeeper implements ClusterView {
     this.bySlot = undefined;
     this.members = new Map(next.members.map((member) => [member.id, member]));
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
-    // A forgotten node owns nothing any more: it asks the members for everything.
+    // A forgotten node (`self` is 0) owns nothing, so it must send every request to the members.
     const isMoving = next.slots.some(({ owners }) => owners.incoming.length > 0);
     this.isShared = next.members.length > 1 || isMoving || this.self === 0;
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
     if (wasMember && this.self === 0) {
-      this.env.log.warn('this node is no member of its cluster any more: it was forgotten', { epoch: next.epoch });
+      this.env.log.warn('this node was removed from its cluster by CLUSTER FORGET', { epoch: next.epoch });
     }
     for (const member of next.members) if (member.id !== this.self) this.bus.know(member.identity, busAddress(member));
     for (const member of previous?.members ?? []) {
@@ -339,7 +345,7 @@ export class TopologyKeeper implements ClusterView {
       this.fetching = false;
       const isAnswer = outcome.kind === 'answered' && outcome.message.method === 0;
       if (isAnswer && outcome.message.payload.length > 0) this.takeFetched(name, outcome.message.payload);
-      // Whoever mentioned the epoch may be gone, or may not have it in force yet.
+      // The node that mentioned the epoch may be down, or may not have the document in force yet.
       if ((this.newest?.epoch ?? 0) < this.wanted) this.later(() => this.fetch());
     });
   }
@@ -348,10 +354,10 @@ export class TopologyKeeper implements ClusterView {
     try {
       const next = decodeTopology(payload);
       if (next.clusterId === this.newest?.clusterId) void this.adopt(next);
-      else this.env.log.error('a document of another cluster', { from, cluster: next.clusterId });
+      else this.env.log.error('ignored a topology document of another cluster', { from, cluster: next.clusterId });
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
-      this.env.log.error('a topology that is not to be read', { from, reason: thrown.message });
+      this.env.log.error('malformed topology document from peer', { from, reason: thrown.message });
     }
   }
 
@@ -365,7 +371,7 @@ export class TopologyKeeper implements ClusterView {
   }
 }
 
-/** `host:busPort` of a member. */
+/** Returns the member's `host:busPort`. */
 export function busAddress(member: Pick<Member, 'host' | 'busPort'>): string {
   const host = member.host.includes(':') ? `[${member.host}]` : member.host;
   return `${host}:${member.busPort}`;

@@ -1,17 +1,17 @@
 /**
- * Changes of the topology document: the shell of a register core of its own, whose only row is the document, and
- * whose owners are the voters named by the document.
+ * Changes the topology document. The document is a CASPaxos register whose acceptors are the voters that the document
+ * itself names; this file drives a `RegisterCore` for it.
  *
- * A change is a plan: a function from the present document to changes of it. It runs on whatever document the
- * register turns out to hold, and runs again after an unknown outcome. So a plan whose work is done must plan
- * nothing.
+ * A caller submits a plan: a function from the current document to a list of changes. The plan runs on whichever
+ * document the register turns out to hold, and runs again after an unknown outcome. A plan must therefore be
+ * idempotent: it returns no changes once its work is done.
  *
  * Invariants:
- * - The document of epoch e + 1 is proposed to the voters named by that of epoch e, in requests of epoch e, by a node
- *   where e is in force. A node that finds another proposal for e + 1 gets that one chosen, makes it known and starts
- *   over: no document is ever built on one that is not known to be chosen.
- * - All waiting plans make one new document together; one that is refused does not affect the others. The next ones
- *   wait until that document is in force here, since they would fail on an older one.
+ * - The document of epoch e + 1 is proposed to the voters of epoch e, in requests of epoch e, by a node on which e is
+ *   in force. A node that finds another proposal for e + 1 gets that one chosen, adopts it and starts over. So every
+ *   document is built on one that is known to be chosen.
+ * - All waiting plans produce one new document together, and a refused plan does not affect the others. Later plans
+ *   wait until that document is in force on this node, because they would fail on an older one.
  */
 
 import { minOf, pushAll } from '../../util/arrays.ts';
@@ -35,27 +35,27 @@ import type { TopologyKeeper } from './topology-keeper.ts';
 import { TOPOLOGY_ROW, type TopologyVoter } from './topology-voter.ts';
 
 /**
- * One phase of a change. Longer than for a row: voters write about 100 KB durably, and may have to fetch as much
- * first.
+ * The timeout of a PREPARE or an ACCEPT. It is longer than for a row, because a voter writes about 100 KB durably, and
+ * may have to fetch as much first.
  */
 const TOPOLOGY_PHASE_MS = 3_000;
 
-/** Changes that may wait here. */
+/** The maximum number of waiting plans. */
 const MAX_TOPOLOGY_CHANGES = 1_024;
 
-/** How often to check whether the clock is close to the wall clock after a restart. */
+/** After a restart the logical clock may be too far ahead of the wall clock. This is how often that is checked. */
 const READY_POLL_MS = 20;
 
-/** Pause after an unknown outcome, before the plan runs again. */
+/** The delay before a plan runs again after an unknown outcome. */
 const RETRY_MS = 50;
 
-/** What must change; empty: nothing. Throws `TopologyError` if the plan is impossible. */
+/** Returns the changes that the document needs, if any. Throws `TopologyError` if they are impossible. */
 export type TopologyPlan = (topology: Topology) => readonly TopologyChange[];
 
-/** Why a change failed. */
+/** A change of the topology has failed. */
 export class TopologyError extends Error {
   override readonly name = 'TopologyError';
-  /** `refused`: the plan is impossible; `no-quorum`: too few voters answered in time, and it may still happen. */
+  /** `refused`: the plan is impossible. `no-quorum`: too few voters answered in time; the change may still happen. */
   readonly code: 'refused' | 'no-quorum';
 
   constructor(code: TopologyError['code'], message: string) {
@@ -72,12 +72,12 @@ interface Planned {
 }
 
 type Reply =
-  /** The document is chosen; `refusals`: for each plan the error, if it was refused. */
+  /** The new document is chosen. `refusals` has an entry for each plan: its error, if it was refused. */
   | { readonly kind: 'done'; readonly topology: Topology; readonly refusals: readonly (TopologyError | undefined)[] }
-  /** This document was found chosen, or has been chosen now: once it is in force, start over. */
+  /** A document of another proposer is chosen. The plans start over once it is in force. */
   | { readonly kind: 'again'; readonly topology: Topology };
 
-/** The fate of a document in doubt does not matter: the plans run again and find out what is left to do. */
+/** Never tries to find out whether an uncertain proposal was chosen, because the plans can simply run again. */
 class DocumentRegister extends RegisterCore<Uint8Array, readonly Planned[], Reply> {
   protected override mayAskAgain(): boolean {
     return false;
@@ -90,7 +90,7 @@ export interface TopologyRegisterOptions {
   readonly voter: TopologyVoter;
   readonly bus: Pick<Bus, 'request'>;
   readonly hlc: Hlc;
-  /** This node's number in every ballot; asked once it is a member. */
+  /** This node's id in ballots. Called only once the node is a member. */
   actor(): number;
   readonly limits?: Partial<RegisterLimits>;
 }
@@ -102,10 +102,10 @@ export class TopologyRegister {
   private readonly bus: TopologyRegisterOptions['bus'];
   private readonly hlc: Hlc;
   private readonly core: DocumentRegister;
-  /** The document whose voters the present attempt asks. */
+  /** The document whose voters the current attempt asks. */
   private basis: Topology | undefined = undefined;
   private waiting: Planned[] = [];
-  /** A batch of plans is under way, or waits for its document. */
+  /** A batch of plans is being proposed, or is waiting for its document to come into force. */
   private isBusy = false;
   private readonly timer: WakeTimer;
   private readonly waits = new Set<Timer>();
@@ -127,10 +127,10 @@ export class TopologyRegister {
         clock: hlc,
         random: () => env.random.next(),
         owners: () => {
-          this.basis = must(keeper.topology, 'a member changes the topology');
+          this.basis = must(keeper.topology, 'only a member changes the topology');
           return this.basis.voters;
         },
-        // Requests carry the epoch of the basis; voters of a later one answer `stale`.
+        // Requests carry the epoch of `basis`, and a voter at a later epoch answers `stale`.
         mayAccept: () => true,
         held: () => voter.held(),
         run: (_row, batches, value) => this.run(batches, value),
@@ -140,13 +140,13 @@ export class TopologyRegister {
   }
 
   /**
-   * Changes the document. Fulfilled with the document that has the change, once that is in force here. Rejected with
-   * `TopologyError`. `deadlineMs`: monotonic. Requires: this node is a member.
+   * Changes the document. Resolves with the changed document once it is in force on this node, or rejects with a
+   * `TopologyError`. `deadlineMs` is on the monotonic clock. Requires: this node is a member.
    */
   change(plan: TopologyPlan, deadlineMs: number): Promise<Topology> {
     return new Promise((resolve, reject) => {
       if (this.waiting.length >= MAX_TOPOLOGY_CHANGES) {
-        reject(new TopologyError('no-quorum', 'too many changes of the topology wait here'));
+        reject(new TopologyError('no-quorum', 'too many topology changes are waiting on this node'));
         return;
       }
       this.waiting.push({ plan, deadlineMs, resolve, reject });
@@ -154,7 +154,7 @@ export class TopologyRegister {
     });
   }
 
-  /** Ends the timers. What is under way is never answered. */
+  /** Cancels the timers. The promises of unfinished changes never settle. */
   close(): void {
     this.isClosed = true;
     this.timer.cancel();
@@ -162,7 +162,7 @@ export class TopologyRegister {
     this.waits.clear();
   }
 
-  /** Starts all waiting plans, unless a batch is under way. */
+  /** Proposes all waiting plans as one batch, unless a batch is in progress. */
   private begin(): void {
     if (this.isBusy || this.isClosed) return;
     const nowMs = this.nowMs();
@@ -195,13 +195,13 @@ export class TopologyRegister {
 
   private run(batches: readonly (readonly Planned[])[], value: Uint8Array | undefined): Result<Uint8Array, Reply> {
     const [planned] = batches;
-    assert(planned !== undefined && batches.length === 1, 'one batch is under way');
+    assert(planned !== undefined && batches.length === 1, 'only one batch of plans is in progress');
     const basis = must(this.basis, 'an attempt has a basis');
     const found = value === undefined ? undefined : adoptTopology(basis, decodeTopology(value));
     if (value !== undefined && found !== undefined && found.epoch > basis.epoch) {
       return { value, replies: [{ kind: 'again', topology: found }] };
     }
-    // The document in force is chosen, whatever a voter that has joined since may hold.
+    // Build on the document in force, which is chosen, even if recently added voters hold an older one or none.
     const { next, refusals } = applyPlans(
       basis,
       planned.map(({ plan }) => plan),
@@ -227,7 +227,7 @@ export class TopologyRegister {
   // --- effects -----------------------------------------------------------------------------------------------------
 
   private carryOut(effects: RegisterEffect<Uint8Array, readonly Planned[], Reply>[]): void {
-    // This node's own voter may answer at once, and so start another attempt on another basis.
+    // This node's own voter may answer synchronously, which can start another attempt and change `this.basis`.
     const { basis } = this;
     for (const effect of effects) {
       switch (effect.kind) {
@@ -240,14 +240,14 @@ export class TopologyRegister {
           this.keeper.learn(effect.from, effect.epoch);
           break;
         case 'whole':
-          throw new AssertionError('documents are always told whole');
+          throw new AssertionError('a topology document is never sent as a delta');
         case 'tell-learner':
         case 'pass-on':
-          throw new AssertionError('nobody forwards a change of the topology');
+          throw new AssertionError('a topology change is never forwarded');
         case 'reply':
           if (effect.outcome.kind === 'done') this.take(effect.change, effect.outcome.reply);
           else {
-            // The outcome is unknown, or there was no quorum: the plans find out what is left to do.
+            // The outcome is unknown, or there was no quorum. The plans run again and do whatever is left.
             this.waiting = [...effect.change, ...this.waiting];
             this.goOn(RETRY_MS);
           }
@@ -286,7 +286,7 @@ export class TopologyRegister {
       return decodeAnswer(copyOf(payload));
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
-      this.env.log.error('a voter answered what is no answer', { reason: thrown.message });
+      this.env.log.error('malformed answer from a topology voter', { reason: thrown.message });
       return REFUSED;
     }
   }
@@ -308,8 +308,8 @@ export class TopologyRegister {
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
 /**
- * The document after all possible plans, one epoch later; `topology` itself if nothing changes. `refusals`: for each
- * plan the error, if it was refused.
+ * Applies every plan that is possible. `next` is the document of the next epoch, or `topology` itself if nothing
+ * changes. `refusals` has an entry for each plan: its error, if it was refused.
  */
 export function applyPlans(
   topology: Topology,

@@ -1,19 +1,21 @@
 /**
- * This node as a voter of the topology document: the rule of acceptor.ts on the only row of the document's register,
- * whose state is the encoded document. The row stands in the pseudo slot of node-local rows.
+ * This node as a voter: a CASPaxos acceptor (acceptor.ts) for the register that holds the encoded topology document.
+ * The register's row name is in the pseudo slot of node-local rows.
  *
- * Stored as the durable value `topology-register`, at each ACCEPT:
+ * Each ACCEPT is stored as the durable value `topology-register`:
  * ```
- * u64 stamp | u32 actor | the document as topology-codec.ts writes it          (big-endian; the ballot it was taken under)
+ * u64 stamp | u32 actor | the document, see topology-codec.ts          (big-endian; stamp and actor are the ballot)
  * ```
- * Valid if and only if the document is. A damaged value stops the start: a voter that has forgotten must not vote.
+ * The value is valid if and only if the document is. A damaged value stops the node from starting, because a voter that
+ * has lost its vote must not vote again.
  *
  * Invariants:
- * - An answer that reveals the held version leaves only after that version is durable.
- * - A request of an epoch that is not in force here yet waits until it is; one of an epoch before that is stale. So
- *   the held document is at most one epoch ahead of the one in force, everything it was built on is chosen, and
- *   whoever is told `stale` can fetch what it lacks from here. The voters of two successive epochs have quorums in
- *   common; those of two epochs further apart never have to (topology.ts: voters change one at a time).
+ * - An answer that reveals the accepted version is sent only after that version is durable.
+ * - A request of a later epoch waits until that epoch is in force here, and one of an earlier epoch is answered
+ *   `stale`. So the accepted document is at most one epoch ahead of the one in force, everything it was built on is
+ *   chosen, and a proposer that gets `stale` can fetch the newer document from this node.
+ * - The quorums of two successive epochs intersect, because voters change one at a time (topology.ts). Epochs that are
+ *   further apart need not intersect.
  */
 
 import { concatBytes, copyOf, EMPTY } from '../../util/bytes.ts';
@@ -40,15 +42,15 @@ import {
   type Version,
 } from '../../keyspace/versions/version.ts';
 
-/** Name of the durable value. */
+/** The name of the durable value. */
 const TOPOLOGY_REGISTER = 'topology-register';
 
-/** The row of the document. */
+/** The row name of the document's register. */
 export const TOPOLOGY_ROW: RowName = Buffer.from(localKey('topology')).toString('latin1');
 
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
-/** What a voter needs of the topology keeper. */
+/** The part of the topology keeper that a voter uses. */
 export interface VoterView {
   readonly epoch: number;
   readonly clusterId: string | undefined;
@@ -61,9 +63,9 @@ export interface VoterOptions {
   readonly view: VoterView;
   readonly clock: BallotClock;
   readonly log: Log;
-  /** At least every promise of earlier processes: the highest version at the clock ceiling that this process found. */
+  /** An upper bound of all promises made before the restart: the highest version at the stored clock ceiling. */
   readonly promisedBefore: Version;
-  /** False: this node was just started, and its data directory may be an older copy (recovery/roll-call.ts). */
+  /** Returns false after a start, while the data directory may still be an older copy (recovery/roll-call.ts). */
   mayVote?(): boolean;
 }
 
@@ -74,9 +76,9 @@ export class TopologyVoter {
   private readonly acceptor: Acceptor;
   private readonly mayVote: () => boolean;
   private current: Held<Uint8Array> = { version: ZERO_VERSION, value: undefined };
-  /** Settled once the held version is durable; rejected if that failed. */
+  /** Resolves once the accepted version is durable, and rejects if storing it failed. */
   private durable: Promise<void> = Promise.resolve();
-  /** Making it durable has failed: it is tried again with the next request. */
+  /** Storing the accepted version failed. The next request retries it. */
   private hasFailed = false;
 
   constructor(options: VoterOptions) {
@@ -89,31 +91,31 @@ export class TopologyVoter {
   }
 
   /**
-   * Loads what an earlier process accepted for this cluster. Throws `DamagedError`. Call once, after the keeper's
-   * `load`.
+   * Loads what this node accepted for this cluster before the restart. Throws `DamagedError`. Call it once, after the
+   * keeper's `load`.
    */
   load(): void {
     const bytes = this.values.getValue(TOPOLOGY_REGISTER);
     if (bytes === undefined) return;
-    if (bytes.length <= VERSION_BYTES) throw new DamagedError('a topology register without a document');
+    if (bytes.length <= VERSION_BYTES) throw new DamagedError('the stored topology register has no document');
     const value = copyOf(bytes.subarray(VERSION_BYTES));
     if (decodeTopology(value).clusterId !== this.view.clusterId) return;
     this.current = { version: readVersion(bytes, 0), value };
   }
 
-  /** What is held, durable or not; undefined: nothing was accepted yet. */
+  /** Returns the accepted document, durable or not, or undefined if none has been accepted. */
   held(): Held<Uint8Array> | undefined {
     return this.current.value === undefined ? undefined : this.current;
   }
 
-  /** The node has joined another cluster: what it accepted for the former one is void. */
+  /** Discards the accepted document, because the node has joined another cluster. */
   forget(): void {
     this.hasFailed = false;
     this.durable = Promise.resolve();
     this.current = { version: ZERO_VERSION, value: undefined };
   }
 
-  /** Method TOPOLOGY_ASK of the bus. */
+  /** Handles the bus method TOPOLOGY_ASK. */
   readonly onAsk = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
     let request: OwnerRequest<Uint8Array>;
@@ -130,7 +132,7 @@ export class TopologyVoter {
     });
   };
 
-  /** Answers a member's request. The voter takes over the request's state. `answer` is called at most once. */
+  /** Answers a request, calling `answer` at most once. The voter keeps the request's bytes without copying them. */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void {
     const isTaken = this.view.reach(epoch, () => {
       if (epoch < this.view.epoch) answer({ kind: 'stale', epoch: this.view.epoch });
@@ -197,11 +199,11 @@ export class TopologyVoter {
     this.durable = durable;
     durable.catch((error: unknown) => {
       if (durable === this.durable) this.hasFailed = true;
-      this.log.error('an accepted topology cannot be made durable', { reason: String(error) });
+      this.log.error('failed to store an accepted topology document', { reason: String(error) });
     });
   }
 
-  /** Never rejected: if the version cannot be made durable, the answer is a refusal for now. */
+  /** Sends the verdict once the accepted version is durable, or a temporary refusal if storing it fails. */
   private whenDurable(answer: (answer: OwnerAnswer<Uint8Array>) => void, verdict: OwnerAnswer<Uint8Array>): void {
     this.durable.then(
       () => answer(verdict),
@@ -214,7 +216,7 @@ export class TopologyVoter {
       return decodeTopology(value).clusterId === this.view.clusterId;
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
-      this.log.error('a topology to accept that is not to be read', { reason: thrown.message });
+      this.log.error('refused a malformed topology document proposed by a peer', { reason: thrown.message });
       return false;
     }
   }

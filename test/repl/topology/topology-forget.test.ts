@@ -97,7 +97,7 @@ void test('one that is there is refused while it owns slots, and let go when it 
   const desk = new Desk(clusterOf(4));
   await assert.rejects(desk.forget(3), (error: unknown) => {
     assert.ok(error instanceof TopologyError && error.code === 'refused');
-    assert.match(error.message, /^the node is there and owns \d+ slots/);
+    assert.match(error.message, /^the node is running and owns \d+ slots/);
     return true;
   });
   assert.deepEqual(desk.members, [1, 2, 3, 4]);
@@ -113,7 +113,7 @@ void test('when the time is up it says how far it has come, and goes on when it 
   const desk = new Desk(clusterOf(4));
   desk.gone.add(4);
   desk.hasRebalancer = false;
-  await assert.rejects(desk.forget(4, Promise.resolve()), /its slots go to other members, \d+ are left/);
+  await assert.rejects(desk.forget(4, Promise.resolve()), /slots are moving to other members and \d+ remain/);
   assert.equal(desk.topology.members[3]?.weight, 0);
   desk.hasRebalancer = true;
   desk.topology = moved(desk.topology);

@@ -66,7 +66,7 @@ void test('a member that has given its slots away is told that it stays without 
   second.crash();
   second.start();
   await net.loop.settle(second.joining.enter([]));
-  assert.match(String(warnings), /had weight 0/);
+  assert.match(String(warnings), /keeps weight 0/);
 });
 
 void test('a member comes back with what it knew, and at a new address corrects its entry', async () => {
@@ -119,7 +119,7 @@ void test('a node whose versions could be taken for those of a member is not let
   other.entry = { ...other.entry, identity: first.entry.identity.slice(0, 8).padEnd(40, 'f') };
   other.start();
   await net.loop.settle(other.joining.enter([]));
-  await assert.rejects(net.loop.settle(other.joining.meet(first.address)), /begins like that of a member/);
+  await assert.rejects(net.loop.settle(other.joining.meet(first.address)), /same prefix as that of a member/);
   assert.equal(first.topology.members.length, 1);
 });
 
