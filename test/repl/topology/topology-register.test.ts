@@ -132,7 +132,7 @@ void test('a node alone lets nobody in while it has a row too large to be shared
   await net.loop.settle(other.joining.enter([]));
   await assert.rejects(
     net.loop.settle(other.joining.meet(first.address)),
-    /nor this one the other: nobody can be let in: key "big"/,
+    /nor this one the other: no node can join: key "big"/,
   );
   assert.equal(first.keeper.topology?.members.length, 1);
   first.largeRow = undefined;
