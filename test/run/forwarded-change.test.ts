@@ -73,17 +73,12 @@ void test('replies of a change that waits for its owners are in memory of their 
     notChosen: new NotChosen(0),
   };
   const begin = (exec: boolean, ...calls: [ReturnType<typeof call>, ...ReturnType<typeof call>[]]): ForwardedChange => {
-    const run = new ForwardedChange(host);
-    run.row = ROW;
-    const [{ command, args }] = calls;
-    run.command = command;
-    run.args.bytes = args.bytes;
-    for (let i = 0; i < args.count; i++) run.args.push(args.starts[i] as number, args.ends[i] as number);
-    if (exec) run.exec = { calls, marks: [] };
-    run.asked.answer = (payload) => {
+    const answer = (payload: Uint8Array): void => {
       const outcome = decodeForwardAnswer(payload);
       answers.push(outcome.kind === 'done' ? show(outcome.reply) : outcome.kind);
     };
+    const request = { row: ROW, isResp3: false, isExec: exec, learner: 0, marks: [] };
+    const run = new ForwardedChange(host, { request, calls, deadlineMs: 0, tracked: undefined, answer });
     run.nextState(here, ballot(2));
     return run;
   };

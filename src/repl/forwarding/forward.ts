@@ -59,16 +59,16 @@ const MAX_FORWARDED = 100_000;
 export const FORWARD_PATIENCE_MS = 600;
 
 /** How often to look for changes whose node has become unhealthy. */
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 
 /** How long this node's copy may take to become what a learner reply says, before the coordinator is asked. */
 const OWN_COPY_MS = 50;
 
 /** After a learner reply whose version this node's copy has not taken, none is wanted for this long: the reason may last. */
-const DOUBT_MS = 1_000;
+const LEARNER_COOLDOWN_MS = 1_000;
 
 /** Added to the deadline for the round trip. */
-const WAY_MS = 100;
+const ROUND_TRIP_MS = 100;
 
 /** The pause before a read without an answer is sent again. */
 const READ_AGAIN_MS = 10;
@@ -138,7 +138,7 @@ class Underway implements Outgoing {
     this.payload = this.request = payload;
     this.clientDeadlineMs = deadlineMs;
     this.task = task;
-    this.deadlineMs = deadlineMs + PHASE_TIMEOUT_MS + WAY_MS;
+    this.deadlineMs = deadlineMs + PHASE_TIMEOUT_MS + ROUND_TRIP_MS;
     this.target = target;
   }
 }
@@ -152,7 +152,7 @@ export class Forwarder implements Asker<Underway> {
   /** Set by the node. */
   leases: (Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
   /** No learner reply is wanted before this time. */
-  private doubtsUntilMs = 0;
+  private noLearnerUntilMs = 0;
   private readonly underway: Underway[] = [];
   private timer: Timer | undefined = undefined;
   /** Changes that are not under way, and whose outcome is being found out. */
@@ -203,8 +203,8 @@ export class Forwarder implements Asker<Underway> {
   /** This node's number if it may learn of changes of the slot's rows from its own copy, else 0; sent with the request. */
   learnerFor(slot: number): MemberId {
     const { view } = this;
-    if (this.doubtsUntilMs !== 0 && this.nowMs() >= this.doubtsUntilMs) this.doubtsUntilMs = 0;
-    return this.doubtsUntilMs === 0 && view.owners(slot).current.includes(view.self) ? view.self : 0;
+    if (this.noLearnerUntilMs !== 0 && this.nowMs() >= this.noLearnerUntilMs) this.noLearnerUntilMs = 0;
+    return this.noLearnerUntilMs === 0 && view.owners(slot).current.includes(view.self) ? view.self : 0;
   }
 
   /** Sends a change to `target`, another node. The deadline is on the monotonic clock. */
@@ -244,7 +244,7 @@ export class Forwarder implements Asker<Underway> {
     }
     change.sentMs = this.nowMs();
     change.epoch = this.view.topology?.epoch ?? 0;
-    this.timer ??= this.env.timers.after(LOOK_MS, this.onTimer);
+    this.timer ??= this.env.timers.after(CHECK_INTERVAL_MS, this.onTimer);
     this.bus.ask(this.view.nameOf(change.target), change, this, change);
   }
 
@@ -315,7 +315,7 @@ export class Forwarder implements Asker<Underway> {
     const isHere = sequence !== undefined;
     const reply = pooledCopy(payload);
     change.learned = { row, version, start, reply, sinceMs: this.nowMs(), isHere, isAsked: false };
-    if (sequence === undefined) this.askWhatBecame(change, change.learned);
+    if (sequence === undefined) this.askIfChosen(change, change.learned);
     else {
       this.owner.whenDurable(sequence, () => {
         if (!change.isOver) this.handAnswer(change, reply, start);
@@ -324,10 +324,10 @@ export class Forwarder implements Asker<Underway> {
   }
 
   /** This node's copy does not tell: it has not accepted the version, or its disk is slow. */
-  private askWhatBecame(change: Underway, learned: Learned): void {
+  private askIfChosen(change: Underway, learned: Learned): void {
     learned.isAsked = true;
     this.counts.forwardsAsked++;
-    this.doubtsUntilMs = this.nowMs() + DOUBT_MS;
+    this.noLearnerUntilMs = this.nowMs() + LEARNER_COOLDOWN_MS;
     const { target } = change;
     const question: Outgoing = {
       method: busMethod.FORWARD,
@@ -413,7 +413,7 @@ export class Forwarder implements Asker<Underway> {
       // A task may end others.
       if (change.isOver) continue;
       const { learned } = change;
-      if (learned?.isAsked === false && learned.sinceMs < nowMs - OWN_COPY_MS) this.askWhatBecame(change, learned);
+      if (learned?.isAsked === false && learned.sinceMs < nowMs - OWN_COPY_MS) this.askIfChosen(change, learned);
       if (learned?.isHere === true) {
         if (nowMs > change.deadlineMs) this.giveUp(change);
         continue;
@@ -421,6 +421,6 @@ export class Forwarder implements Asker<Underway> {
       if (change.sentMs > before) continue;
       if (!this.view.isHealthy(change.target)) this.giveUp(change);
     }
-    if (this.underway.length > 0) this.timer = this.env.timers.after(LOOK_MS, this.onTimer);
+    if (this.underway.length > 0) this.timer = this.env.timers.after(CHECK_INTERVAL_MS, this.onTimer);
   };
 }

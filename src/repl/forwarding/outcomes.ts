@@ -104,7 +104,8 @@ export class Outcomes {
       self: () => view.self,
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
-      look: (row, deadlineMs) => must(this.registers, 'registers').writeNothing(row, deadlineMs),
+      look: (row, deadlineMs) =>
+        must(this.registers, 'the transaction layer is connected').writeNothing(row, deadlineMs),
       ask: (query) => this.askAll(query),
     });
   }
@@ -162,7 +163,10 @@ export class Outcomes {
         match: (_modified, receipts) => receipts.find((receipt) => receipt.id === id)?.answer,
       });
     } else {
-      const decision = await must(this.registers, 'registers').decisionOf(announced.lock, deadlineMs);
+      const decision = await must(this.registers, 'the transaction layer is connected').decisionOf(
+        announced.lock,
+        deadlineMs,
+      );
       if (decision === 'committed') outcome = { result: announced.answer };
       else outcome = decision === 'aborted' ? 'not-applied' : 'unknown';
     }
@@ -232,7 +236,7 @@ export class Outcomes {
     const reader = new ByteReader(payload);
     const kind = reader.u8();
     if (kind === requestKind.QUERY) return this.linksFor(readQuery(reader));
-    if (kind !== requestKind.ANNOUNCE) throw new DamagedError('an unknown request about the outcome of a write');
+    if (kind !== requestKind.ANNOUNCE) throw new DamagedError('OUTCOME request from peer has an unknown type');
     const tracking = this.awaited.get(reader.u64());
     if (tracking === undefined) return Uint8Array.of(0);
     const lock = readLock(reader.raw(LOCK_BYTES), 0);

@@ -104,10 +104,10 @@ export class LinkRecorder implements RowListener {
       for (const receipt of own) if (isModified || receipt.publishes) (receipts ??= []).push(receipt);
     }
     if (!isModified && receipts === undefined) return;
-    writeLink(this.leaseholderFor(row), { row, modified, parent, receipts: receipts ?? NO_RECEIPTS });
+    writeLink(this.bufferFor(row), { row, modified, parent, receipts: receipts ?? NO_RECEIPTS });
   }
 
-  private leaseholderFor(row: RowName): ByteWriter {
+  private bufferFor(row: RowName): ByteWriter {
     const owners = this.deps.view.owners(slotOfRow(row));
     let writer = this.unsent.get(owners);
     if (writer === undefined) this.unsent.set(owners, (writer = this.spare.pop() ?? new ByteWriter()));

@@ -109,7 +109,7 @@ export class ClientCommand
   private workUs = 0;
   /** Whether whoever awaits the reply takes one that was made in slices (long-read.ts). */
   mayBeLong = false;
-  private readonly host: RunDeps;
+  private readonly deps: RunDeps;
   /** The reply of the last run. */
   private result: Reply = null;
   /** Whether the handler's last reply is a copy. */
@@ -124,9 +124,9 @@ export class ClientCommand
   /** How often another version was found than that of this node's copy. */
   private tries = 0;
 
-  constructor(host: RunDeps, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
+  constructor(deps: RunDeps, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
     super();
-    this.host = host;
+    this.deps = deps;
     this.client = client;
     this.command = command;
     this.args = args.copy();
@@ -137,27 +137,27 @@ export class ClientCommand
 
   /** Begins a part of another command, at the level that its client, or a policy, asks for. */
   start(): void {
-    this.level = this.host.levels.levelOf(this.client, this.row, this.isRead);
+    this.level = this.deps.levels.levelOf(this.client, this.row, this.isRead);
     this.run();
   }
 
   /** Begins a whole command of a client, which arrived at `startUs`, as soon as the order allows it. */
   startInOrder(startUs: number, order: Order): void {
-    const { host, client, isRead } = this;
+    const { deps, client, isRead } = this;
     this.startUs = startUs;
     this.mayBeLong = true;
-    if (!isRead) host.writes.underWay++;
-    this.level = host.levels.levelOf(client, this.row, isRead);
+    if (!isRead) deps.writes.underWay++;
+    this.level = deps.levels.levelOf(client, this.row, isRead);
     client.cluster.pipeline.add(this, order);
   }
 
   /** `nowMs`: the coordinator's clock, if it was just read. */
   private run(nowMs?: number): void {
-    const { host, row, level } = this;
-    const { levels } = host;
-    levels.tellPolicies(host.handler);
-    const mistake = levels.mistakeIn(level, row);
-    if (mistake !== undefined) this.finish(new ErrorReply(mistake));
+    const { deps, row, level } = this;
+    const { levels } = deps;
+    levels.applyPolicies(deps.handler);
+    const error = levels.levelErrorFor(level, row);
+    if (error !== undefined) this.finish(new ErrorReply(error));
     else if (this.isRead && !this.isFastPathDeclined) this.read();
     else this.followRoute(nowMs);
   }
@@ -177,26 +177,26 @@ export class ClientCommand
       this.run((this.startUs as number) / 1_000);
       return;
     }
-    const { host } = this;
+    const { deps } = this;
     // Waiting for earlier commands does not count against its timeout. But without a majority each command of a
     // pipeline would then take a timeout of its own.
-    if (!this.isFastPathDeclined && (this.level !== QUORUM || host.hasMajority(this.row)))
-      this.deadlineMs = host.deadlineMs();
-    if (this.deadlineMs <= host.coordinator.nowMs()) this.failed('no-quorum');
+    if (!this.isFastPathDeclined && (this.level !== QUORUM || deps.hasMajority(this.row)))
+      this.deadlineMs = deps.deadlineMs();
+    if (this.deadlineMs <= deps.coordinator.nowMs()) this.failed('no-quorum');
     else this.run();
   }
 
   join(hasWaited: boolean): boolean {
     if (this.level !== QUORUM || this.isFastPathDeclined) return false;
-    const { host, row } = this;
+    const { deps, row } = this;
     if (hasWaited) this.deadlineMs = Math.max(this.deadlineMs, (this.before as ClientCommand).deadlineMs);
-    const nowMs = hasWaited ? host.coordinator.nowMs() : (this.startUs as number) / 1_000;
-    host.levels.tellPolicies(host.handler);
+    const nowMs = hasWaited ? deps.coordinator.nowMs() : (this.startUs as number) / 1_000;
+    deps.levels.applyPolicies(deps.handler);
     this.follows = this.before;
     const hasJoined = this.isRead
-      ? host.reader.read(row, this, (read) => this.found(read), this)
-      : route(this, host.routeView).path === 'fast-path' &&
-        host.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
+      ? deps.reader.read(row, this, (read) => this.found(read), this)
+      : route(this, deps.routeView).path === 'fast-path' &&
+        deps.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
     this.follows = undefined;
     return hasJoined;
   }
@@ -216,20 +216,20 @@ export class ClientCommand
   }
 
   read(): void {
-    this.host.reader.read(this.row, this, (read) => this.found(read), this);
+    this.deps.reader.read(this.row, this, (read) => this.found(read), this);
   }
 
   /** Runs a command that ignores the old value, at a level below quorum. */
   private overwrite(): void {
-    const { host } = this;
+    const { deps } = this;
     // Errors in its words show before anything is sent.
-    const reply = host.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION);
+    const reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION);
     const { level, client } = this;
     if (reply instanceof ErrorReply) this.finish(reply);
     // The session may have seen a newer stamp from a node whose clock is ahead: this write must come after it.
-    else if (level.name === 'session' && !host.levelRun.follow(client.cluster.session.highest))
+    else if (level.name === 'session' && !deps.levelRun.follow(client.cluster.session.highest))
       this.failed('no-quorum');
-    else host.levelRun.write(this.row, this.level, this, this.deadlineMs);
+    else deps.levelRun.write(this.row, this.level, this, this.deadlineMs);
   }
 
   /** Starts the command as a write, from the first rule of `route`. A read does this to delete an expired key. */
@@ -240,7 +240,7 @@ export class ClientCommand
 
   /** `nowMs` is the coordinator's clock, if the caller has just read it. */
   private followRoute(nowMs?: number): void {
-    const { coordinator, routeView } = this.host;
+    const { coordinator, routeView } = this.deps;
     const { path, forwardTo } = (this.lastRoute = route(this, routeView));
     switch (path) {
       case 'eventual':
@@ -266,17 +266,17 @@ export class ClientCommand
   }
 
   private forward(target: MemberId): void {
-    const { host } = this;
+    const { deps } = this;
     const payload = encodeForward({
       isResp3: this.client.protocol === 3,
       isExec: false,
-      leftMs: this.deadlineMs - host.coordinator.nowMs(),
-      learner: host.forwarder.learnerFor(slotOfRow(this.row)),
+      leftMs: this.deadlineMs - deps.coordinator.nowMs(),
+      learner: deps.forwarder.learnerFor(slotOfRow(this.row)),
       row: this.row,
       marks: [],
       commands: [this],
     });
-    host.forwarder.forward(target, this.row, payload, this, this.deadlineMs);
+    deps.forwarder.forward(target, this.row, payload, this, this.deadlineMs);
   }
 
   // --- reading -----------------------------------------------------------------------------------------------------
@@ -296,19 +296,19 @@ export class ClientCommand
 
   private readWhole(): void {
     const { row, level, deadlineMs, session } = this;
-    this.host.reader.read(row, { level, elements: 'whole', deadlineMs, session }, (read) => this.found(read));
+    this.deps.reader.read(row, { level, elements: 'whole', deadlineMs, session }, (read) => this.found(read));
   }
 
   private show(state: Uint8Array | undefined): void {
-    const { host } = this;
-    const { handler } = host;
+    const { deps } = this;
+    const { handler } = deps;
     const isLong = this.mayBeLong && this.isLong(state);
     const reply = isLong ? null : this.timed(state);
     if (handler.metExpired && endsExpired(this.level)) {
       this.change();
       return;
     }
-    if (this.startUs !== undefined && !isLong) host.countHits();
+    if (this.startUs !== undefined && !isLong) deps.countHits();
     handler.publish(handler.notes);
     this.client.cluster.noteRead(this.row, modifiedOf(state), this.level !== QUORUM);
     if (isLong) void this.showInSlices(state);
@@ -318,24 +318,24 @@ export class ClientCommand
   /** Throws `Miss`. */
   private isLong(state: Uint8Array | undefined): boolean {
     if (this.command.isLong === undefined || state === undefined) return false;
-    return this.host.handler.isLong(this, new Map([[this.row, state]]));
+    return this.deps.handler.isLong(this, new Map([[this.row, state]]));
   }
 
   private async showInSlices(state: Uint8Array | undefined): Promise<void> {
-    const { coordinator } = this.host;
+    const { coordinator } = this.deps;
     const startMs = coordinator.nowMs();
     let reply: Reply | undefined;
     let isDamaged = false;
     try {
       const read = await readInSlices(
-        this.host.handler.server,
+        this.deps.handler.server,
         this,
         this.client.context,
         new Map([[this.row, state]]),
       );
-      if (read.isOfOneMoment || this.host.reader.isHere(this.row, state)) {
+      if (read.isOfOneMoment || this.deps.reader.isHere(this.row, state)) {
         ({ reply } = read);
-        if (this.startUs !== undefined) this.host.countHits(read.view);
+        if (this.startUs !== undefined) this.deps.countHits(read.view);
       }
     } catch (thrown) {
       reply = errorOf(thrown);
@@ -353,7 +353,7 @@ export class ClientCommand
 
   /** This node's copy of a large collection has another version: it is being changed, or this node is no owner. */
   private elsewhere(): void {
-    const { transactions, coordinator } = this.host;
+    const { transactions, coordinator } = this.deps;
     const mayRetry = ++this.tries <= MAX_TRIES && transactions.hasCopy(this.row);
     if (mayRetry && coordinator.nowMs() < this.deadlineMs) this.read();
     else if (isStandIn(this.client)) this.change();
@@ -361,14 +361,14 @@ export class ClientCommand
   }
 
   private async readAtCoordinator(): Promise<void> {
-    const reply = await this.host.readAtCoordinator(this);
+    const reply = await this.deps.readAtCoordinator(this);
     if (reply === undefined) this.change();
     else this.finish(reply);
   }
 
   /** Runs the handler. */
   private timed(state: Uint8Array | undefined, ballot?: Version): Reply {
-    const { coordinator, handler } = this.host;
+    const { coordinator, handler } = this.deps;
     const startMs = coordinator.nowMs();
     const reply = handler.runOnRow(this, this.client.context, this.row, state, ballot);
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
@@ -389,7 +389,7 @@ export class ClientCommand
   }
 
   private runOn(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-    const { handler } = this.host;
+    const { handler } = this.deps;
     if (this.isBlind) {
       this.result = OK;
       this.modified = ballot;
@@ -407,7 +407,7 @@ export class ClientCommand
   }
 
   get isBlind(): boolean {
-    return this.host.handler.isPlainSet(this);
+    return this.deps.handler.isPlainSet(this);
   }
 
   collided(): void {
@@ -425,41 +425,41 @@ export class ClientCommand
     if (outcome.kind === 'uncertain' && !this.isRead) void this.findOutcome();
     else if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
-      this.host.handler.publish(this.notes);
+      this.deps.handler.publish(this.notes);
       this.acknowledge(this.modified, this.own(this.result));
-    } else if (this.tries > MAX_TRIES && this.host.coordinator.nowMs() < this.deadlineMs) {
+    } else if (this.tries > MAX_TRIES && this.deps.coordinator.nowMs() < this.deadlineMs) {
       // Reads see through locks: if they waited, the next transaction might be there first, again and again.
       this.tries = 0;
       this.read();
     } else {
       const again = (): void => this.change();
-      this.host.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
+      this.deps.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
     }
   }
 
   private async findOutcome(): Promise<void> {
-    const outcome = await findOwnOutcome(this.host, this.recovery === 'read' ? undefined : this.runs, this.deadlineMs);
+    const outcome = await findOwnOutcome(this.deps, this.recovery === 'read' ? undefined : this.runs, this.deadlineMs);
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
     // The row is no longer hidden, so a reader may have seen a later change of the series without this one.
     else if (mayBeOvertaken(this)) this.failed('uncertain');
     else {
-      this.host.handler.publish(outcome.result.notes);
+      this.deps.handler.publish(outcome.result.notes);
       this.acknowledge(outcome.modified, ownBytes(outcome.result.reply));
     }
   }
 
   /** A majority has accepted the change. */
   private acknowledge(version: Version, reply: Reply): void {
-    const { host, row, level } = this;
-    host.noteChange(this.client, row, version, false);
-    const isEnough = level === QUORUM || this.command.access === 'read' || !host.levels.isAbove(level, row);
+    const { deps, row, level } = this;
+    deps.noteChange(this.client, row, version, false);
+    const isEnough = level === QUORUM || this.command.access === 'read' || !deps.levels.isAbove(level, row);
     if (isEnough || reply instanceof ErrorReply) {
       this.finish(reply);
       return;
     }
-    host.levelRun.confirm(row, level, version, this.deadlineMs, (confirmed) => {
+    deps.levelRun.confirm(row, level, version, this.deadlineMs, (confirmed) => {
       this.finish(confirmed ? reply : new ErrorReply(notEverywhere(levelText(level))));
     });
   }
@@ -467,7 +467,7 @@ export class ClientCommand
   // --- WriteTask ---------------------------------------------------------------------------------------------------
 
   stateFor(version: Version): Uint8Array | undefined {
-    const { handler } = this.host;
+    const { handler } = this.deps;
     this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version);
     // A row that expires at once is deleted.
     this.notes = handler.notes;
@@ -475,8 +475,8 @@ export class ClientCommand
   }
 
   written(version: Version): void {
-    this.host.noteChange(this.client, this.row, version, true);
-    this.host.handler.publish(this.notes);
+    this.deps.noteChange(this.client, this.row, version, true);
+    this.deps.handler.publish(this.notes);
     this.finish(this.own(this.result));
   }
 
@@ -485,11 +485,11 @@ export class ClientCommand
   get recovery(): ForwardTask['recovery'] {
     // A read is not sent again as a change: `failed` begins it anew.
     if (this.isRead) return undefined;
-    return this.host.onlyReads(this) ? 'read' : 'row';
+    return this.deps.onlyReads(this) ? 'read' : 'row';
   }
 
   runHere(): void {
-    this.host.coordinator.submit(this.row, this, this.deadlineMs);
+    this.deps.coordinator.submit(this.row, this, this.deadlineMs);
   }
 
   answered(payload: Uint8Array, start: number, end: number): void {
@@ -502,7 +502,7 @@ export class ClientCommand
   }
 
   failed(reason: Failure): void {
-    if (reason === 'uncertain' && this.command.access === 'read' && this.host.coordinator.nowMs() < this.deadlineMs) {
+    if (reason === 'uncertain' && this.command.access === 'read' && this.deps.coordinator.nowMs() < this.deadlineMs) {
       this.tries = 0;
       this.read();
       return;
@@ -514,15 +514,15 @@ export class ClientCommand
   // --- the end -----------------------------------------------------------------------------------------------------
 
   private finish(reply: Reply): void {
-    const { host, client, command, startUs } = this;
+    const { deps, client, command, startUs } = this;
     if (startUs === undefined) {
       this.settle(reply);
       return;
     }
     const { pipeline } = client.cluster;
     const next = pipeline.remove(this);
-    if (command.access !== 'read') host.writes.underWay--;
-    host.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
+    if (command.access !== 'read') deps.writes.underWay--;
+    deps.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
     this.settle(reply);
     if (next !== undefined) pipeline.resume(next);
   }

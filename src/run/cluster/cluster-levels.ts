@@ -87,7 +87,7 @@ export class ClusterLevels {
   }
 
   /** An error in the level for a command on this row; undefined: none. */
-  mistakeIn(level: Level, row: RowName): string | undefined {
+  levelErrorFor(level: Level, row: RowName): string | undefined {
     const wanted = ownersAskedFor(level);
     if (wanted === 0) return undefined;
     const owners = this.ownersOf(row);
@@ -134,7 +134,7 @@ export class ClusterLevels {
   }
 
   /** Tells the handler the present policies: deadlines of rows, siblings. */
-  tellPolicies(handler: RowHandler): void {
+  applyPolicies(handler: RowHandler): void {
     const { policies } = this;
     if (policies === this.followed) return;
     this.followed = policies;

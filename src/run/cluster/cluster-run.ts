@@ -224,10 +224,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     planOf(command, args, planned);
     if (planned.kind === plan.LOCAL) return undefined;
     if (this.view.topology === undefined) return this.refuse(client, command, args, startUs, NOT_JOINED);
-    const mistake =
+    const error =
       (client.connection.portKind.isShard ? this.movedText(client, command, args) : undefined) ??
       (planned.kind === plan.ROW ? undefined : this.levelMistake(client, command, args));
-    if (mistake !== undefined) return this.refuse(client, command, args, startUs, mistake);
+    if (error !== undefined) return this.refuse(client, command, args, startUs, error);
     if (planned.kind !== plan.ROW && isWrite(command)) client.cluster.noteUnlistedWrite();
     switch (planned.kind) {
       case plan.ROW: {
@@ -354,7 +354,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     if (command.keys === undefined) return this.isFlushBeyond(client, command) ? FLUSH_AT_MAJORITY : undefined;
     if (!this.levels.countsOwners(client)) return undefined;
     const rows = keyIndexes(command, args).map((i) => this.rowAt(client.database, args, i));
-    return this.mistakeIn(client, rows, command.access === 'read');
+    return this.levelErrorFor(client, rows, command.access === 'read');
   }
 
   /** As `levelMistake`, for a command on rows that this node has alone. */
@@ -363,11 +363,11 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return isChecked ? this.levelMistake(client, command, args) : undefined;
   }
 
-  private mistakeIn(client: Client, rows: Iterable<RowName>, isRead: boolean): string | undefined {
+  private levelErrorFor(client: Client, rows: Iterable<RowName>, isRead: boolean): string | undefined {
     const { levels } = this;
     for (const row of rows) {
-      const mistake = levels.mistakeIn(levels.levelOf(client, row, isRead), row);
-      if (mistake !== undefined) return mistake;
+      const error = levels.levelErrorFor(levels.levelOf(client, row, isRead), row);
+      if (error !== undefined) return error;
     }
     return undefined;
   }
@@ -477,7 +477,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       return this.several.change(client, command, words, beyond);
     }
     const run = this.part(client, command, words, planned.keyAt);
-    this.levels.tellPolicies(this.handler);
+    this.levels.applyPolicies(this.handler);
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
     else run.change();
@@ -560,11 +560,11 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     }
     if (planned.every(({ rows, places }) => rows.size === 0 && !places.includes(AFTERWARDS))) return undefined;
     const isFlush = queue.some((queued) => this.isFlushBeyond(client, queued.command));
-    let mistake = isFlush ? FLUSH_AT_MAJORITY : undefined;
-    for (const { rows } of planned) mistake ??= this.mistakeIn(client, rows.keys(), false);
+    let error = isFlush ? FLUSH_AT_MAJORITY : undefined;
+    for (const { rows } of planned) error ??= this.levelErrorFor(client, rows.keys(), false);
     const beyond = this.levels.beyondOf(client);
     forgetTransaction(client);
-    if (mistake !== undefined) return this.refuse(client, command, args, startUs, mistake);
+    if (error !== undefined) return this.refuse(client, command, args, startUs, error);
     return this.counted(client, command, args, startUs, () =>
       this.several.exec(client, queue, planned, { startUs, beyond }),
     );

@@ -23,7 +23,7 @@ import { route } from './route.ts';
 export class ExecRun implements RowTask, ForwardTask {
   readonly elements = 'here';
   readonly recovery: 'row' | 'read';
-  private readonly host: RunDeps;
+  private readonly deps: RunDeps;
   private readonly client: Client;
   private readonly plan: ExecPart;
   private readonly row: RowName;
@@ -39,7 +39,7 @@ export class ExecRun implements RowTask, ForwardTask {
   private runs: OwnRun<RowResult> | undefined = undefined;
 
   constructor(options: {
-    host: RunDeps;
+    deps: RunDeps;
     client: Client;
     plan: ExecPart;
     row: RowName;
@@ -47,7 +47,7 @@ export class ExecRun implements RowTask, ForwardTask {
     deadlineMs: number;
     ended(reply: Reply): void;
   }) {
-    this.host = options.host;
+    this.deps = options.deps;
     this.client = options.client;
     this.plan = options.plan;
     this.row = options.row;
@@ -58,8 +58,8 @@ export class ExecRun implements RowTask, ForwardTask {
   }
 
   start(): void {
-    const { host, plan: queue, row, marks } = this;
-    const { forwardTo } = route({ kind: 'exec', row }, host.routeView);
+    const { deps, plan: queue, row, marks } = this;
+    const { forwardTo } = route({ kind: 'exec', row }, deps.routeView);
     if (forwardTo === undefined) {
       this.runHere();
       return;
@@ -67,17 +67,17 @@ export class ExecRun implements RowTask, ForwardTask {
     const payload = encodeForward({
       isResp3: this.client.protocol === 3,
       isExec: true,
-      leftMs: this.deadlineMs - host.coordinator.nowMs(),
-      learner: host.forwarder.learnerFor(slotOfRow(row)),
+      leftMs: this.deadlineMs - deps.coordinator.nowMs(),
+      learner: deps.forwarder.learnerFor(slotOfRow(row)),
       row,
       marks,
       commands: queue.calls,
     });
-    host.forwarder.forward(forwardTo, row, payload, this, this.deadlineMs);
+    deps.forwarder.forward(forwardTo, row, payload, this, this.deadlineMs);
   }
 
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-    const { handler } = this.host;
+    const { handler } = this.deps;
     const { calls } = this.plan;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
@@ -100,27 +100,27 @@ export class ExecRun implements RowTask, ForwardTask {
     if (outcome.kind === 'uncertain') void this.findOutcome();
     else if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined) {
-      this.host.handler.publish(this.notes);
+      this.deps.handler.publish(this.notes);
       this.succeed(this.modified, ownBytes(this.reply));
     } else {
       const again = (): void => this.start();
-      this.host.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
+      this.deps.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
     }
   }
 
   private async findOutcome(): Promise<void> {
-    const outcome = await findOwnOutcome(this.host, this.recovery === 'read' ? undefined : this.runs, this.deadlineMs);
+    const outcome = await findOwnOutcome(this.deps, this.recovery === 'read' ? undefined : this.runs, this.deadlineMs);
     this.runs = undefined;
     if (outcome === 'again') this.start();
     else if (typeof outcome === 'string') this.failed(outcome);
     else {
-      this.host.handler.publish(outcome.result.notes);
+      this.deps.handler.publish(outcome.result.notes);
       this.succeed(outcome.modified, ownBytes(outcome.result.reply));
     }
   }
 
   runHere(): void {
-    this.host.coordinator.submit(this.row, this, this.deadlineMs);
+    this.deps.coordinator.submit(this.row, this, this.deadlineMs);
   }
 
   answered(payload: Uint8Array, start: number, end: number): void {
@@ -134,7 +134,7 @@ export class ExecRun implements RowTask, ForwardTask {
   }
 
   private succeed(version: Version, reply: Reply): void {
-    this.host.noteChange(this.client, this.row, version, false);
+    this.deps.noteChange(this.client, this.row, version, false);
     this.ended(reply);
   }
 }

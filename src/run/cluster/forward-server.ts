@@ -25,7 +25,13 @@ import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { decodeQuestion, QUESTION_FORMAT, type NotChosen, UNCERTAIN } from '../../repl/coordinator/learner-reply.ts';
-import { encodePostponed, ENVELOPE_BYTES, isTracked, readTracked } from '../../repl/forwarding/tracked-request.ts';
+import {
+  encodePostponed,
+  ENVELOPE_BYTES,
+  isTracked,
+  readTracked,
+  type TrackedRequest,
+} from '../../repl/forwarding/tracked-request.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../../repl/register/register-limits.ts';
 import { ROW_OP_FORMAT } from '../../repl/transactions/row-op-codec.ts';
@@ -39,7 +45,7 @@ import {
   type ForwardedCommand,
   forwardedNameEnd,
   forwardedNameStart,
-  readSingle,
+  type ForwardedRequest,
 } from './codecs/forward-codec.ts';
 import { SEVERAL_FORMAT } from './codecs/transaction-codec.ts';
 import { type ForwardedReads, READ_FORMAT } from './forwarded-reads.ts';
@@ -48,12 +54,7 @@ import { type ServedDeps, ForwardedChange } from './forwarded-change.ts';
 import type { CommandTable } from '../../commands/table.ts';
 import { route, type RouteView } from './route.ts';
 import type { TransactionRunner } from './transaction-runner.ts';
-
-/** Idle runs kept for reuse, about half a kilobyte each. */
-const MAX_FREE_RUNS = 1024;
-
-/** Runs with room for more words than this are not kept. */
-const MAX_KEPT_WORDS = 64;
+import { QUORUM } from '../../repl/coordinator/level.ts';
 
 export interface ForwardServerOptions {
   readonly handler: RowHandler;
@@ -75,7 +76,6 @@ export class ForwardServer implements ServedDeps {
   readonly standIn: Client;
   readonly notChosen: NotChosen;
   private readonly options: ForwardServerOptions;
-  private readonly free: ForwardedChange[] = [];
   /** Runs that are not given back yet. */
   private underway = 0;
   /** While this node finishes what it has begun: those who want something new; undefined: they get it. */
@@ -144,7 +144,7 @@ export class ForwardServer implements ServedDeps {
   }
 
   /** Whether it is not begun, since this node is leaving. What became of a change is told to the end. */
-  private isTooLate(format: number, answer: Answer): boolean {
+  private isRefusedWhileStopping(format: number, answer: Answer): boolean {
     if (this.held === undefined || format === QUESTION_FORMAT) return false;
     if (this.isRetired) answer(NOT_BEGUN);
     else if (format === ROW_OP_FORMAT) return false;
@@ -160,109 +160,89 @@ export class ForwardServer implements ServedDeps {
     this.options.coordinator.submit(run.row, run, run.deadlineMs);
   }
 
-  release(run: ForwardedChange): void {
+  release(): void {
     this.underway--;
-    run.letGo();
-    if (this.free.length < MAX_FREE_RUNS && run.args.capacity <= MAX_KEPT_WORDS) this.free.push(run);
   }
 
   /** Handles the request in payload[first, end), which does not change. */
   private serveRequest(payload: Uint8Array, first: number, end: number, answer: Answer): void {
-    const { coordinator, isMember, levels } = this.options;
+    const { coordinator, isMember } = this.options;
     const tracked = isTracked(payload, first, end) ? readTracked(payload, first) : undefined;
     const start = tracked === undefined ? first : first + ENVELOPE_BYTES;
     if (!coordinator.isReady || !isMember()) {
       answer(NOT_BEGUN);
       return;
     }
-    if (this.isTooLate(payload[start] as number, answer)) return;
+    if (this.isRefusedWhileStopping(payload[start] as number, answer)) return;
     if (tracked !== undefined && this.transactions.outcomes?.links.admit(tracked.id) !== true) {
       answer(this.postponement());
       return;
     }
-    const run = this.free.pop() ?? new ForwardedChange(this);
-    this.underway++;
-    run.asked.answer = answer;
-    run.tracked = tracked;
-    if (!this.decodeInto(payload, start, end, run)) {
-      this.release(run);
-      return;
-    }
-    if (!coordinator.mayCoordinate(slotOfRow(run.row))) {
-      run.passOn();
-      return;
-    }
-    levels.tellPolicies(this.handler);
-    run.deadlineMs = coordinator.nowMs() + run.leftMs;
-    // A forwarded write is never forwarded again. If another node holds the lease, the coordinator sends the write back.
-    const isFastPath = run.exec === undefined && route(run, this.options.routeView).path === 'fast-path';
-    if (!isFastPath || !coordinator.changeDirectly(run.row, run, run.deadlineMs)) this.submit(run);
-  }
-
-  /** Fills `run` from the request in payload[start, end). False: it was handled otherwise, or refused. */
-  private decodeInto(payload: Uint8Array, start: number, end: number, run: ForwardedChange): boolean {
-    const { answer } = run.asked;
-    if (readSingle(payload, start, end, run)) {
-      const command = this.commandOf(run.args);
-      if (command === undefined) {
-        answer(utf8(UNKNOWN_COMMAND), METHOD_FAILED);
-        return false;
-      }
-      run.command = command;
-      return true;
-    }
     try {
-      return this.readOther(payload.subarray(start, end), run);
+      this.dispatch(payload.subarray(start, end), tracked, answer);
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
       answer(utf8(thrown.message), METHOD_FAILED);
-      return false;
     }
   }
 
-  /** As `decodeInto`, for anything but a single command. Throws `DamagedError`. */
-  private readOther(payload: Uint8Array, run: ForwardedChange): boolean {
-    const { answer } = run.asked;
-    if (payload[0] === ROW_OP_FORMAT) {
-      this.transactions.serve(payload, answer);
-      return false;
+  /** Throws `DamagedError` if the request is malformed. Nothing has been started in that case. */
+  private dispatch(payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
+    switch (payload[0]) {
+      case ROW_OP_FORMAT:
+        this.transactions.serve(payload, answer);
+        break;
+      case QUESTION_FORMAT:
+        this.answerLearner(decodeQuestion(payload), answer);
+        break;
+      case READ_FORMAT:
+        this.options.forwardedReads.serve(payload, (commands) => this.resolve(commands), answer);
+        break;
+      case SEVERAL_FORMAT:
+        this.options.runner.serve(payload, (commands) => this.resolve(commands), answer, tracked);
+        break;
+      default:
+        this.serveWrite(decodeForward(payload), tracked, answer);
     }
-    const resolve = (commands: readonly ForwardedCommand[]): RowCommand[] | undefined => this.resolve(commands);
-    if (payload[0] === QUESTION_FORMAT) {
-      this.tellWhatBecame(decodeQuestion(payload), answer);
-      return false;
-    }
-    if (payload[0] === READ_FORMAT) {
-      this.options.forwardedReads.serve(payload, resolve, answer);
-      return false;
-    }
-    if (payload[0] === SEVERAL_FORMAT) {
-      this.options.runner.serve(payload, resolve, answer, run.tracked);
-      return false;
-    }
-    const { isResp3, isExec, leftMs, learner, row, marks, commands } = decodeForward(payload);
-    if (!isExec) throw new DamagedError('a forwarded command that does not fit');
-    const calls = resolve(commands);
+  }
+
+  /** Starts a command or an EXEC on one key. */
+  private serveWrite(request: ForwardedRequest, tracked: TrackedRequest | undefined, answer: Answer): void {
+    const { coordinator, levels } = this.options;
+    const { row } = request;
+    const calls = this.resolve(request.commands);
     if (calls === undefined) {
       answer(utf8(UNKNOWN_COMMAND), METHOD_FAILED);
-      return false;
+      return;
     }
-    run.isResp3 = isResp3;
-    run.leftMs = leftMs;
-    run.learner = learner;
-    run.row = row;
-    run.exec = { calls, marks };
-    return true;
+    if (!coordinator.mayCoordinate(slotOfRow(row))) {
+      answer(NOT_BEGUN);
+      return;
+    }
+    levels.applyPolicies(this.handler);
+    const deadlineMs = coordinator.nowMs() + request.leftMs;
+    const run = new ForwardedChange(this, { request, calls, deadlineMs, tracked, answer });
+    this.underway++;
+    // A forwarded write is never forwarded again. If another node holds the lease, the coordinator sends the write back.
+    if (!this.isForFastPath(run) || !coordinator.changeDirectly(row, run, deadlineMs)) this.submit(run);
+  }
+
+  private isForFastPath({ row, single }: ForwardedChange): boolean {
+    if (single === undefined) return false;
+    const { command, args } = single;
+    // The origin confirms a higher level itself, and does not forward eventual writes.
+    const write = { kind: 'command', row, command, args, level: QUORUM, isFastPathDeclined: false } as const;
+    return route(write, this.options.routeView).path === 'fast-path';
   }
 
   /**
    * Answers what became of a version that a learner was told of. Another change of the row is made first: when that has had its turn,
    * the attempt is over and its outcome known, or known to be uncertain. That needs a quorum.
    */
-  private tellWhatBecame({ row, version }: ReturnType<typeof decodeQuestion>, answer: Answer): void {
+  private answerLearner({ row, version }: ReturnType<typeof decodeQuestion>, answer: Answer): void {
     const { coordinator } = this.options;
     const deadlineMs = coordinator.nowMs() + 2 * PHASE_TIMEOUT_MS;
-    coordinator.changeHead(row, asItIs, deadlineMs, ({ kind }) => {
+    coordinator.changeHead(row, noOpWrite, deadlineMs, ({ kind }) => {
       const isKnown = kind === 'done' || kind === 'uncertain';
       answer(isKnown ? this.notChosen.answerOf(version.stamp) : UNCERTAIN);
     });
@@ -285,6 +265,9 @@ export class ForwardServer implements ServedDeps {
   }
 }
 
-function asItIs(state: Uint8Array | undefined): { readonly state: Uint8Array | undefined; readonly reply: undefined } {
+function noOpWrite(state: Uint8Array | undefined): {
+  readonly state: Uint8Array | undefined;
+  readonly reply: undefined;
+} {
   return { state, reply: undefined };
 }

@@ -7,7 +7,6 @@
  *   gives the row that version.
  */
 
-import { EMPTY } from '../../util/bytes.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
@@ -18,18 +17,15 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import type { RowMark } from '../../keyspace/rows/row.ts';
-import { Args } from '../../commands/args.ts';
-import type { AnyCommand, Client } from '../client.ts';
+import type { Client } from '../client.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
-import { encodeForwardAnswer, NOT_BEGUN, type SingleCommand } from './codecs/forward-codec.ts';
+import { encodeForwardAnswer, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { areTraces } from '../scripts/script-trace.ts';
 import { ownBytes, type Reply } from '../../commands/reply.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
-import type { CommandWrite } from './route.ts';
-import { QUORUM } from '../../repl/coordinator/level.ts';
+import type { Answer } from '../../cluster/bus.ts';
 
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
@@ -45,36 +41,32 @@ export interface ServedDeps {
   postponement(): Uint8Array;
   /** Starts the change, or restarts it. */
   submit(run: ForwardedChange): void;
-  release(run: ForwardedChange): void;
+  /** Called once, when the write has ended. */
+  release(): void;
 }
 
-/** The commands of an EXEC, and the marks of its WATCH. */
-export interface ServedExec {
+export interface ForwardedChangeOptions {
+  readonly request: Pick<ForwardedRequest, 'row' | 'isResp3' | 'isExec' | 'learner' | 'marks'>;
+  /** The commands of the request. Without EXEC there is exactly one. */
   readonly calls: readonly RowCommand[];
-  readonly marks: readonly RowMark[];
+  /** On the coordinator's clock. */
+  readonly deadlineMs: number;
+  readonly tracked: TrackedRequest | undefined;
+  readonly answer: Answer;
 }
 
-export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, SingleCommand {
+export class ForwardedChange implements DirectTask {
   readonly elements = 'here';
-  readonly kind = 'command';
-  /** The origin confirms a higher level itself, and does not forward eventual writes. */
-  readonly level = QUORUM;
-  readonly isFastPathDeclined = false;
-  row: RowName = '';
-  isResp3 = false;
-  leftMs = 0;
-  learner = 0;
-  /** On the coordinator's clock. */
-  deadlineMs = 0;
-  /** The command, unless there is an `exec`. Its words must not change before the answer. */
-  command!: AnyCommand;
-  readonly args = new Args(EMPTY, 8);
-  database = 0;
-  exec: ServedExec | undefined = undefined;
-  tracked: TrackedRequest | undefined = undefined;
+  readonly row: RowName;
+  readonly deadlineMs: number;
+  /** The request's only command. Undefined for an EXEC. */
+  readonly single: RowCommand | undefined;
+  private readonly request: ForwardedChangeOptions['request'];
+  private readonly calls: readonly RowCommand[];
+  private readonly tracked: TrackedRequest | undefined;
   /** The reply to the node that asked. */
-  readonly asked: LearnerReply;
-  private readonly host: ServedDeps;
+  private readonly asked: LearnerReply;
+  private readonly deps: ServedDeps;
   /** The row as the last run found it, if it was locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private reply: Reply = null;
@@ -83,7 +75,7 @@ export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, Si
   private notes: readonly Note[] = NO_NOTES;
   /** The reply in the making, if the last run was a long read (long-read.ts); undefined in it: it has failed. */
   private long: Promise<LongRead | undefined> | undefined = undefined;
-  private mayTakeTurns = true;
+  private mayReadInSlices = true;
   /** The last run came after the expiry of the tracked request, and has changed nothing. */
   private isExpired = false;
   /** Whether any run has changed the row. */
@@ -91,31 +83,38 @@ export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, Si
   /** The answer of the last run, once it was needed. */
   private answer: Uint8Array | undefined = undefined;
 
-  constructor(host: ServedDeps) {
-    this.host = host;
-    this.asked = new LearnerReply(host.notChosen);
+  constructor(deps: ServedDeps, { request, calls, deadlineMs, tracked, answer }: ForwardedChangeOptions) {
+    this.deps = deps;
+    this.request = request;
+    this.row = request.row;
+    this.calls = calls;
+    this.single = request.isExec ? undefined : calls[0];
+    this.deadlineMs = deadlineMs;
+    this.tracked = tracked;
+    this.asked = new LearnerReply(deps.notChosen);
+    this.asked.answer = answer;
   }
 
   get learners(): readonly MemberId[] {
-    return onlyLearner(this.learner);
+    return onlyLearner(this.request.learner);
   }
 
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-    const { host, row, exec } = this;
-    const { handler, standIn } = host;
+    const { deps, row, single } = this;
+    const { handler, standIn } = deps;
     this.asked.noteRun();
     this.answer = undefined;
     this.isExpired = this.tracked !== undefined && !mayRunAt(this.tracked, ballot.stamp);
     if (this.isExpired) return state;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
-    standIn.protocol = this.isResp3 ? 3 : 2;
-    this.long = this.mayTakeTurns ? this.readLong(state) : undefined;
+    standIn.protocol = this.request.isResp3 ? 3 : 2;
+    this.long = this.mayReadInSlices ? this.readLong(state) : undefined;
     if (this.long !== undefined) return state;
     const reply =
-      exec === undefined
-        ? handler.runOnRow(this, standIn.context, row, state, ballot)
-        : handler.runAll(exec.calls, exec.marks, standIn, row, state, ballot);
+      single === undefined
+        ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
+        : handler.runOnRow(single, standIn.context, row, state, ballot);
     // Elements of a large collection belong to the engine and are valid until the turn ends.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
     const after =
@@ -141,15 +140,15 @@ export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, Si
 
   /** Begins a long read; undefined: it is none. Throws `Miss`. */
   private readLong(state: Uint8Array | undefined): Promise<LongRead | undefined> | undefined {
-    const { handler, standIn } = this.host;
-    if (this.exec !== undefined || this.command.access !== 'read' || this.command.isLong === undefined)
-      return undefined;
+    const { handler, standIn } = this.deps;
+    const { single } = this;
+    if (single?.command.access !== 'read' || single.command.isLong === undefined) return undefined;
     const states = new Map([[this.row, state]]);
-    if (!handler.isLong(this, states)) return undefined;
+    if (!handler.isLong(single, states)) return undefined;
     this.modified = modifiedOf(state);
     this.notes = NO_NOTES;
     // What goes wrong shows again in one turn.
-    return readInSlices(handler.server, this, standIn.context, states).catch(() => undefined);
+    return readInSlices(handler.server, single, standIn.context, states).catch(() => undefined);
   }
 
   /** The row was what the long read has begun with: answers when that is done. */
@@ -160,8 +159,8 @@ export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, Si
       this.end(this.encodedAnswer());
       return;
     }
-    this.mayTakeTurns = false;
-    this.host.submit(this);
+    this.mayReadInSlices = false;
+    this.deps.submit(this);
   }
 
   /** Publishes events now: the client gets its reply as soon as its node has the version. */
@@ -173,23 +172,23 @@ export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, Si
     (this.answer ??= encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply }));
 
   done(outcome: ChangeOutcome<undefined>): void {
-    const { host, locked, long } = this;
+    const { deps, locked, long } = this;
     // A request that has changed nothing in any run can be made again.
     if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
     else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
-    else if (this.isExpired) this.end(host.postponement());
+    else if (this.isExpired) this.end(deps.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);
     else if (this.asked.isTold) {
       // Unless the change had to run again, its events were published when the learner was told.
-      if (locked === undefined) host.handler.publish(this.notes);
-      host.release(this);
+      if (locked === undefined) deps.handler.publish(this.notes);
+      deps.release();
     } else if (locked !== undefined) {
-      const again = (): void => host.submit(this);
-      host.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (kind) => {
+      const again = (): void => deps.submit(this);
+      deps.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (kind) => {
         this.end(encodeForwardAnswer({ kind }));
       });
     } else {
-      host.handler.publish(this.notes);
+      deps.handler.publish(this.notes);
       this.end(this.encodedAnswer());
     }
   }
@@ -199,28 +198,12 @@ export class ForwardedChange implements CommandWrite, DirectTask, RowCommand, Si
   }
 
   collided(): void {
-    this.host.submit(this);
+    this.deps.submit(this);
   }
 
   private end(payload: Uint8Array): void {
     this.asked.end(payload);
-    this.host.release(this);
-  }
-
-  /** Releases its request, and above all the batch that contained it. */
-  letGo(): void {
-    this.asked.clear();
-    this.args.bytes = EMPTY;
-    this.notes = NO_NOTES;
-    this.exec = undefined;
-    this.reply = null;
-    this.locked = undefined;
-    this.long = undefined;
-    this.mayTakeTurns = true;
-    this.tracked = undefined;
-    this.isExpired = false;
-    this.hasChanged = false;
-    this.answer = undefined;
+    this.deps.release();
   }
 }
 

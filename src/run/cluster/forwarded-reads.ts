@@ -64,11 +64,11 @@ function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, row, command }: F
 /** Words are ranges of `payload`, which must not change while they are used. Throws `DamagedError`. */
 function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
   const from = new ByteReader(payload);
-  if (from.u8() !== READ_FORMAT) throw new DamagedError('no forwarded read');
+  if (from.u8() !== READ_FORMAT) throw new DamagedError('forwarded read has an unknown format');
   const flags = from.u8();
-  if (flags > (flag.RESP3 | flag.ALONE | flag.ONE)) throw new DamagedError('a read with unknown flags');
+  if (flags > (flag.RESP3 | flag.ALONE | flag.ONE)) throw new DamagedError('forwarded read has unknown flags');
   const row = from.name();
-  if (!isRowName(row)) throw new DamagedError('a read of what is no row');
+  if (!isRowName(row)) throw new DamagedError('forwarded read has an invalid key');
   const command = readCommand(from, payload);
   from.finish();
   const has = (one: number): boolean => (flags & one) !== 0;
@@ -133,7 +133,7 @@ export class ForwardedReads {
     const { isResp3, isAlone, takesAnyCopy, row, command } = decodeForwardedRead(payload);
     const [call] = resolve([command]) ?? [];
     if (call === undefined || call.command.access !== 'read')
-      throw new DamagedError('a read that this node does not know');
+      throw new DamagedError('forwarded read is not a read command that this node knows');
     const standIn = standInFor(this.server, { isResp3, database: call.database });
     const made = isAlone ? this.readAlone(standIn, call, row, takesAnyCopy) : this.readSeveral(standIn, call);
     void made.then((told) => {

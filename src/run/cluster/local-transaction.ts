@@ -17,7 +17,7 @@ import { areTraces } from '../scripts/script-trace.ts';
 import type { RunDeps } from './client-command.ts';
 import {
   encodeTransactionReply,
-  isTellable,
+  fitsInAnswer,
   type MarkedRows,
   type TransactionReply,
 } from './codecs/transaction-codec.ts';
@@ -35,7 +35,7 @@ interface Produced {
 const NOTHING: Produced = { replies: [], changed: new Map(), notes: NO_NOTES };
 
 export interface LocalTransactionOptions {
-  readonly host: RunDeps;
+  readonly deps: RunDeps;
   readonly roaming: RoamingScripts;
   readonly client: Client;
   readonly calls: readonly RowCommand[];
@@ -68,15 +68,15 @@ export class LocalTransaction {
 
   /** Runs it on these rows, and again if an uncertain attempt is found to have had no effect. */
   async run(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { host, calls, told, deadlineMs } = this.options;
+    const { deps, calls, told, deadlineMs } = this.options;
     for (;;) {
       const outcome = await this.attempt(rows);
       if (outcome !== 'uncertain') return outcome;
       // A read may have removed an expired key, which can be repeated.
-      const isWrite = this.hasWritten && !calls.every((call) => host.onlyReads(call));
+      const isWrite = this.hasWritten && !calls.every((call) => deps.onlyReads(call));
       // Locks have read their lane until the deadline, and the origin of a forwarded write finds the outcome itself.
       if (isWrite && (this.usesLocks || told !== undefined)) return outcome;
-      const found = await findOwnOutcome(host, isWrite ? this.journaled : undefined, deadlineMs);
+      const found = await findOwnOutcome(deps, isWrite ? this.journaled : undefined, deadlineMs);
       if (typeof found === 'object') {
         this.last = found.result;
         for (const row of this.last.changed.keys()) this.versions.set(row, found.modified);
@@ -88,10 +88,10 @@ export class LocalTransaction {
   }
 
   private attempt(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { host, roaming, calls, deadlineMs, told, lacked } = this.options;
+    const { deps, roaming, calls, deadlineMs, told, lacked } = this.options;
     this.journaled = undefined;
     this.setUsesLocks(false);
-    return host.transactions.protocol.run({
+    return deps.transactions.protocol.run({
       rows,
       locked: (row, version) => this.versions.set(row, version),
       deadlineMs,
@@ -116,16 +116,16 @@ export class LocalTransaction {
   }
 
   private body(states: States, guess: Guess): Writes | Lacking {
-    const { host, roaming, client, calls, told } = this.options;
-    const { handler } = host;
+    const { deps, roaming, client, calls, told } = this.options;
+    const { handler } = deps;
     this.last = NOTHING;
     if (told?.mayRun() === false) return NOTHING.changed;
-    host.levels.tellPolicies(handler);
+    deps.levels.applyPolicies(handler);
     const ran = handler.runRows(calls, client, states, ZERO_VERSION, guess);
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (!('writes' in ran)) return ran;
-    if (told !== undefined) told.isTooLong = !isTellable(ran.replies, ran.writes.keys());
+    if (told !== undefined) told.isTooLong = !fitsInAnswer(ran.replies, ran.writes.keys());
     if (told?.isTooLong !== true) this.last = { replies: ran.replies, changed: ran.writes, notes: handler.notes };
     this.hasWritten ||= this.last.changed.size > 0;
     return this.last.changed;

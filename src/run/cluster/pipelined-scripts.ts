@@ -80,14 +80,14 @@ export function isPipelined({ runs, access }: CommandRow): boolean {
 }
 
 export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends Beyond> {
-  private readonly host: PipelinedScriptsDeps<C, K, B>;
+  private readonly deps: PipelinedScriptsDeps<C, K, B>;
   /** By client, what has not begun yet, while something is under way. */
   private readonly lines = new Map<C, SentScript<C, K, B>[]>();
   /** By the SHA1 of a script. */
   private readonly asksWhole = new Map<string, boolean>();
 
-  constructor(host: PipelinedScriptsDeps<C, K, B>) {
-    this.host = host;
+  constructor(deps: PipelinedScriptsDeps<C, K, B>) {
+    this.deps = deps;
   }
 
   /** Requires: of this client only such scripts are under way. */
@@ -101,11 +101,11 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
   }
 
   private sentBy(client: C, command: K, args: Args, startUs: number): SentScript<C, K, B> {
-    const { host } = this;
+    const { deps } = this;
     const { database } = client;
     const pending = new PendingReply();
-    const beyond = host.beyondOf(client);
-    const rows = keyIndexes(command, args).map((i) => host.rowAt(database, args, i));
+    const beyond = deps.beyondOf(client);
+    const rows = keyIndexes(command, args).map((i) => deps.rowAt(database, args, i));
     // One row alone is changed in one round.
     const isPlain =
       rows.length > 1 && client.cluster.named === undefined && rows.every((row) => beyond(row) === undefined);
@@ -113,14 +113,14 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
   }
 
   private async runAll(client: C, line: SentScript<C, K, B>[]): Promise<void> {
-    const { host } = this;
+    const { deps } = this;
     this.lines.set(client, line);
     while (line.length > 0) {
       const together = line.splice(0, this.countTogether(line));
-      const ran = together.length === 1 ? null : await host.orError(host.runTogether(client, together));
+      const ran = together.length === 1 ? null : await deps.orError(deps.runTogether(client, together));
       for (const [i, sent] of together.entries()) {
         const { command, args, beyond } = sent;
-        if (ran === null) this.settle(sent, await host.orError(host.run(client, command, args, beyond)));
+        if (ran === null) this.settle(sent, await deps.orError(deps.run(client, command, args, beyond)));
         else this.settle(sent, Array.isArray(ran) ? (ran[i] as Reply) : ran);
       }
     }
@@ -129,7 +129,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
 
   private settle({ client, command, args, startUs, pending }: SentScript<C, K, B>, reply: Reply): void {
     client.cluster.scripts--;
-    this.host.after(client, command, args, startUs, reply);
+    this.deps.after(client, command, args, startUs, reply);
     pending.settle(reply);
   }
 
@@ -157,7 +157,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     const name = args.text(1).toLowerCase();
     const known = this.asksWhole.get(name);
     if (known !== undefined) return !known;
-    const body = this.host.bodyOf(name);
+    const body = this.deps.bodyOf(name);
     // Another node may know it.
     if (body === undefined) return false;
     const asks = ASKS_WHOLE.test(latin1(body));

@@ -30,7 +30,7 @@ import type { AnyCommand, Client } from '../client.ts';
 const MAX_TRIES = 3;
 
 /** Rows that a read still needs, and where their states are put. */
-export interface Bringing {
+export interface Fetch {
   readonly wanted: readonly RowName[];
   readonly states: Map<RowName, Uint8Array | undefined>;
   readonly deadlineMs: number;
@@ -58,23 +58,23 @@ export class SeveralReads {
   }
 
   /** WATCH only notes the versions of rows, for this client: it needs no elements, and is not forwarded. */
-  private async watch(client: Client, call: RowCommand, bringing: Bringing): Promise<Ran> {
-    const failure = await this.bring(client, bringing, (row, options) =>
+  private async watch(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
+    const failure = await this.bring(client, fetch, (row, options) =>
       this.runs.reader.readLater(row, { ...options, elements: 'none' }),
     );
-    if (failure === undefined) return this.run(client, call, bringing.states);
+    if (failure === undefined) return this.run(client, call, fetch.states);
     client.watchFailed = true;
     return { reply: failure };
   }
 
-  async read(client: Client, call: RowCommand, bringing: Bringing): Promise<Ran> {
-    if (call.command.marksClient === true) return this.watch(client, call, bringing);
+  async read(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
+    if (call.command.marksClient === true) return this.watch(client, call, fetch);
     const { reader } = this.runs;
-    const { states, deadlineMs, mayForward } = bringing;
-    let next = bringing.wanted;
+    const { states, deadlineMs, mayForward } = fetch;
+    let next = fetch.wanted;
     for (let tries = 0; ;) {
       let lacked: RowName | undefined;
-      const failure = await this.bring(client, { ...bringing, wanted: next }, async (row, options) => {
+      const failure = await this.bring(client, { ...fetch, wanted: next }, async (row, options) => {
         if (tries < MAX_TRIES) {
           const read = await this.awaitCopy(row, options);
           if (read.kind !== 'elsewhere') return read;
@@ -139,7 +139,7 @@ export class SeveralReads {
   /** Reads rows into `states`, but for those that are elsewhere; returns an error if one could not be read. Deletes rows past their deadline. */
   private async bring(
     client: Client,
-    { wanted, states, levelOf, deadlineMs }: Bringing,
+    { wanted, states, levelOf, deadlineMs }: Fetch,
     read: (row: RowName, options: RowOptions) => Promise<RowRead>,
   ): Promise<ErrorReply | undefined> {
     const reads = await Promise.all(
@@ -161,7 +161,7 @@ export class SeveralReads {
       states.set(row, outcome.state);
       if (endsExpired(level) && isPast(outcome.state, nowMs)) past.push(row);
     }
-    const ended = await Promise.all(past.map((row) => this.endPast(client, row)));
+    const ended = await Promise.all(past.map((row) => this.deleteExpired(client, row)));
     return ended.find((reply) => reply instanceof ErrorReply);
   }
 
@@ -175,7 +175,7 @@ export class SeveralReads {
   }
 
   /** Deletes a row past its deadline: EXISTS, run as a change, does so. */
-  private endPast(client: Client, row: RowName): Promise<Reply> {
+  private deleteExpired(client: Client, row: RowName): Promise<Reply> {
     const exists = this.host.table.get('exists') as AnyCommand;
     const words = Args.of('exists', keyOfHead(Buffer.from(row, 'latin1')));
     const run = this.runs.part(client, exists, words, row);

@@ -36,7 +36,7 @@ import { isScript } from './local-transaction.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
-import { type Bringing, SeveralReads } from './several-reads.ts';
+import { type Fetch, SeveralReads } from './several-reads.ts';
 import { RoamingScripts } from '../scripts/roaming-scripts.ts';
 import { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../server-state.ts';
@@ -107,7 +107,7 @@ export class SeveralRows {
     }
   }
 
-  private async readRows(client: Client, command: Command, args: Args, levelOf: Bringing['levelOf']): Promise<Reply> {
+  private async readRows(client: Client, command: Command, args: Args, levelOf: Fetch['levelOf']): Promise<Reply> {
     const { database } = client;
     if (callsFunctions(command)) await this.runs.systemRows.followFunctions();
     const rows = new Set(keyIndexes(command, args).map((i) => this.runs.rowAt(database, args, i)));
@@ -275,7 +275,7 @@ export class SeveralRows {
         else ended(reply);
       };
       const onlyReads = this.runner.onlyReads(calls);
-      new ExecRun({ host: this.runs, client, plan, row: row as RowName, onlyReads, deadlineMs, ended: done }).start();
+      new ExecRun({ deps: this.runs, client, plan, row: row as RowName, onlyReads, deadlineMs, ended: done }).start();
     });
   }
 

@@ -43,6 +43,7 @@ import { ServedTransaction } from './served-transaction.ts';
 import type { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../server-state.ts';
 import { route, type TransactionWrite } from './route.ts';
+import { UNKNOWN_COMMAND } from '../../repl/forwarding/forward.ts';
 
 export const NO_MARKS: readonly RowMark[] = [];
 
@@ -212,12 +213,19 @@ export class TransactionRunner {
   serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
     const { isResp3, leftMs, learner, rows, commands } = decodeTransaction(payload);
     const calls = resolve(commands);
-    if (calls === undefined) throw new DamagedError('a command that this node does not know');
+    if (calls === undefined) throw new DamagedError(UNKNOWN_COMMAND);
     const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
     const { coordinator, forwarder } = this.runs;
     const { outcomes } = forwarder;
     const deadlineMs = coordinator.nowMs() + leftMs;
-    const told = new ServedTransaction({ coordinator, outcomes, tracked, firstRow: firstRowOf(rows), learner, answer });
+    const told = new ServedTransaction({
+      coordinator,
+      outcomes,
+      tracked,
+      firstRow: firstRowOf(rows),
+      learner,
+      answer,
+    });
     if (!told.mayRun()) {
       told.postpone();
       return;
@@ -244,7 +252,7 @@ export class TransactionRunner {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
     const { roaming } = this;
-    const local = new LocalTransaction({ host: this.runs, roaming, client, calls, deadlineMs, told, lacked });
+    const local = new LocalTransaction({ deps: this.runs, roaming, client, calls, deadlineMs, told, lacked });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
       const ended = await local.run(rows);
       // A script that walks through a list of keys would ask for one after the other.

@@ -19,16 +19,16 @@
  */
 
 import { unreachable } from '../../../util/assert.ts';
-import { latin1, pooledBytes, pooledCopy } from '../../../util/bytes.ts';
+import { pooledCopy } from '../../../util/bytes.ts';
 import { readU32 } from '../../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../../cluster/member.ts';
 import { isRowName, type RowName } from '../../../keyspace/rows/row-name.ts';
-import { readVersion, VERSION_BYTES, type Version, writeVersion } from '../../../keyspace/versions/version.ts';
+import type { Version } from '../../../keyspace/versions/version.ts';
 import type { RowMark } from '../../../keyspace/rows/row.ts';
 import { Args } from '../../../commands/args.ts';
-import { OK_TAG, readReplyValue, writeReplyValue } from './reply-codec.ts';
-import { OK, type Reply } from '../../../commands/reply.ts';
+import { readReplyValue, writeReplyValue } from './reply-codec.ts';
+import type { Reply } from '../../../commands/reply.ts';
 
 const FORMAT = 1;
 const flag = { RESP3: 1, EXEC: 2 } as const;
@@ -91,32 +91,6 @@ export function writeMarks(out: ByteWriter, marks: readonly RowMark[]): void {
   for (const { live, stamp, actor } of marks) out.u8(Number(live)).u64(stamp).u32(actor);
 }
 
-/** One command without EXEC: by far the most frequent request. */
-export interface SingleCommand {
-  isResp3: boolean;
-  leftMs: number;
-  learner: MemberId;
-  row: RowName;
-  database: number;
-  /** Its words are ranges of the request, which must not change while they are used. */
-  readonly args: Args;
-}
-
-/** Its words are ranges of `payload`, which must not change while they are used. Throws `DamagedError`. */
-export function decodeForward(payload: Uint8Array): ForwardedRequest {
-  const single: SingleCommand = {
-    isResp3: false,
-    leftMs: 0,
-    learner: 0,
-    row: '',
-    database: 0,
-    args: new Args(payload),
-  };
-  if (!readSingle(payload, 0, payload.length, single)) return decodeAny(payload);
-  const { isResp3, leftMs, learner, row } = single;
-  return { isResp3, isExec: false, leftMs, learner, row, marks: NO_MARKS, commands: [single] };
-}
-
 /** Offset of the row's name in a request that begins at `start`. In a damaged request its end is arbitrary. */
 export function forwardedNameStart(start: number): number {
   return start + NAME_AT;
@@ -126,55 +100,20 @@ export function forwardedNameEnd(payload: Uint8Array, start: number): number {
   return start + NAME_AT + readU32(payload, start + NAME_AT - 4);
 }
 
-/**
- * Fills `into` with the request in payload[start, end). False: it is not a single command, or is damaged;
- * `decodeForward` then reports the error.
- */
-export function readSingle(payload: Uint8Array, start: number, end: number, into: SingleCommand): boolean {
-  const flags = payload[start + 1] as number;
-  if (end - start < NAME_AT || payload[start] !== FORMAT || flags > flag.RESP3) return false;
-  const nameStart = start + NAME_AT;
-  const nameEnd = forwardedNameEnd(payload, start);
-  if (nameEnd + 8 > end) return false;
-  if (payload[nameEnd] !== 0 || payload[nameEnd + 1] !== 1) return false;
-  const words = readU32(payload, nameEnd + 4);
-  let at = nameEnd + 8;
-  if (words === 0 || words > (end - at) / 4) return false;
-  const { args } = into;
-  args.bytes = payload;
-  args.count = 0;
-  for (let i = 0; i < words; i++) {
-    if (at + 4 > end) return false;
-    const wordEnd = at + 4 + readU32(payload, at);
-    if (wordEnd > end) return false;
-    args.push(at + 4, wordEnd);
-    at = wordEnd;
-  }
-  if (at !== end) return false;
-  const row = latin1(payload, nameStart, nameEnd);
-  if (!isRowName(row)) return false;
-  into.row = row;
-  into.isResp3 = flags === flag.RESP3;
-  into.leftMs = readU32(payload, start + 2);
-  into.learner = readU32(payload, start + 6);
-  into.database = ((payload[nameEnd + 2] as number) << 8) | (payload[nameEnd + 3] as number);
-  return true;
-}
-
-/** Throws `DamagedError`. */
-function decodeAny(payload: Uint8Array): ForwardedRequest {
+/** The arguments are views of `payload`, which must not change while they are in use. Throws `DamagedError`. */
+export function decodeForward(payload: Uint8Array): ForwardedRequest {
   const from = new ByteReader(payload);
-  if (from.u8() !== FORMAT) throw new DamagedError('a forwarded command of no known format');
+  if (from.u8() !== FORMAT) throw new DamagedError('forwarded command has an unknown format');
   const flags = from.u8();
-  if (flags > (flag.RESP3 | flag.EXEC)) throw new DamagedError('a forwarded command with unknown flags');
+  if (flags > (flag.RESP3 | flag.EXEC)) throw new DamagedError('forwarded command has unknown flags');
   const isExec = (flags & flag.EXEC) !== 0;
   const leftMs = from.u32();
   const learner = from.u32();
   const row = from.name();
-  if (!isRowName(row)) throw new DamagedError('a forwarded command without a row');
+  if (!isRowName(row)) throw new DamagedError('forwarded command has an invalid key');
   const marks = isExec ? readMarks(from) : NO_MARKS;
   const count = from.u16();
-  if (!isExec && count !== 1) throw new DamagedError('several commands without EXEC');
+  if (!isExec && count !== 1) throw new DamagedError('forwarded request without EXEC must have exactly one command');
   const commands: ForwardedCommand[] = [];
   for (let i = 0; i < count; i++) commands.push(readCommand(from, payload));
   from.finish();
@@ -193,7 +132,7 @@ export function readMarks(from: ByteReader): RowMark[] {
 export function readCommand(from: ByteReader, payload: Uint8Array): ForwardedCommand {
   const database = from.u16();
   const words = from.u32();
-  if (words === 0 || words > from.left / 4) throw new DamagedError('more words announced than there are bytes');
+  if (words === 0 || words > from.left / 4) throw new DamagedError('forwarded command has an invalid argument count');
   const args = new Args(payload, words);
   for (let i = 0; i < words; i++) {
     const length = from.u32();
@@ -223,7 +162,6 @@ export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint
     case 'overloaded':
       return Uint8Array.of(answerTag.OVERLOADED);
     case 'done': {
-      if (outcome.reply === OK) return encodeDoneOk(outcome.version);
       const out = scratch.clear().u8(answerTag.DONE).u64(outcome.version.stamp).u32(outcome.version.actor);
       writeReplyValue(out, outcome.reply);
       return pooledCopy(out.written());
@@ -231,16 +169,6 @@ export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint
     default:
       return unreachable(outcome);
   }
-}
-
-const DONE_OK_BYTES = 2 + VERSION_BYTES;
-
-function encodeDoneOk(version: Version): Uint8Array {
-  const bytes = pooledBytes(DONE_OK_BYTES);
-  bytes[0] = answerTag.DONE;
-  writeVersion(bytes, 1, version);
-  bytes[DONE_OK_BYTES - 1] = OK_TAG;
-  return bytes;
 }
 
 /** The outcome, copied. Throws `DamagedError`. Requires: the answer is not "not now". */
@@ -261,14 +189,12 @@ export function decodeForwardAnswer(payload: Uint8Array): ForwardedOutcome {
     case answerTag.OVERLOADED:
       return { kind: 'overloaded' };
     default:
-      throw new DamagedError('an answer to a forwarded command of no known kind');
+      throw new DamagedError('answer to a forwarded command has an unknown type');
   }
 }
 
 /** The outcome in another node's answer payload[start, end); a damaged answer counts as uncertain. */
 export function outcomeOf(payload: Uint8Array, start: number, end: number): ForwardedOutcome {
-  if (end - start === DONE_OK_BYTES && payload[start] === answerTag.DONE && payload[end - 1] === OK_TAG)
-    return { kind: 'done', version: readVersion(payload, start + 1), reply: OK };
   try {
     return decodeForwardAnswer(payload.subarray(start, end));
   } catch (thrown) {

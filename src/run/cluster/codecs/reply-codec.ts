@@ -70,9 +70,6 @@ const tag = {
   BULKS: 23,
 } as const;
 
-/** The encoded reply OK. */
-export const OK_TAG = tag.OK;
-
 /** Deepest nesting of replies: scripts return at most a thousand levels (lua-values.ts), EXEC adds a few. */
 const MAX_DEPTH = 1024;
 
@@ -137,7 +134,7 @@ function writeRare(out: ByteWriter, reply: RareReply): void {
     out.u8(tag.BULKS).u8(BULKS_KINDS.indexOf(reply.kind)).u32(reply.count).u32(reply.byteLength);
     for (const chunk of reply.chunks()) out.raw(chunk);
   } else {
-    assert(reply instanceof VerbatimReply, 'a reply to a command');
+    assert(reply instanceof VerbatimReply, 'a forwarded reply is not a push message');
     const { format, text, bytes } = reply;
     out.u8(tag.VERBATIM);
     if (bytes === undefined) out.u8(Number(format === 'mkd')).block(utf8(text));
@@ -179,7 +176,7 @@ export function readReplyValue(from: ByteReader, depth = 0): Reply {
     case tag.ERROR:
       return new ErrorReply(Buffer.from(from.block()).toString('latin1'));
     default:
-      if (depth >= MAX_DEPTH) throw new DamagedError('replies within replies without end');
+      if (depth >= MAX_DEPTH) throw new DamagedError('forwarded reply is nested too deeply');
       return readRare(from, kind, depth);
   }
 }
@@ -200,7 +197,7 @@ function readRare(from: ByteReader, kind: number, depth: number): Reply {
       return new SimpleString(textOf(from.block()));
     case tag.BULKS: {
       const form = BULKS_KINDS[from.u8()];
-      if (form === undefined) throw new DamagedError('a long reply of an unknown kind');
+      if (form === undefined) throw new DamagedError('forwarded bulk reply has an unknown type');
       const count = from.u32();
       return BulksReply.of(form, count, Buffer.from(from.block()));
     }
@@ -227,27 +224,27 @@ function readRare(from: ByteReader, kind: number, depth: number): Reply {
       return new VerbatimReply(latin1(block, 0, FORMAT_BYTES), textOf(bytes), bytes);
     }
     default:
-      throw new DamagedError(`a reply with the unknown tag ${kind}`);
+      throw new DamagedError(`forwarded reply has the unknown tag ${kind}`);
   }
 }
 
 function readMany(from: ByteReader, depth: number): Reply[] {
   const count = from.u32();
   // Each reply has at least one byte: no memory is allocated for a damaged count.
-  if (count > from.left) throw new DamagedError('more replies announced than there are bytes');
+  if (count > from.left) throw new DamagedError('forwarded reply has an invalid element count');
   const replies: Reply[] = [];
   for (let i = 0; i < count; i++) replies.push(readReplyValue(from, depth + 1));
   return replies;
 }
 
 function pairsOf(flat: readonly Reply[]): [Reply, Reply][] {
-  if (flat.length % 2 !== 0) throw new DamagedError('a pair of which one is missing');
+  if (flat.length % 2 !== 0) throw new DamagedError('forwarded map reply has an odd number of elements');
   const entries: [Reply, Reply][] = [];
   for (let i = 0; i < flat.length; i += 2) entries.push([flat[i] as Reply, flat[i + 1] as Reply]);
   return entries;
 }
 
 function bigintOf(digits: string): bigint {
-  if (!/^-?\d{1,20}$/.test(digits)) throw new DamagedError('an integer that is none');
+  if (!/^-?\d{1,20}$/.test(digits)) throw new DamagedError('forwarded reply has an invalid integer');
   return BigInt(digits);
 }

@@ -80,21 +80,21 @@ export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: 
 /** Words are ranges of `payload`, which must not change while they are used. Throws `DamagedError`. */
 export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
   const from = new ByteReader(payload);
-  if (from.u8() !== SEVERAL_FORMAT) throw new DamagedError('no transaction');
+  if (from.u8() !== SEVERAL_FORMAT) throw new DamagedError('forwarded transaction has an unknown format');
   const flags = from.u8();
-  if (flags > ALL_FLAGS) throw new DamagedError('a transaction with unknown flags');
+  if (flags > ALL_FLAGS) throw new DamagedError('forwarded transaction has unknown flags');
   const leftMs = from.u32();
   const learner = (flags & flag.LEARNER) === 0 ? 0 : from.u32();
   const rows = new Map<RowName, readonly RowMark[]>();
   for (let left = from.u16(); left > 0; left--) {
     const row = from.name();
-    if (!isRowName(row)) throw new DamagedError('a transaction on what is no row');
+    if (!isRowName(row)) throw new DamagedError('forwarded transaction has an invalid key');
     rows.set(row, readMarks(from));
   }
   const commands: ForwardedCommand[] = [];
   for (let left = from.u16(); left > 0; left--) commands.push(readCommand(from, payload));
   from.finish();
-  if (!isForwardable(rows, commands.length)) throw new DamagedError('a transaction without rows');
+  if (!isForwardable(rows, commands.length)) throw new DamagedError('forwarded transaction has no keys');
   return { isResp3: (flags & flag.RESP3) !== 0, leftMs, learner, rows, commands };
 }
 
@@ -102,7 +102,7 @@ export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
 const WRITTEN_BYTES = 32;
 
 /** Whether the replies and the written rows fit into one answer. */
-export function isTellable(replies: readonly Reply[], written: Iterable<RowName>): boolean {
+export function fitsInAnswer(replies: readonly Reply[], written: Iterable<RowName>): boolean {
   let bytes = replyBytes(replies);
   for (const row of written) bytes += WRITTEN_BYTES + row.length;
   return bytes <= MAX_CARRIED_BYTES;
@@ -117,13 +117,13 @@ export function encodeTransactionReply({ reply, written }: TransactionReply): Ui
 /** Decodes what `encodeTransactionReply` wrote. Throws `DamagedError`. */
 export function readTransactionReply(reply: Reply): TransactionReply {
   if (!Array.isArray(reply) || reply.length !== 2 || !Array.isArray(reply[0]))
-    throw new DamagedError('no reply of a transaction');
+    throw new DamagedError('malformed reply to a forwarded transaction');
   const versions = reply[0] as readonly Reply[];
   const written = new Map<RowName, Version>();
   for (let i = 0; i < versions.length; i += 3) {
     const [row, stamp, actor] = versions.slice(i, i + 3);
     if (!(row instanceof Uint8Array) || typeof stamp !== 'number' || typeof actor !== 'number') {
-      throw new DamagedError('no version of a row');
+      throw new DamagedError('reply to a forwarded transaction has a malformed key version');
     }
     written.set(recurringText(row, 0, row.length), { stamp, actor });
   }

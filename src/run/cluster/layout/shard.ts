@@ -20,7 +20,7 @@
  * Invariants:
  * - By any one layout every slot has exactly one node that speaks for it, so the shards together are the keyspace.
  * - MOVED leads to an owner that stands before this one among the slot's owners, so it cannot go round in circles. None is
- *   sent before the slot has had its master for CALM_MS; until then the command is simply run.
+ *   sent before the slot has had its master for MOVED_DELAY_MS; until then the command is simply run.
  */
 
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
@@ -33,10 +33,10 @@ import { rangesOf, type SlotRange } from './cluster-layout.ts';
  * How long a slot must have had its master before clients are sent there: by then all nodes show the same, also if a member
  * was lost, which is shown for two seconds more.
  */
-const CALM_MS = 4_000;
+const MOVED_DELAY_MS = 4_000;
 
 /** How long the layout is taken to be the same by commands on keys, which are many. */
-const GLANCE_MS = 50;
+const LAYOUT_CACHE_MS = 50;
 
 /** Who is shown as the master of each slot. */
 export interface Layout {
@@ -134,10 +134,10 @@ export function movedText({ connection }: Client, slot: number, cluster: Cluster
   if (topology === undefined) return undefined;
   const last = seen.get(cluster);
   const nowMs = cluster.nowMs();
-  const layout = last !== undefined && nowMs - last.atMs < GLANCE_MS ? last.layout : layoutOf(cluster, topology);
+  const layout = last !== undefined && nowMs - last.atMs < LAYOUT_CACHE_MS ? last.layout : layoutOf(cluster, topology);
   const master = layout.masters[slot];
   const givenMs = seen.get(cluster)?.givenMs[slot] ?? nowMs;
-  if (master === self || nowMs - givenMs < CALM_MS) return undefined;
+  if (master === self || nowMs - givenMs < MOVED_DELAY_MS) return undefined;
   const member = topology.members.find(({ id }) => id === master);
   if (member === undefined || !cluster.isHealthy(member.id)) return undefined;
   const port = cluster.portFor(member, connection.portKind);

@@ -35,7 +35,7 @@ import { WholeRows } from './whole-rows.ts';
 import { coverageOf, flushCoverageOf, type SpeaksFor } from '../layout/shard.ts';
 
 /** How many such questions one script may ask: it runs again from the start after each. */
-const MAX_TOLD = 1_000;
+const MAX_DATABASE_QUERIES = 1_000;
 
 /** Pause before a mark is set again, at least. */
 const MARK_RETRY_MS = 10;
@@ -122,7 +122,7 @@ export class ClusterKeyspace {
       view.begin(database, clock.wallMs());
       try {
         const slices = command.runSliced?.(view, args, context);
-        if (slices === undefined) return await must(command.run, 'a handler')(view, args, context);
+        if (slices === undefined) return await must(command.run, 'the command has a handler')(view, args, context);
         const first = slices.next();
         return first.done === true ? first.value : await overTurns(slices, first.value, timers);
       } catch (thrown) {
@@ -144,7 +144,7 @@ export class ClusterKeyspace {
   /** Runs `work`, and again after each question about a whole database that a script in it has asked. */
   async telling<T>(client: Client, tooOften: T, work: (likely: readonly RowName[]) => Promise<T>): Promise<T> {
     const likely: RowName[] = [];
-    for (let round = 0; round <= MAX_TOLD; round++) {
+    for (let round = 0; round <= MAX_DATABASE_QUERIES; round++) {
       try {
         return await work(likely);
       } catch (thrown) {

@@ -27,6 +27,6 @@ export async function askForCursor(
 
 /** This node's answer to a question. Throws `DamagedError`. */
 export function answerCursor(tokens: ScanTokens, question: Uint8Array): Uint8Array {
-  if (question.length !== CURSOR_BYTES) throw new DamagedError('a question about a cursor of SCAN');
+  if (question.length !== CURSOR_BYTES) throw new DamagedError('malformed SCAN cursor lookup from peer');
   return tokens.keyOf(readU64(question, 0)) ?? EMPTY;
 }
