@@ -1,26 +1,22 @@
 /**
- * Routing of changes: a change of a row is run by the first healthy owner of its slot, so that all changes of a row
- * meet at one coordinator, which keeps the row's ballot and batches them (DESIGN.md, section 8).
+ * Forwards a write to the node that should run it, and handles the answer (docs/design/forwarding.md).
  *
  * ```
- * the first healthy owner is this node, or no owner is healthy   run it here
- * otherwise                                                      FORWARD to it; its answer is the outcome
- *   unsent, busy, or "not now"    certainly nothing happened: the next healthy owner
- *   answered                      as it says
- *   unknown command               nothing happened: the node runs an earlier release
- *   learner reply                 as it says once this node's own copy is durable with that version (learner-reply.ts)
- *   postponed                     nothing happened: sent again (forwarding/tracked-request.ts)
- *   no answer, failed, uncertain  a read is sent again; of a tracked write the outcome is found out (outcome/); else uncertain
+ * not sent, busy, or declined      the write had no effect: try the next healthy replica, and at last this node
+ * answered                         pass the answer to the task
+ * unknown command                  the write had no effect: the node runs an earlier release
+ * learner reply                    pass it on once this node's copy has that version, durably (learner-reply.ts)
+ * postponed                        the write had no effect: send it again (tracked-request.ts)
+ * no answer, failed, uncertain     resend a read; find the outcome of a tracked write (outcomes.ts); else uncertain
  * ```
  *
- * The payload is the caller's business; this file knows only the first byte of an answer: `NOT_NOW` says that the
- * change was not begun.
+ * The caller encodes the request and decodes the answer. This file reads only the first byte of an answer.
  *
  * Invariants:
- * - A change is sent to a second node only when it is certain that the first one has not made it, and never will.
- * - A forwarded change ends once, at the latest a phase and a bit after its deadline; and soon after its node was
- *   found unhealthy, so that a hanging node does not hold up clients.
- * - Forwarded changes under way are bounded.
+ * - A write is sent to a second node only when it is certain that the first one has not made it, and never will.
+ * - A forwarded write ends once, at the latest about one phase after its deadline. It stops waiting soon after its
+ *   target becomes unhealthy, so that a hanging node does not hold up clients.
+ * - The number of forwarded writes in flight is bounded.
  */
 
 import { pooledCopy, textOf } from '../../util/bytes.ts';
@@ -46,76 +42,76 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** First byte of an answer: the node cannot coordinate now; nothing was begun. */
+/** The first byte of an answer that declines a request. The node has not started it. */
 export const NOT_NOW = 0;
 
-/** Forwarded changes that are not answered yet; more are refused before anything is sent. */
+/** The most requests in flight. Further requests are refused before anything is sent. */
 const MAX_FORWARDED = 100_000;
 
 /**
- * How long an unhealthy node may still answer what it was sent. Longer than LATE_MS of cluster/bus-silence.ts, so that
- * such a node, when it goes on, does not begin what was given up.
+ * How long to wait for the answer of an unhealthy node. This is longer than LATE_MS in cluster/bus-silence.ts, so that
+ * a paused node, when it resumes, does not start a request that its origin has given up.
  */
 export const FORWARD_PATIENCE_MS = 600;
 
-/** How often to look for changes whose node has become unhealthy. */
+/** How often the requests in flight are checked for unhealthy targets. */
 const CHECK_INTERVAL_MS = 100;
 
-/** How long this node's copy may take to become what a learner reply says, before the coordinator is asked. */
+/** How long to wait for this node's copy to confirm a learner reply before asking the coordinator. */
 const OWN_COPY_MS = 50;
 
-/** After a learner reply whose version this node's copy has not taken, none is wanted for this long: the reason may last. */
+/** After this node's copy has failed to confirm a learner reply, it requests none for this long. */
 const LEARNER_COOLDOWN_MS = 1_000;
 
-/** Added to the deadline for the round trip. */
+/** The time that is added to a deadline to allow for the round trip. */
 const ROUND_TRIP_MS = 100;
 
 /** The pause before a read without an answer is sent again. */
 const READ_AGAIN_MS = 10;
 
-/** Nothing has happened, unless it is `uncertain`. */
 /** The text with which every release refuses a forwarded command that it does not have, before it runs anything. */
 export const UNKNOWN_COMMAND = 'a command that this node does not know';
 
+/** After any failure but `uncertain`, the request has had no effect. */
 export type ForwardFailure = 'uncertain' | 'overloaded' | 'no-quorum' | 'unknown-command';
 
-/** A change on its way to the coordinator of its row. Exactly one of the methods is called, once. */
+/** A request that is being forwarded. Exactly one of its methods is called, once. */
 export interface ForwardTask {
-  /** What the request is, if the forwarder is to deal with a lost answer. Without it the task fails as `uncertain` then. */
+  /** Says how to recover from a lost answer. If it is undefined, the task then fails as `uncertain`. */
   readonly recovery?: WriteKind | 'read' | undefined;
-  /** Of a transaction: the first row in the request. */
+  /** The first key, if the request is a transaction. */
   readonly firstRow?: RowName;
   /** The node's answer is payload[start, end), valid only during the call. Its first byte is not `NOT_NOW`. */
   answered(payload: Uint8Array, start: number, end: number): void;
-  /** This node is the one to run it. */
+  /** Called if this node has to run the request itself. */
   runHere(): void;
   failed(reason: ForwardFailure): void;
 }
 
-/** What it needs of this node's owner; `Owner` has it. */
+/** What the forwarder needs from this node's replica. `Owner` implements it. */
 export interface ForwarderOwner {
   acceptedAt(row: RowName, version: Version): number | undefined;
   whenDurable(sequence: number, run: () => void): void;
 }
 
-/** What holds once this node's own copy has a version (learner-reply.ts). */
+/** A learner reply, which becomes valid once this node's copy has its version (learner-reply.ts). */
 interface Learned extends LearnerNotice {
-  /** The learner reply, with what holds then in the coordinator's format. */
+  /** A copy of the message, which includes the answer for the task. */
   readonly reply: Uint8Array;
   readonly sinceMs: number;
-  /** This node's copy has the version and only waits for the disk. */
+  /** Whether this node's copy has the version, and only waits for the disk. */
   isHere: boolean;
   isAsked: boolean;
 }
 
-/** One forwarded change under way: as the bus takes it, and the task that waits for it. */
+/** A forwarded request in flight: the message for the bus, and the task that waits for its answer. */
 class Underway implements Outgoing {
   readonly method = busMethod.FORWARD;
   readonly priority = priority.CLIENT;
-  /** For the bus: includes the round trip and one phase. */
+  /** The deadline for the bus: the client's deadline plus one phase and the round trip. */
   readonly deadlineMs: number;
   epoch = 0;
-  /** As it is sent: the request, in an envelope if it is tracked. */
+  /** The bytes that are sent: the request, inside an envelope if it is tracked. */
   payload: Uint8Array;
   readonly request: Uint8Array;
   readonly clientDeadlineMs: number;
@@ -126,9 +122,9 @@ class Underway implements Outgoing {
   readonly task: ForwardTask;
   target: MemberId;
   sentMs = 0;
-  /** Its index among those under way; -1: it is not. */
+  /** The index in `Forwarder.underway`, or -1 if it is not in that list. */
   place = -1;
-  /** Owners that said they did not begin it. */
+  /** The replicas that have declined the request. */
   declined: MemberId[] | undefined = undefined;
   isOver = false;
   learned: Learned | undefined = undefined;
@@ -151,18 +147,18 @@ export class Forwarder implements Asker<Underway> {
   private readonly mayCoordinate: (slot: number) => boolean;
   /** Set by the node. */
   leases: (Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
-  /** No learner reply is wanted before this time. */
+  /** This node requests no learner replies before this time. */
   private noLearnerUntilMs = 0;
   private readonly underway: Underway[] = [];
   private timer: Timer | undefined = undefined;
-  /** Changes that are not under way, and whose outcome is being found out. */
+  /** The number of writes whose answer was lost, and whose outcome is being looked up. */
   private inDoubt = 0;
   private isClosed = false;
   readonly outcomes: Outcomes | undefined;
-  /** For INFO, since the start. */
+  /** Counters for INFO, since the node started. */
   readonly counts = { forwarded: 0, forwardedAgain: 0, forwardsForetold: 0, forwardsAsked: 0, forwardsUncertain: 0 };
 
-  /** `mayCoordinate`: as `Coordinator.mayCoordinate`. */
+  /** `mayCoordinate` returns whether this node is ready to coordinate writes in a slot. */
   constructor(options: {
     env: Pick<Env, 'clock' | 'timers'>;
     view: CoordinatorView;
@@ -184,8 +180,8 @@ export class Forwarder implements Asker<Underway> {
   }
 
   /**
-   * Who should coordinate changes in `slot`: whoever writes the journal that covers it, or the first healthy owner that has not
-   * declined, else this node.
+   * Returns the node that should coordinate writes in `slot`: the leaseholder, else the first healthy replica, else
+   * this node. Members in `declined` are skipped.
    */
   coordinatorOf(slot: number, declined?: readonly MemberId[]): MemberId {
     const { view } = this;
@@ -200,14 +196,14 @@ export class Forwarder implements Asker<Underway> {
     return view.self;
   }
 
-  /** This node's number if it may learn of changes of the slot's rows from its own copy, else 0; sent with the request. */
+  /** Returns the learner field of a request: this node's number if its own copy can confirm the write, else 0. */
   learnerFor(slot: number): MemberId {
     const { view } = this;
     if (this.noLearnerUntilMs !== 0 && this.nowMs() >= this.noLearnerUntilMs) this.noLearnerUntilMs = 0;
     return this.noLearnerUntilMs === 0 && view.owners(slot).current.includes(view.self) ? view.self : 0;
   }
 
-  /** Sends a change to `target`, another node. The deadline is on the monotonic clock. */
+  /** Sends a request to `target`, which is another node. The deadline is on the monotonic clock. */
   forward(target: MemberId, row: RowName, payload: Uint8Array, task: ForwardTask, deadlineMs: number): void {
     if (this.pending >= MAX_FORWARDED) {
       task.failed('overloaded');
@@ -259,7 +255,7 @@ export class Forwarder implements Asker<Underway> {
     if (change.tracking !== undefined) this.outcomes?.release(change.tracking);
   }
 
-  /** For the bus. */
+  /** Called by the bus when a request has ended. */
   ended(outcome: BusOutcome, change: Underway): void {
     if (change.isOver) return;
     if (outcome.kind === 'answered') {
@@ -323,7 +319,7 @@ export class Forwarder implements Asker<Underway> {
     }
   }
 
-  /** This node's copy does not tell: it has not accepted the version, or its disk is slow. */
+  /** Asks the coordinator whether the version was chosen, because this node has not accepted it or its disk is slow. */
   private askIfChosen(change: Underway, learned: Learned): void {
     learned.isAsked = true;
     this.counts.forwardsAsked++;
@@ -340,14 +336,14 @@ export class Forwarder implements Asker<Underway> {
       if (change.isOver) return;
       const isTold = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
       if (isTold && outcome.message.payload[0] === LEARNER) this.handAnswer(change, learned.reply, learned.start);
-      // A copy on its way to the disk will tell.
+      // If this node has the version, the request ends when that is durable, so it keeps waiting.
       else if (!learned.isHere) this.giveUp(change);
     });
   }
 
   // --- changes without an answer -----------------------------------------------------------------------------------
 
-  /** The node has certainly not begun the change: tries the next one. */
+  /** Tries the next replica. Requires: the target has certainly not started the request. */
   private declined(change: Underway): void {
     (change.declined ??= []).push(change.target);
     const slot = slotOfRow(change.row);
@@ -391,7 +387,7 @@ export class Forwarder implements Asker<Underway> {
     task.failed('uncertain');
   }
 
-  /** Sends a request that has had no effect once more. It becomes a new change, so a late answer to the old one is ignored. */
+  /** Resends a request that has had no effect. It gets a new `Underway`, so a late answer to the old one is ignored. */
   private sendAgain(old: Underway, target = this.coordinatorOf(slotOfRow(old.row))): void {
     const { row, request, task, clientDeadlineMs } = old;
     old.isOver = true;
@@ -410,7 +406,7 @@ export class Forwarder implements Asker<Underway> {
     const nowMs = this.nowMs();
     const before = nowMs - FORWARD_PATIENCE_MS;
     for (const change of this.underway.slice()) {
-      // A task may end others.
+      // The callback of an earlier task in this loop may have ended this one.
       if (change.isOver) continue;
       const { learned } = change;
       if (learned?.isAsked === false && learned.sinceMs < nowMs - OWN_COPY_MS) this.askIfChosen(change, learned);

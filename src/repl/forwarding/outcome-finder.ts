@@ -1,19 +1,20 @@
 /**
- * Finds out whether a write took effect, after its coordinator has died or could not tell (DESIGN.md, section 8).
+ * Finds out whether a write took effect, after its coordinator has died or reported an uncertain outcome
+ * (docs/design/forwarding.md).
  *
  * ```
- * fence   a no-op write of each register that the write may be in, until a version above the write's expiry is chosen
- * ask     all reachable members for their links of these registers (link-log.ts)
- * walk    from the state that the fence has chosen back to the write's id (link.ts)
- *           the write is on the way          applied
+ * fence   make no-op writes of each register that may hold the write, until a version above its expiry is chosen
+ * ask     collect the links of these registers from all reachable members (lineage/link-log.ts)
+ * walk    follow the links from the chosen state back to the write's id (lineage/link.ts)
+ *           the write is on the path         applied
  *           it is not                        not applied: it may be made again
  *           a link is missing                unknown
  * ```
  *
- * Why this is safe. The write is proposed only under a modification version in (id, expiry] (tracked-request.ts), and a
- * proposal's ballot is not above its modification version. After the fence, such a proposal is either in the history of the
- * chosen state or can never be chosen. Modification versions rise along that history (link-recorder.ts), so the walk meets
- * every write that is in it and above the id.
+ * This is safe because the write is proposed only under a modification version in (id, expiry] (tracked-request.ts),
+ * and a proposal's ballot is never above its modification version. After the fence, such a proposal is either in the
+ * history of the chosen state or can never be chosen. Modification versions rise along that history (link-recorder.ts),
+ * so the walk meets every write in it that is above the id.
  *
  * Writes that are in doubt at the same time share their fences and one query.
  */
@@ -27,7 +28,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 /** The pause before a fence or a query is repeated. */
 const RETRY_MS = 20;
 
-/** Queries before a missing link is taken to be lost. */
+/** How many queries are made before a missing link is considered lost. */
 const MAX_QUERIES = 3;
 
 /** A link above a write's id may be this much older than the write, because clocks differ. */
@@ -35,7 +36,7 @@ const CLOCK_MARGIN_MS = 2_000;
 
 export interface Doubt<T> {
   readonly registers: readonly RowName[];
-  /** If the registers are those of journals: a row that they may cover. */
+  /** If the registers are the journals of leases, a key that those leases may cover. */
   readonly coveredRow: RowName | undefined;
   /** The write has a modification version above `since`, and up to `expiry`. */
   readonly since: number;
@@ -60,9 +61,9 @@ export interface OutcomeFinderDeps {
   self(): MemberId;
   nowMs(): number;
   sleep(ms: number): Promise<void>;
-  /** Makes a no-op write of the register; undefined if that fails. */
+  /** Makes a no-op write of the register. Resolves to undefined if that fails. */
   look(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
-  /** The links of this node and of all reachable members. `isComplete`: each of them has answered. */
+  /** Collects the links of this node and of all reachable members. `isComplete` is true if all have answered. */
   ask(query: LinkQuery): Promise<{ readonly links: readonly Link[]; readonly isComplete: boolean }>;
 }
 
@@ -74,7 +75,7 @@ interface Known {
 export class OutcomeFinder {
   private readonly deps: OutcomeFinderDeps;
   private readonly looks = new Map<RowName, Promise<Fence | undefined>>();
-  /** The query that doubts can still join. */
+  /** The next query, which further writes in doubt can still join. */
   private next: { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> } | undefined = undefined;
   private isClosed = false;
 
@@ -106,7 +107,8 @@ export class OutcomeFinder {
   private async fence(row: RowName, { coveredRow, expiry, deadlineMs }: Doubt<unknown>): Promise<Fence | undefined> {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
-      // A write of the row has a journal closed whose writer is gone. Replicas may refuse its last entry under the old version.
+      // A no-op write of the key revokes a lease whose leaseholder is gone. Until then, replicas may refuse the
+      // journal's last entry under its old version.
       const isReady = coveredRow === undefined || (await this.look(coveredRow, deadlineMs)) !== undefined;
       const fence = isReady ? await this.look(row, deadlineMs) : undefined;
       if (fence !== undefined && fence.version.stamp > expiry) return fence;

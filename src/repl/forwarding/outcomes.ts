@@ -1,12 +1,13 @@
 /**
- * A node's part in finding out what became of forwarded writes (DESIGN.md, section 8): as their origin, as their coordinator,
- * and as a replica that keeps links.
+ * A node's part in finding the outcome of forwarded writes (docs/design/forwarding.md): as their origin, as their
+ * coordinator, and as a replica that keeps links.
  *
- * A write of one row is looked for in that row's lineage, and a transaction in those of the journals that may have run it
- * (outcome-finder.ts). A transaction that takes locks commits in a lane that its origin cannot know. So its coordinator first
- * announces the lock and the answer to the origin, which agrees only while it still waits, and can read that lane later.
+ * A write of one key is looked for in that key's lineage. A transaction is looked for in the lineages of the journals
+ * whose leases may have run it (outcome-finder.ts). A two-phase commit is decided in a transaction record that the
+ * origin cannot know. So its coordinator first announces the lock and the answer to the origin. The origin agrees only
+ * while it still waits, and can read that record later.
  *
- * Messages of method OUTCOME, big-endian. A notice has links (link-log.ts); a request is one of:
+ * The bus method is OUTCOME, and numbers are big-endian. A notice carries links (link-log.ts). A request is one of:
  *
  * ```
  * query      u8 1 | as in link-log.ts                        answer: links
@@ -36,8 +37,8 @@ import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
 const requestKind = { QUERY: 1, ANNOUNCE: 2 } as const;
 
 /**
- * How long a coordinator may take to propose a request; doubled each time it is postponed. After a failure the origin waits
- * this long before it can find the outcome.
+ * How long a coordinator may take to propose a request. The window doubles each time the request is postponed. After a
+ * failure, the origin must wait for the window to end before it can find the outcome.
  */
 const WINDOW_MS = 400;
 
@@ -46,7 +47,7 @@ const MAX_POSTPONED = 3;
 
 const QUERY_TIMEOUT_MS = 1_000;
 
-/** Less than the time for which other nodes leave an undecided lock alone. */
+/** This is shorter than the time after which other nodes abort an undecided transaction. */
 const ANNOUNCE_TIMEOUT_MS = 400;
 
 export type WriteKind = 'row' | 'transaction';
@@ -61,10 +62,10 @@ export interface Tracking extends TrackedRequest {
   announced: { readonly lock: RowLock; readonly answer: Uint8Array } | undefined;
 }
 
-/** What outcomes need of transactions. */
+/** What the search for an outcome needs from the transaction layer. */
 export interface OutcomeRegisters {
   writeNothing(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
-  /** Aborts the transaction unless it is decided. */
+  /** Returns the decision of the lock's transaction. An undecided transaction is aborted first. */
   decisionOf(lock: RowLock, deadlineMs: number): Promise<'committed' | 'aborted' | 'unknown'>;
 }
 
@@ -79,7 +80,7 @@ export interface OutcomesDeps {
 
 export class Outcomes {
   readonly links: LinkRecorder;
-  /** Set by the layer that can forward. */
+  /** Set by `ClusterTransactions`, which is in a higher layer. */
   registers: OutcomeRegisters | undefined = undefined;
   private readonly deps: OutcomesDeps;
   private readonly finder: OutcomeFinder;
@@ -88,7 +89,7 @@ export class Outcomes {
   private readonly awaited = new Map<number, Tracking>();
   /** How far the clocks of other members were ahead when they last postponed a request. */
   private readonly aheadMs = new Map<MemberId, number>();
-  /** For INFO, since the start. */
+  /** Counters for INFO, since the node started. */
   readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
 
   constructor(deps: OutcomesDeps) {
@@ -137,19 +138,19 @@ export class Outcomes {
     return tracking;
   }
 
-  /** From now on the request's transaction gets no permission to commit with locks. */
+  /** Stops waiting for the request. From now on, an announcement of its two-phase commit is refused. */
   release({ kind, id }: Tracking): void {
     if (kind === 'transaction') this.awaited.delete(id);
   }
 
-  /** The target has postponed a request, when its clock had this stamp. */
+  /** Records that the target has postponed a request. `stamp` shows how far its clock is ahead. */
   postponed(target: MemberId, stamp: number): void {
     this.counts.forwardsPostponed++;
     const aheadMs = msOfStamp(stamp) - this.deps.env.clock.wallMs();
     this.aheadMs.set(target, Math.max(0, Math.min(Math.ceil(aheadMs), MAX_AHEAD_MS)));
   }
 
-  /** The outcome of a forwarded request, with its answer. Requires: it was released. */
+  /** Finds the outcome of a forwarded request, including its answer. Requires: `release` was called. */
   async ofForwarded(tracking: Tracking, deadlineMs: number): Promise<Outcome<Uint8Array>> {
     const { id, announced } = tracking;
     let outcome: Outcome<Uint8Array>;
@@ -173,7 +174,7 @@ export class Outcomes {
     return this.counted(typeof outcome === 'object' && outcome.result.length === 0 ? 'unknown' : outcome);
   }
 
-  /** The outcome of a write that this node has proposed itself, and will not propose again. */
+  /** Finds the outcome of a write that this node has proposed itself, and will not propose again. */
   async ofOwn<T>(newest: OwnRun<T>, deadlineMs: number): Promise<Outcome<OwnRun<T>>> {
     const runs = listOfRuns(newest);
     if (!runs.every(({ isTraceable }) => isTraceable)) return this.counted<OwnRun<T>>('unknown');
@@ -215,7 +216,7 @@ export class Outcomes {
 
   // --- as the coordinator ------------------------------------------------------------------------------------------
 
-  /** The slot with the register of the wide journal that may cover the row. */
+  /** Returns the slot that holds the journal of the multi-slot lease that may cover the key. */
   anchorOf(row: RowName): number {
     return this.spans.of([slotOfRow(row)])?.home ?? NO_ANCHOR;
   }
@@ -231,7 +232,7 @@ export class Outcomes {
 
   // --- for the bus -------------------------------------------------------------------------------------------------
 
-  /** Throws `DamagedError`. */
+  /** Answers an OUTCOME request from another node. Throws `DamagedError`. */
   answer(payload: Uint8Array): Uint8Array {
     const reader = new ByteReader(payload);
     const kind = reader.u8();
@@ -244,7 +245,7 @@ export class Outcomes {
     return Uint8Array.of(1);
   }
 
-  /** Keeps the links of another node. */
+  /** Stores the links that another node has sent. */
   hear(links: Uint8Array): void {
     this.links.log.append(links, this.nowMs());
   }
@@ -260,7 +261,10 @@ export class Outcomes {
     return this.deps.view.isHealthy(member) && this.deps.view.supports(member, 'write-outcomes');
   }
 
-  /** Returns undefined while other nodes would refuse this node's stamps, or the disk does not take the clock's ceiling. */
+  /**
+   * Returns a new request id. Returns undefined if other nodes would refuse this node's stamps, or if the clock cannot
+   * persist its upper bound.
+   */
   private newId(): number | undefined {
     const { hlc, env } = this.deps;
     try {

@@ -1,6 +1,7 @@
 /**
- * The runs of a write that this node proposes itself. If the register cannot tell what became of them, because another node
- * has written in the meantime, their modification versions are looked for in the lineage (outcome-finder.ts).
+ * Records the runs of a write that this node proposes itself. If another node has written the key in the meantime, the
+ * register cannot report their outcome. Their modification versions are then looked for in the lineage
+ * (outcome-finder.ts).
  */
 
 import { isDeletedState } from '../../keyspace/state/row-state.ts';
@@ -8,10 +9,10 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 
-/** A run that has changed something, and the runs before it. */
+/** A run that has changed the key, linked to the runs before it. */
 export interface OwnRun<T> {
   readonly register: RowName;
-  /** If the register is that of a journal: a row that the run has changed. */
+  /** If the register is the journal of a lease, a key that the run has changed. */
   readonly coveredRow?: RowName;
   readonly modified: Version;
   /** False if the run has kept the row's modification version, so that the lineage does not show it. */
@@ -20,7 +21,7 @@ export interface OwnRun<T> {
   readonly earlier: OwnRun<T> | undefined;
 }
 
-/** Adds a run that has made `after` of `before`. A run under the same ballot as the last one replaces it. */
+/** Adds a run that has turned the state `before` into `after`. It replaces the last run if that had the same ballot. */
 export function withRun<T>(
   runs: OwnRun<T> | undefined,
   run: { row: RowName; ballot: Version; before: Uint8Array | undefined; after: Uint8Array | undefined; result: T },

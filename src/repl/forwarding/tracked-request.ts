@@ -24,14 +24,14 @@ export const ENVELOPE_BYTES = 23;
 const POSTPONED = 7;
 const POSTPONED_BYTES = 9;
 
-/** The anchor of a slot that belongs to no wide journal's range. */
+/** The anchor for a slot that no multi-slot lease could cover. */
 export const NO_ANCHOR = 0xffff;
 
 export interface TrackedRequest {
   readonly origin: MemberId;
   readonly id: number;
   readonly expiry: number;
-  /** Of a transaction: the slot with the register of the wide journal that may run it (owner/span.ts). */
+  /** For a transaction, the slot that holds the journal of the multi-slot lease that may run it (owner/span.ts). */
   readonly anchor: number;
 }
 
@@ -51,7 +51,7 @@ export function isTracked(payload: Uint8Array, start: number, end: number): bool
   return payload[start] === TRACKED_FORMAT && end - start > ENVELOPE_BYTES;
 }
 
-/** Requires: `isTracked`. */
+/** Decodes an envelope. Requires: `isTracked` is true. */
 export function readTracked(payload: Uint8Array, start: number): TrackedRequest {
   return {
     origin: readU32(payload, start + 1),
@@ -73,7 +73,7 @@ export function encodePostponed(newestStamp: number): Uint8Array {
   return bytes;
 }
 
-/** The stamp in an answer that postpones a request; undefined if it is another answer. */
+/** Returns the stamp in an answer that postpones a request, or undefined for any other answer. */
 export function decodePostponed(answer: Uint8Array): number | undefined {
   return answer[0] === POSTPONED && answer.length === POSTPONED_BYTES ? readStamp(answer, 1) : undefined;
 }

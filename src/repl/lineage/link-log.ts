@@ -1,6 +1,6 @@
 /**
- * The links (link.ts) of the last seconds, in memory: those of this node's proposals, and those that other nodes have sent
- * along with theirs. Links are kept as they arrive and are decoded only for a query, which is rare.
+ * Keeps the links (link.ts) of the last ten seconds in memory: those of this node's proposals, and those that other
+ * nodes have sent with theirs. Links stay encoded until a query needs them, which is rare.
  *
  * ```
  * notice   links, to the end
@@ -41,7 +41,7 @@ export class LinkLog {
   private readonly chunks: Chunk[] = [];
   private bytes = 0;
 
-  /** Copies encoded links. */
+  /** Appends a copy of encoded links. */
   append(links: Uint8Array, nowMs: number): void {
     let chunk = this.chunks.at(-1);
     if (chunk === undefined || chunk.end + links.length > chunk.bytes.length)
@@ -89,7 +89,7 @@ export function writeQuery(writer: ByteWriter, { ageMs, origin, since, rows }: L
   return writer;
 }
 
-/** Throws `DamagedError`. */
+/** Decodes a query. Throws `DamagedError`. */
 export function readQuery(reader: ByteReader): LinkQuery {
   const query = { ageMs: reader.u32(), origin: reader.u32(), since: reader.u64(), rows: new Set<RowName>() };
   for (let left = reader.u32(); left > 0; left--) query.rows.add(reader.name());
@@ -97,7 +97,7 @@ export function readQuery(reader: ByteReader): LinkQuery {
   return query;
 }
 
-/** Throws `DamagedError`. */
+/** Decodes a notice or the answer to a query. Throws `DamagedError`. */
 export function decodeLinks(bytes: Uint8Array): Link[] {
   const links: Link[] = [];
   for (const reader = new ByteReader(bytes); reader.left > 0;) links.push(readLink(reader));

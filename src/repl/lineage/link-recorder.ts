@@ -1,12 +1,12 @@
 /**
- * Records the links (link.ts) of this node's proposals, and sends them to the other replicas of their rows in the same frame
- * as the ACCEPT. So a replica that has accepted a proposal can say what was in it after the proposer has died.
+ * Records the links (link.ts) of this node's proposals, and sends them to the key's other replicas in the same frame as
+ * the ACCEPT. So a replica that has accepted a proposal can say what was in it, even after the proposer has died.
  *
- * It also keeps the two rules that the lineage depends on:
- * - The modification version of a row only rises.
+ * The recorder also upholds the two rules that the lineage depends on:
+ * - The modification version of a key only rises.
  * - A proposal with a tracked request has a modification version above the request's id.
  *
- * Direct changes without a forwarded request have no link: they are the hot path.
+ * A write on the fast path has no link unless it was forwarded, because it is the hot path.
  */
 
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
@@ -24,15 +24,15 @@ import { NO_RECEIPTS, type Receipt, writeLink } from './link.ts';
 import { LinkLog } from './link-log.ts';
 
 export interface RunReceipt extends Receipt {
-  /** The request publishes messages when its proposal is chosen. */
+  /** Whether the request publishes messages when its proposal is chosen. */
   readonly publishes: boolean;
 }
 
-/** A task of a proposal. */
+/** A write that is part of a proposal. */
 export interface Receipted {
   /** Returns the receipts of the forwarded requests in its last run. */
   receipts?(): readonly RunReceipt[];
-  /** Returns the runs on other rows that its last run includes, as the entry of a journal does. */
+  /** Returns the runs on other keys that its last run includes. A lease's journal entry has such runs. */
   includedRuns?(): readonly ProposedRun[];
 }
 
@@ -51,7 +51,7 @@ export interface LinkRecorderDeps {
   readonly view: Pick<ClusterView, 'owners' | 'self'>;
   readonly hlc: Pick<Hlc, 'observe'>;
   nowMs(): number;
-  /** Sends links to a member, unless it is of an earlier release. */
+  /** Sends links to a member, unless it runs an earlier release. */
   send(to: MemberId, links: Uint8Array): void;
 }
 
@@ -76,9 +76,12 @@ export class LinkRecorder implements RowListener {
     return true;
   }
 
-  /** Whether a write on this state needs a newer modification version than its ballot. The next stamp is then high enough. */
+  /**
+   * Whether a write on this state needs a modification version above its ballot. If so, the clock's next stamp is high
+   * enough.
+   */
   needsNewStamp(row: RowName, ballot: Version, state: Uint8Array | undefined): boolean {
-    // A flush mark has to be its ballot, and is never forwarded.
+    // The version of a flush marker must be its ballot, and a flush is never forwarded.
     if (isMarkRow(row)) return false;
     const { stamp } = modifiedOf(state);
     if (stamp < ballot.stamp) return ballot.stamp <= this.newestRequest;
@@ -86,7 +89,10 @@ export class LinkRecorder implements RowListener {
     return true;
   }
 
-  /** Repair brings a row without its next ballot. This node's later writes must still come after its last modification. */
+  /**
+   * Advances the clock past a stored key's modification version. Repair copies a key without its next ballot, and this
+   * node's later writes must still come after that version.
+   */
   wrote(_key: Bytes, _start: number, _end: number, _before: Head | undefined, after: Head): void {
     if (after.modifiedStamp > after.stamp) this.deps.hlc.observe(after.modifiedStamp);
   }
@@ -94,7 +100,8 @@ export class LinkRecorder implements RowListener {
   record({ row, ballot, parent, after, tasks }: ProposedRun): void {
     const modified = modifiedOf(after);
     const isModified = !equalVersions(modified, parent);
-    // A late hint brings the version of its own write, which several proposals may share.
+    // A late hint keeps the version of its original write. Several proposals may share that version, so it gets no
+    // link.
     if (isModified && !equalVersions(modified, ballot)) return;
     let receipts: Receipt[] | undefined;
     for (const task of tasks) {
@@ -114,7 +121,7 @@ export class LinkRecorder implements RowListener {
     return writer;
   }
 
-  /** To be called right before the bus writes its frames. */
+  /** Sends the recorded links. Must be called just before the bus writes its frames. */
   flush(): void {
     if (this.unsent.size === 0) return;
     const { view, send, nowMs } = this.deps;

@@ -47,7 +47,7 @@ export function writeLink(writer: ByteWriter, { row, modified, parent, receipts 
   }
 }
 
-/** The answers are views of the reader's bytes. Throws `DamagedError`. */
+/** Decodes one link. The answers in its receipts are views of the reader's bytes. Throws `DamagedError`. */
 export function readLink(reader: ByteReader): Link {
   const row = reader.name();
   const modified = takeVersion(reader);
@@ -71,8 +71,8 @@ export class Lineage {
   }
 
   /**
-   * Walks from the modification version of a chosen state back to the stamp `since`, and returns the first result of `match`.
-   * `none`: the walk is complete and nothing matched. `gap`: a link is missing.
+   * Walks from the modification version of a chosen state back to the stamp `since`, and returns the first result of
+   * `match`. Returns `none` if the walk is complete and nothing matched, and `gap` if a link is missing.
    */
   find<T>(
     newest: Version,

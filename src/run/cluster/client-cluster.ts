@@ -1,8 +1,8 @@
 /**
- * Per-connection state in a cluster.
+ * The state of one client connection in a cluster.
  *
- * Invariant: what the session has seen is in its token. Before there is one it is at most `highest`; the part that fewer
- * owners than a majority may have is at most `highestWeak`.
+ * Invariant: the session token covers every version that the connection has seen. Before the token exists, those
+ * versions are at most `highest`, and the ones that a majority of replicas may lack are at most `highestWeak`.
  */
 
 import type { Level } from '../../repl/coordinator/level.ts';
@@ -11,49 +11,52 @@ import { SessionToken } from '../../repl/eventual/session-token.ts';
 import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type Order, PipelineOrder } from './pipeline-order.ts';
 
-/** Recent writes that WAIT asks for. */
+/** The number of recent writes that WAIT checks. */
 const WRITES_KEPT = 16;
 
 export class ClientCluster {
-  /** Set by KV.LEVEL; undefined: the key's policy or the server decides. */
+  /** Set by KV.LEVEL. If undefined, the key's policy or the server's default applies. */
   level: Level | undefined = undefined;
   /** Set by KV.WITH for the next command. */
   once: Level | undefined = undefined;
-  /** Up to this command it is a tool that asks every node, whatever port it has come by; 0: it is none. See shard.ts. */
+  /** Until it has run this many commands, the client is treated as `redis-cli --cluster` (layout/shard.ts). */
   toolUntil = 0;
-  /** Which of its commands was a bare INFO, counted from 1; 0: none. */
+  /** The position of a bare INFO among the connection's commands, counted from 1. Zero if there was none. */
   infoAt = 0;
-  /** Number of scripts that are not answered yet, and that others may follow (pipelined-scripts.ts). */
+  /** The number of pipelined scripts that are not answered yet (pipelined-scripts.ts). */
   scripts = 0;
-  /** Set by KV.ORDER; undefined: the port and the server decide. */
+  /** Set by KV.ORDER. If undefined, the default of the port or the server applies. */
   order: Order | undefined = undefined;
-  /** Its commands on single rows that are not answered yet. */
+  /** The connection's single-key commands that are not answered yet. */
   readonly pipeline = new PipelineOrder();
   private token: SessionToken | undefined = undefined;
   /** The highest version read or written, while there is no token. */
   private highest: Version = ZERO_VERSION;
   private highestWeak: Version = ZERO_VERSION;
-  /** The newest last; up to twice as many as are kept. */
+  /** Recent writes, oldest first. The list is trimmed when it reaches twice `WRITES_KEPT`. */
   private writes: { readonly row: RowName; readonly version: Version }[] = [];
 
-  /** For WAITAOF: the writes since it last found all of them on a majority; Infinity: one of them is not in `writes`. */
+  /**
+   * The number of writes since WAITAOF last found all writes fsynced on a majority. Infinity if one of them is not
+   * listed in `writes`.
+   */
   private unsynced = 0;
-  /** One of those writes was below quorum. */
+  /** Whether one of the unsynced writes was made below quorum. */
   hasWeakWrites = false;
-  /** The two fields above begin anew with the next write. */
+  /** If true, the next write resets `unsynced` and `hasWeakWrites`. */
   private isSynced = false;
 
-  /** The level that the client asks for with the present command; undefined: none. */
+  /** The level that the client has chosen for the current command, if any. */
   get named(): Level | undefined {
     return this.once ?? this.level;
   }
 
-  /** Number of commands on single rows that are under way. */
+  /** The number of single-key commands in flight. */
   get count(): number {
     return this.pipeline.count;
   }
 
-  /** Resets the connection's state; what is under way stays. */
+  /** Resets the connection's state. Commands in flight are not affected. */
   reset(): void {
     this.level = undefined;
     this.order = undefined;
@@ -64,17 +67,17 @@ export class ClientCluster {
     this.writes = [];
   }
 
-  /** The session's token, which is kept from the first call on. */
+  /** The session token. It is created on first use. */
   get session(): SessionToken {
     return this.token ?? this.startSession();
   }
 
-  /** What a read at this level must not go back behind. */
+  /** Returns the session token if a read at this level must be at least as new as the token. */
   sessionAt(level: Level): SessionToken | undefined {
     return level.name === 'session' ? this.session : undefined;
   }
 
-  /** Keeps a token from here on, with what was seen so far. Requires: there is none. */
+  /** Creates the token from the versions seen so far. Requires: there is no token yet. */
   private startSession(): SessionToken {
     const token = new SessionToken();
     token.raiseFloor(this.highestWeak, true);
@@ -83,13 +86,13 @@ export class ClientCluster {
     return token;
   }
 
-  /** Sets the level of all following commands; undefined: the key's policy or the server decides. */
+  /** Sets the level of all following commands. Undefined restores the key's policy or the server's default. */
   choose(level: Level | undefined): void {
     this.level = level;
     if (level?.name === 'session' && this.token === undefined) this.startSession();
   }
 
-  /** Notes a read of this version of the row. `isWeak`: fewer owners than a majority may have it. */
+  /** Records that the client has read this version. `isWeak` means that a majority of replicas may lack it. */
   noteRead(row: RowName, version: Version, isWeak: boolean): void {
     if (this.token !== undefined) this.token.note(row, version);
     else {
@@ -98,7 +101,7 @@ export class ClientCluster {
     }
   }
 
-  /** Notes that rows were seen in versions up to this one, which a majority has. */
+  /** Records that the client has read unspecified keys at quorum, in versions up to this one. */
   noteSeen(version: Version): void {
     if (this.token !== undefined) this.token.raiseFloor(version, false);
     else this.highest = maxVersion(this.highest, version);
@@ -111,7 +114,7 @@ export class ClientCluster {
     if (this.writes.push({ row, version }) === 2 * WRITES_KEPT) this.writes = this.writes.slice(WRITES_KEPT);
   }
 
-  /** Notes a write whose rows and versions are not known here, such as a transaction. */
+  /** Records a write whose keys and versions are not known here, such as a transaction. */
   noteUnlistedWrite(): void {
     this.countWrites(Infinity);
   }
@@ -121,7 +124,7 @@ export class ClientCluster {
     return this.unsynced > WRITES_KEPT;
   }
 
-  /** All writes so far are fsynced on a majority of their replicas. */
+  /** Records that all writes so far are fsynced on a majority of their replicas. */
   noteSynced(): void {
     this.isSynced = true;
   }
@@ -134,7 +137,7 @@ export class ClientCluster {
     this.unsynced += count;
   }
 
-  /** The highest versions of the rows written last. */
+  /** Returns the most recently written keys, each with its highest version. */
   lastWrites(): ReadonlyMap<RowName, Version> {
     const rows = new Map<RowName, Version>();
     for (const { row, version } of this.writes.slice(-WRITES_KEPT))

@@ -1,16 +1,15 @@
 /**
- * One command of a client of this node on one row, while it is under way in the cluster.
+ * A single-key command from one of this node's clients, from its start to its reply.
  *
  * ```
- * read       row-reader.ts → handler → reply             (a row past its deadline: as a change)
- * change     directly, here; else at the row's coordinator: here, or forwarded → reply
- * overwrite  below quorum: handler → to the owners at once → reply
+ * read    read the key at its level (row-reader.ts), then run the handler; an expired key is deleted by a write
+ * write   take the path that route() chooses (route.ts), and run the handler as part of the proposal
  * ```
  *
- * A whole command of a client begins when its connection's order allows it (pipeline-order.ts). A change at a level above `quorum`
- * is confirmed afterwards (level-run.ts).
+ * The command starts when the connection's pipeline order allows it (pipeline-order.ts). A write at a level above
+ * `quorum` is confirmed with further replicas before the client is answered (level-run.ts).
  *
- * Invariant: it ends once, by `finish`, and is then its own reply.
+ * Invariant: the command ends exactly once, in `finish`, which settles it as a `PendingReply`.
  */
 
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
@@ -49,10 +48,10 @@ import { type CommandWrite, type Route, route, type RouteView } from './route.ts
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 
-/** How often a read of a large collection that keeps changing is repeated before its coordinator is asked. */
+/** How many times a read of a frequently changing large collection is retried before it goes to the coordinator. */
 const MAX_TRIES = 3;
 
-/** What all runs share. */
+/** What a command needs from the node. `ClusterRun` implements it. */
 export interface RunDeps {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
@@ -63,20 +62,20 @@ export interface RunDeps {
   readonly levels: ClusterLevels;
   readonly routeView: RouteView;
   readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
-  /** Writes of this node's clients, until they are answered. */
+  /** Counts the writes of this node's clients that are not answered yet. */
   readonly writes: { underWay: number };
   readonly self: number;
-  /** The deadline of a command that begins now, in ms of the coordinator's clock. */
+  /** Returns the deadline of a command that starts now, on the coordinator's clock. */
   deadlineMs(): number;
-  /** Whether a majority of the row's owners is healthy. */
+  /** Whether a majority of the key's replicas is healthy. */
   hasMajority(row: RowName): boolean;
-  /** Whether the command is known not to write, as a script with the flag `no-writes` is. */
+  /** Whether the command is known not to write, for example a script with the flag `no-writes`. */
   onlyReads(call: RowCommand): boolean;
-  /** Counts the rows that the handler, or a long read, has looked up as hits or misses. */
+  /** Adds the keys that a handler has looked up to the hit and miss statistics. */
   countHits(view?: View): void;
-  /** A change of the client was acknowledged with this version. `isWeak`: perhaps by fewer owners than a majority. */
+  /** Records an acknowledged write. `isWeak` means that a majority of replicas may lack it. */
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void;
-  /** Runs the read at another node's copy; undefined: no other node coordinates the row. */
+  /** Forwards the read to the key's coordinator. Resolves to undefined if this node is the coordinator. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
 }
 
@@ -87,7 +86,7 @@ export class ClientCommand
   readonly elements = 'here';
   readonly client: Client;
   readonly command: AnyCommand;
-  /** A copy. */
+  /** A copy of the arguments, because the connection reuses its buffer. */
   readonly args: Args;
   readonly database: number;
   readonly row: RowName;
@@ -101,27 +100,27 @@ export class ClientCommand
   follows: OrderedCommand | undefined = undefined;
   /** Set when the fast path has declined the write, or the write has collided there. */
   isFastPathDeclined = false;
-  /** The route that it took last, for KV.EXPLAIN. Undefined if it has not been routed. */
+  /** The route that the command took last, for KV.EXPLAIN. Undefined if it has not been routed. */
   lastRoute: Route | undefined = undefined;
-  /** When it began; undefined: it is part of another command, which is counted as a whole. */
+  /** When the command arrived. Undefined if it is part of another command, and so is not counted separately. */
   private startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
   private workUs = 0;
-  /** Whether whoever awaits the reply takes one that was made in slices (long-read.ts). */
+  /** Whether the caller accepts a reply that is built over several ticks (long-read.ts). */
   mayBeLong = false;
   private readonly deps: RunDeps;
-  /** The reply of the last run. */
+  /** The reply from the handler's last run. */
   private result: Reply = null;
-  /** Whether the handler's last reply is a copy. */
+  /** Whether `result` has already been copied out of shared memory. */
   private isOwned = false;
   private modified: Version = ZERO_VERSION;
-  /** Events of the last run. */
+  /** The notifications from the handler's last run. */
   private notes: readonly Note[] = NO_NOTES;
-  /** The row as the last run of the change found it, if it was locked by a transaction. */
+  /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
-  /** The runs at this node that have changed the row. */
+  /** The runs at this node that changed the key. They are needed to resolve an uncertain outcome. */
   private runs: OwnRun<RowResult> | undefined = undefined;
-  /** How often another version was found than that of this node's copy. */
+  /** How many reads have found that this node's copy does not have the newest version. */
   private tries = 0;
 
   constructor(deps: RunDeps, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
@@ -135,13 +134,13 @@ export class ClientCommand
     this.deadlineMs = deadlineMs;
   }
 
-  /** Begins a part of another command, at the level that its client, or a policy, asks for. */
+  /** Starts the command as part of another command, at the level that the client or a policy asks for. */
   start(): void {
     this.level = this.deps.levels.levelOf(this.client, this.row, this.isRead);
     this.run();
   }
 
-  /** Begins a whole command of a client, which arrived at `startUs`, as soon as the order allows it. */
+  /** Starts a client's command that arrived at `startUs`, as soon as the pipeline order allows it. */
   startInOrder(startUs: number, order: Order): void {
     const { deps, client, isRead } = this;
     this.startUs = startUs;
@@ -151,7 +150,7 @@ export class ClientCommand
     client.cluster.pipeline.add(this, order);
   }
 
-  /** `nowMs`: the coordinator's clock, if it was just read. */
+  /** `nowMs` is the coordinator's clock, if the caller has just read it. */
   private run(nowMs?: number): void {
     const { deps, row, level } = this;
     const { levels } = deps;
@@ -178,8 +177,8 @@ export class ClientCommand
       return;
     }
     const { deps } = this;
-    // Waiting for earlier commands does not count against its timeout. But without a majority each command of a
-    // pipeline would then take a timeout of its own.
+    // Time spent waiting for earlier commands does not count against the timeout. The exception is when no majority is
+    // reachable, because each command of a pipeline would then wait for a full timeout of its own.
     if (!this.isFastPathDeclined && (this.level !== QUORUM || deps.hasMajority(this.row)))
       this.deadlineMs = deps.deadlineMs();
     if (this.deadlineMs <= deps.coordinator.nowMs()) this.failed('no-quorum');
@@ -219,14 +218,14 @@ export class ClientCommand
     this.deps.reader.read(this.row, this, (read) => this.found(read), this);
   }
 
-  /** Runs a command that ignores the old value, at a level below quorum. */
+  /** Makes an eventual write: sends the new value to the replicas without reading the old one. */
   private overwrite(): void {
     const { deps } = this;
-    // Errors in its words show before anything is sent.
+    // This trial run finds invalid arguments before anything is sent.
     const reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION);
     const { level, client } = this;
     if (reply instanceof ErrorReply) this.finish(reply);
-    // The session may have seen a newer stamp from a node whose clock is ahead: this write must come after it.
+    // The session may have seen a newer stamp from a node whose clock is ahead. This write must come after it.
     else if (level.name === 'session' && !deps.levelRun.follow(client.cluster.session.highest))
       this.failed('no-quorum');
     else deps.levelRun.write(this.row, this.level, this, this.deadlineMs);
@@ -315,7 +314,7 @@ export class ClientCommand
     else this.finish(this.own(reply));
   }
 
-  /** Throws `Miss`. */
+  /** Whether the read is large enough to run over several ticks. Throws `Miss`. */
   private isLong(state: Uint8Array | undefined): boolean {
     if (this.command.isLong === undefined || state === undefined) return false;
     return this.deps.handler.isLong(this, new Map([[this.row, state]]));
@@ -341,17 +340,17 @@ export class ClientCommand
       reply = errorOf(thrown);
       isDamaged = isCorruption(thrown);
       if (thrown instanceof Miss) await thrown.load().catch(() => undefined);
-      // What this node's disk does not give, another one may have.
+      // After a local disk error the read is retried, since another replica may have the data.
       else if (reply === undefined && !(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
     }
-    // The turns of others count too, as on a single node.
+    // This includes the ticks of other clients, as on a standalone node.
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
     if (isDamaged) this.readWhole();
     else if (reply === undefined) this.elsewhere();
     else this.finish(reply);
   }
 
-  /** This node's copy of a large collection has another version: it is being changed, or this node is no owner. */
+  /** Handles a read of a large collection that this node lacks, or has in another version than the quorum. */
   private elsewhere(): void {
     const { transactions, coordinator } = this.deps;
     const mayRetry = ++this.tries <= MAX_TRIES && transactions.hasCopy(this.row);
@@ -366,13 +365,13 @@ export class ClientCommand
     else this.finish(reply);
   }
 
-  /** Runs the handler. */
+  /** Runs the handler and adds its duration to `workUs`. */
   private timed(state: Uint8Array | undefined, ballot?: Version): Reply {
     const { coordinator, handler } = this.deps;
     const startMs = coordinator.nowMs();
     const reply = handler.runOnRow(this, this.client.context, this.row, state, ballot);
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
-    // Elements of a large collection belong to the engine and are valid until the turn ends.
+    // Elements of a large collection are in the engine's memory, and are valid only until the tick ends.
     this.isOwned = isDelta(state);
     return this.isOwned ? ownBytes(reply) : reply;
   }
@@ -415,7 +414,7 @@ export class ClientCommand
       this.fallBack();
       return;
     }
-    // A later change of a series may have been refused only because an earlier one was.
+    // A later write of a series may have been refused only because an earlier one was, so it may try again.
     this.isFastPathDeclined = this.place === 0;
     this.client.cluster.pipeline.dropped(this);
   }
@@ -428,7 +427,7 @@ export class ClientCommand
       this.deps.handler.publish(this.notes);
       this.acknowledge(this.modified, this.own(this.result));
     } else if (this.tries > MAX_TRIES && this.deps.coordinator.nowMs() < this.deadlineMs) {
-      // Reads see through locks: if they waited, the next transaction might be there first, again and again.
+      // This is a read, and reads see through locks. If it waited, one transaction after another could starve it.
       this.tries = 0;
       this.read();
     } else {
@@ -442,7 +441,7 @@ export class ClientCommand
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
-    // The row is no longer hidden, so a reader may have seen a later change of the series without this one.
+    // The key is no longer hidden, so a reader may have seen a later write of the series without this one.
     else if (mayBeOvertaken(this)) this.failed('uncertain');
     else {
       this.deps.handler.publish(outcome.result.notes);
@@ -450,7 +449,7 @@ export class ClientCommand
     }
   }
 
-  /** A majority has accepted the change. */
+  /** Replies to a write that a majority has accepted, after confirming it if its level is above quorum. */
   private acknowledge(version: Version, reply: Reply): void {
     const { deps, row, level } = this;
     deps.noteChange(this.client, row, version, false);
@@ -469,7 +468,7 @@ export class ClientCommand
   stateFor(version: Version): Uint8Array | undefined {
     const { handler } = this.deps;
     this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version);
-    // A row that expires at once is deleted.
+    // The handler leaves no state for a key that expires at once, so a tombstone is written.
     this.notes = handler.notes;
     return handler.state ?? deletedRowState(version);
   }
@@ -483,7 +482,7 @@ export class ClientCommand
   // --- ForwardTask -------------------------------------------------------------------------------------------------
 
   get recovery(): ForwardTask['recovery'] {
-    // A read is not sent again as a change: `failed` begins it anew.
+    // The forwarder must not resend a read as a write. `failed` restarts it as a read.
     if (this.isRead) return undefined;
     return this.deps.onlyReads(this) ? 'read' : 'row';
   }
@@ -527,7 +526,10 @@ export class ClientCommand
     if (next !== undefined) pipeline.resume(next);
   }
 
-  /** The parts of a reply may be views of memory that is used again; its words and states are not. */
+  /**
+   * Copies the reply if it may refer to reused memory. A plain byte string is part of an argument or state, and is
+   * safe.
+   */
   private own(reply: Reply): Reply {
     if (this.isOwned) return reply;
     if (typeof reply !== 'object' || reply === null || reply instanceof SimpleString) return reply;

@@ -1,4 +1,4 @@
-/** What the commands of a cluster need of the dispatcher, and those on several rows of `ClusterRun`. */
+/** What `ClusterRun` needs from the dispatcher, and what multi-key commands need from `ClusterRun`. */
 
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client.ts';
@@ -12,17 +12,17 @@ import type { CommandTable } from '../../commands/table.ts';
 export interface ClusterDeps {
   readonly server: Server;
   readonly table: CommandTable<ClientContext>;
-  /** Why the client may not run the command; undefined: it may. */
+  /** Returns the error if the client may not run the command. */
   refusal(client: Client, command: AnyCommand | undefined, args: Args): ErrorReply | undefined;
-  /** The reply, or the error reply for what was thrown. */
+  /** Resolves to the reply, or to an error reply if the promise rejects. */
   orError(promised: Promise<Reply>): Promise<Reply>;
-  /** Runs a command that touches no row, as in EXEC. */
+  /** Runs a command from a MULTI queue that touches no key. */
   runLocally(queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply>;
 }
 
 export interface SeveralRowsDeps extends RunDeps {
   readonly systemRows: SystemRows;
-  /** Counts transactions, and what is under way. */
+  /** Counts the writes in flight, and the transactions since the node started. */
   readonly writes: { underWay: number; transactions: number };
   part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand;
   rowAt(database: number, args: Args, i: number): RowName;

@@ -55,7 +55,7 @@ export function explainRoute(view: ClusterView, route: Route | undefined): Reply
   ]);
 }
 
-/** Each owner's version of the row, and how long its answer took. */
+/** Asks each replica for its version of the key, and measures how long the answer takes. */
 function explainOwners(deps: ExplainDeps, row: RowName): Promise<Reply[]> {
   const { members } = tallyOf(deps.view.owners(slotOfRow(row)));
   return Promise.all(members.map((id) => explainOwner(deps, row, id)));

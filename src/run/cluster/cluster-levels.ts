@@ -1,8 +1,8 @@
 /**
- * Which level of consistency a command runs at, and the policies of key prefixes (DESIGN.md, section 8).
+ * Determines the consistency level of a command, and applies the policies of key prefixes (docs/consistency.md).
  *
- * The level is that of KV.WITH, else of KV.LEVEL, else of READONLY (for reads), else of the policy with the longest
- * prefix of the key, else `default-level`.
+ * The first of these that is set gives the level: KV.WITH, KV.LEVEL, READONLY (for reads), the policy with the longest
+ * prefix of the key, `default-level`.
  */
 
 import { minOf } from '../../util/arrays.ts';
@@ -29,29 +29,29 @@ import { NOT_JOINED, tooManyOwners } from '../../commands/errors-cluster.ts';
 import { ErrorReply, OK, type Reply } from '../../commands/reply.ts';
 import type { RowHandler } from './row-handler.ts';
 
-/** Longest wait of WAIT, also without a timeout. */
+/** The longest that WAIT blocks, even with a timeout of zero. */
 const MAX_WAIT_MS = 24 * 3_600_000;
 
 const NO_POLICIES: readonly Policy[] = [];
 
-/** Changes the policies in the topology document. Rejects with an error fit for an operator. */
+/** Changes the policies in the topology document. Rejects with an error that can be shown to an operator. */
 export type ChangePolicies = (
   change: (before: readonly Policy[]) => readonly Policy[],
   deadlineMs: number,
 ) => Promise<unknown>;
 
-/** The level of a change of the row, if it asks for more owners than a majority; else undefined. */
+/** Returns the level of a write of this key if that level needs more replicas than a majority, else undefined. */
 export type Beyond = (row: RowName) => Level | undefined;
 
 export const NOTHING_BEYOND: Beyond = () => undefined;
 
 export class ClusterLevels {
-  /** For commands without a level of their own. */
+  /** The level of commands for which neither the client nor a policy chooses one. */
   defaultLevel: Level = QUORUM;
   readonly runs: LevelRun;
   private readonly view: ClusterView;
   private readonly putPolicies: ChangePolicies;
-  /** The policies that the handler was told. */
+  /** The policies that were last applied to the handler. */
   private followed: readonly Policy[] = NO_POLICIES;
 
   constructor(options: { view: ClusterView; runs: LevelRun; config: Config; changePolicies: ChangePolicies }) {
@@ -73,20 +73,20 @@ export class ClusterLevels {
     return isRead && client.readonly ? ONE : this.levelOfKey(row);
   }
 
-  /** As `levelOf`, for the rows that the client's present command reads. */
+  /** Returns a function that gives the level at which the client's current command reads each key. */
   ofReads({ cluster, readonly }: Client): (row: RowName) => Level {
     const named = cluster.named ?? (readonly ? ONE : undefined);
     return (row) => named ?? this.levelOfKey(row);
   }
 
-  /** The level of the policy with the longest prefix of the key, else the server's. */
+  /** Returns the level of the policy with the longest prefix of the key, or else the server's default. */
   private levelOfKey(row: RowName): Level {
     const { policies } = this;
     if (policies.length === 0) return this.defaultLevel;
     return levelOfPolicy(policyOf(policies, keyTextOf(row))) ?? this.defaultLevel;
   }
 
-  /** An error in the level for a command on this row; undefined: none. */
+  /** Returns an error text if the level asks for more replicas than the key has. */
   levelErrorFor(level: Level, row: RowName): string | undefined {
     const wanted = ownersAskedFor(level);
     if (wanted === 0) return undefined;
@@ -94,7 +94,7 @@ export class ClusterLevels {
     return wanted > owners ? tooManyOwners(levelText(level), owners) : undefined;
   }
 
-  /** Whether neither the client, a policy nor the server asks for another level than quorum. */
+  /** Whether the client, all policies and the server's default use the level `quorum`. */
   isAlwaysQuorum({ cluster: { named } }: Client): boolean {
     const isQuorum = (level: Level | undefined): boolean => level === undefined || level === QUORUM;
     return (
@@ -102,13 +102,13 @@ export class ClusterLevels {
     );
   }
 
-  /** Whether the client's present command may run at a level that counts owners. */
+  /** Whether the client's current command may run at a level that names a number of replicas. */
   countsOwners({ cluster: { named } }: Client): boolean {
     if (named !== undefined) return ownersAskedFor(named) > 0;
     return this.policies.length > 0 || ownersAskedFor(this.defaultLevel) > 0;
   }
 
-  /** What the client's present command asks for beyond a majority. */
+  /** Captures the client's current level, to find out later which keys need more than a majority. */
   beyondOf(client: Client): Beyond {
     const { named } = client.cluster;
     return (row) => {
@@ -117,12 +117,12 @@ export class ClusterLevels {
     };
   }
 
-  /** Whether a write at this level needs fewer owners than a majority. */
+  /** Whether a write at this level needs fewer replicas than a majority. */
   isBelow(level: Level, row: RowName): boolean {
     return level.writeNeeds(this.ownersOf(row)) === 'fewer';
   }
 
-  /** Whether a write at this level needs more owners than a majority. */
+  /** Whether a write at this level needs more replicas than a majority. */
   isAbove(level: Level, row: RowName): boolean {
     return level.writeNeeds(this.ownersOf(row)) === 'more';
   }
@@ -133,7 +133,7 @@ export class ClusterLevels {
     return policies.length > 0 && policyOf(policies, keyTextOf(row))?.conflict === 'siblings';
   }
 
-  /** Tells the handler the present policies: deadlines of rows, siblings. */
+  /** Configures the handler with the default TTLs and the sibling rules of the current policies. */
   applyPolicies(handler: RowHandler): void {
     const { policies } = this;
     if (policies === this.followed) return;
@@ -157,8 +157,8 @@ export class ClusterLevels {
   }
 
   /**
-   * WAIT: the number of owners, besides one, that have the client's last writes; returns when it is `wanted` or the
-   * time is over.
+   * Implements WAIT. Returns the number of replicas, minus one, that have the client's last writes. Resolves when that
+   * number reaches `wanted`, when all replicas have the writes, or on timeout.
    */
   async wait(client: Client, wanted: number, timeoutMs: number): Promise<number> {
     const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS);
@@ -177,7 +177,7 @@ export class ClusterLevels {
       ),
     );
     if (counts.length > 0) return minOf(counts);
-    // Nothing was written: all owners have it.
+    // The client has written nothing, so all replicas are up to date.
     return this.view.topology === undefined ? 0 : this.view.owners(0).current.length - 1;
   }
 

@@ -1,34 +1,34 @@
-/** How a command is carried out in a cluster of several nodes, by its row of the table and its words. */
+/** Classifies a command by the keys that it uses, from its entry in the command table and its arguments. */
 
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
 /**
- * `LOCAL`: no row; `ROW`: one row; `READ`: reads of several rows; `EXEC`; `KEYSPACE`: whole
- * databases; `ROWS`: changes of several rows.
+ * `LOCAL` uses no key, and `ROW` one key. `READ` reads several keys, and `ROWS` may write several. `KEYSPACE` works on
+ * whole databases.
  */
 export const plan = { LOCAL: 0, ROW: 1, READ: 2, EXEC: 3, KEYSPACE: 4, ROWS: 5 } as const;
 export type Plan = (typeof plan)[keyof typeof plan];
 
-/** What the command's row of the table tells without its words. */
+/** What the command table says about a command, whatever its arguments. */
 interface Shape {
-  /** Index of the word with its only key; 0: its keys must be searched for. */
+  /** The index of the argument with the only key. Zero if the keys depend on the arguments. */
   readonly keyAt: number;
-  /** The plan if the words do not have exactly one key. */
+  /** The plan if the arguments do not name exactly one key. */
   readonly otherwise: Plan;
 }
 
-/** Index of the word with the command's only key, if its plan is `ROW`; filled by `planOf`. */
+/** The result of `planOf`, reused to avoid allocation. If `kind` is `ROW`, `keyAt` is the index of the key argument. */
 export class Planned {
   kind: Plan = plan.LOCAL;
   keyAt = 0;
-  /** Of the command that was planned last, which mostly comes again. */
+  /** Caches the shape of the last command, since the next command is usually the same. */
   command: CommandRow | undefined = undefined;
   shape: Shape = { keyAt: 0, otherwise: plan.LOCAL };
 }
 
-/** Fills `planned`. */
+/** Classifies the command, and stores the result in `planned`. */
 export function planOf(command: CommandRow, args: Args, planned: Planned): void {
   if (command !== planned.command) {
     planned.command = command;
@@ -52,7 +52,7 @@ export function planOf(command: CommandRow, args: Args, planned: Planned): void 
   } else if (keys.length === 0) planned.kind = plan.LOCAL;
 }
 
-/** Whether it is about whole databases. */
+/** Whether the command works on whole databases, like KEYS or FLUSHDB. */
 export function isOnDatabases(command: CommandRow): boolean {
   return shapeOf(command).otherwise === plan.KEYSPACE;
 }

@@ -1,19 +1,20 @@
 /**
- * Runs commands in a cluster of several nodes for the dispatcher: from the words of a request to the owners of its
- * rows, and back to a reply.
+ * The dispatcher's entry point for commands in a cluster. It classifies each command by its keys and hands it on:
  *
  * ```
- * one row, read            read at its level, then the handler                 client-command.ts
- * one row, changed         directly, here; else at the row's coordinator       client-command.ts, forwarded-change.ts
- * several rows, read       each at its level, in parallel, then the handler    several-reads.ts
- * several rows, changed    a transaction                                       several-rows.ts, cluster-transactions.ts
- * EXEC                     on one row one change, else a transaction           exec-run.ts
- * whole databases          lists and counts of the owners of all slots         cluster-keyspace.ts
- * no row                   at this node, as ever
+ * one key, read            read at its level, then the handler                 client-command.ts
+ * one key, written         by the path that route() chooses                    client-command.ts, route.ts
+ * several keys, read       each at its level, in parallel, then the handler    several-reads.ts
+ * several keys, written    a transaction                                       several-rows.ts, transaction-runner.ts
+ * EXEC                     one write if on one key, else a transaction         exec-plan.ts, exec-run.ts
+ * whole databases          lists and counts from the replicas of all slots     scans/cluster-keyspace.ts
+ * no key                   at this node, as on a standalone node
  * ```
  *
- * Invariants: a connection's commands on single rows keep their order (pipeline-order.ts), and any other command starts when all
- * before it are answered (`mustWait`); the client's node counts commands, hits and misses.
+ * Invariants:
+ * - A connection's single-key commands keep their order (pipeline-order.ts). Any other command starts when all earlier
+ *   ones are answered (`mustWait`).
+ * - The client's node counts commands, hits and misses.
  */
 
 import { sleep } from '../../env/env.ts';
@@ -69,7 +70,7 @@ import { route, type RouteView, type Write } from './route.ts';
 import { NodeRouteView } from './route-view.ts';
 import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 
-/** A row in the first slot. */
+/** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
 const ANY_ROW: RowName = '\0\0\0';
 
 export class ClusterRun implements SeveralRowsDeps, SharedRows {
@@ -89,16 +90,15 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   private readonly keyspace: ClusterKeyspace;
   private readonly several: SeveralRows;
   private readonly scripts: PipelinedScripts<Client, AnyCommand, Beyond>;
-  /** Levels and policies. */
   readonly levels: ClusterLevels;
-  /** Writes of this node's clients, until they are answered. */
+  /** Counts the writes of this node's clients that are in flight, and the transactions since the node started. */
   readonly writes = { underWay: 0, transactions: 0 };
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
   private readonly planned = new Planned();
-  /** `cluster-pipeline-order`. */
+  /** The value of `cluster-pipeline-order`. */
   private order: Order = 'all';
-  /** The row that `mustWait` has named last, and for which words: usually they run next. */
+  /** The row name that `mustWait` built last, and its arguments. `carryOut` usually needs the same name next. */
   private named: RowName = '';
   private namedFor: Args | undefined = undefined;
 
@@ -107,7 +107,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     view: ClusterView;
     coordinator: Coordinator;
     forwarder: Forwarder;
-    /** Lists and counts of rows in the whole cluster. */
+    /** Lists and counts the keys of the whole cluster. */
     lists: RowLists;
     levelRun: LevelRun;
     changePolicies: ChangePolicies;
@@ -188,12 +188,12 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   // --- for the dispatcher ------------------------------------------------------------------------------------------
 
-  /** Whether this command runs here rather than on this node's own rows. */
+  /** Whether the command must run through replication, rather than directly on this node's store. */
   takes(command: AnyCommand): boolean {
     return command.access !== 'none' && !this.isAlone;
   }
 
-  /** Whether rows belong to this node alone, and it is not about to join another cluster. */
+  /** Whether this node is the only member, and is not about to join another cluster. */
   get isAlone(): boolean {
     return !this.view.isShared && this.view.topology !== undefined;
   }
@@ -213,7 +213,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return client.cluster.pipeline.has(this.named);
   }
 
-  /** Runs the command. Requires: `takes` it, and it need not wait. `undefined`: the node must run it on its own. */
+  /**
+   * Runs the command. Returns undefined if the dispatcher should run it locally instead. Requires: `takes` is true and
+   * `mustWait` is false.
+   */
   carryOut(
     client: Client,
     command: AnyCommand,
@@ -262,7 +265,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     }
   }
 
-  // --- for runs ----------------------------------------------------------------------------------------------------
+  // --- for commands ------------------------------------------------------------------------------------------------
 
   onlyReads({ command, args }: RowCommand): boolean {
     return !isWrite(command) || this.server.scripts.isReadOnlyCall(command, args);
@@ -292,7 +295,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
   }
 
-  /** Sends a client at a shard port on, by its first key as it has chosen this node; undefined: the command runs. */
+  /** Returns the MOVED error for a client at a shard port, if any. The first key decides, as it does in the client. */
   private movedText(client: Client, command: AnyCommand, args: Args): string | undefined {
     const { cluster } = this.server;
     const keyAt = this.planned.kind === plan.ROW ? this.planned.keyAt : keyIndexes(command, args)[0];
@@ -318,7 +321,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.view.isShared && this.levels.keepsSiblings(latin1(name));
   }
 
-  /** Whether it may be split into one write per key, since for each of them the last write wins anyway. */
+  /** Whether an MSET runs as one SET for each key. It does if all keys are below quorum, where it cannot be atomic. */
   private isSplit(client: Client, command: AnyCommand, args: Args): boolean {
     if (command.eachPairAs === undefined || args.count % 2 === 0) return false;
     for (let i = 1; i < args.count; i += 2) {
@@ -339,9 +342,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return Promise.all(parts).then(replyOfParts);
   }
 
-  /**
-   * The error for a command that is queued with a level of its own, which EXEC would ignore; undefined: it has none.
-   */
+  /** Returns an error if a command in MULTI has its own level above quorum, which EXEC would otherwise ignore. */
   misplacedLevel(client: Client): ErrorReply | undefined {
     const { once } = client.cluster;
     if (once === undefined || !this.view.isShared || this.levels.beyondOf(client)(ANY_ROW) === undefined)
@@ -349,7 +350,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return new ErrorReply(levelOfExec(levelText(once)));
   }
 
-  /** Why a command cannot run at the level that the client, or a policy, asks for; undefined: it can. */
+  /** Returns an error text if the command cannot run at the level that the client or a policy asks for. */
   levelMistake(client: Client, command: AnyCommand, args: Args): string | undefined {
     if (command.keys === undefined) return this.isFlushBeyond(client, command) ? FLUSH_AT_MAJORITY : undefined;
     if (!this.levels.countsOwners(client)) return undefined;
@@ -357,7 +358,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.levelErrorFor(client, rows, command.access === 'read');
   }
 
-  /** As `levelMistake`, for a command on rows that this node has alone. */
+  /** Checks the level of a command on a node that is the only member. Returns an error text if it cannot be met. */
   mistakeAlone(client: Client, command: AnyCommand, args: Args): string | undefined {
     const isChecked = this.isAlone && command.keys !== undefined && this.levels.countsOwners(client);
     return isChecked ? this.levelMistake(client, command, args) : undefined;
@@ -372,7 +373,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return undefined;
   }
 
-  /** A flush reaches a majority of each slot's owners; more cannot be promised. */
+  /** Whether the command is a flush at a level above quorum. A flush is only promised to reach a majority. */
   private isFlushBeyond(client: Client, command: AnyCommand): boolean {
     const isFlush = isOnDatabases(command) && isWrite(command) && command.needsUnsharedRows !== true;
     return isFlush && client.cluster.named !== undefined && this.levels.beyondOf(client)(ANY_ROW) !== undefined;
@@ -425,14 +426,14 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     };
   }
 
-  /** The deadline of a command that begins now, in ms of the coordinator's clock. */
+  /** Returns the deadline of a command that starts now, on the coordinator's clock. */
   deadlineMs(): number {
     return this.coordinator.nowMs() + this.requestTimeoutMs();
   }
 
   // --- one row -----------------------------------------------------------------------------------------------------
 
-  /** A part of another command, which is counted as a whole. `key`: its row, or the index of its key's word. */
+  /** Creates a single-key command that is part of another command. `key` is a row name or the index of an argument. */
   part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand {
     const row = typeof key === 'string' ? key : this.rowAt(client.database, args, key);
     return new ClientCommand(this, client, command, args, row, this.deadlineMs());
@@ -443,7 +444,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return rowNameOf(physical, args.bytes, args.starts[i] as number, args.ends[i] as number);
   }
 
-  /** Of the command that was planned last. */
+  /** Returns the row name of the only key of the command that was planned last. */
   private loneRowOf({ database }: Client, { bytes, starts, ends }: Args): RowName {
     const { keyAt } = this.planned;
     return loneRowNameOf(
@@ -456,7 +457,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   // --- for clients that wait ---------------------------------------------------------------------------------------
 
-  /** The command's reply on an empty database: nothing, or an error in its words. */
+  /** Returns the command's reply on an empty database: a nil reply, or an error if its arguments are invalid. */
   onNoRows(client: Client, command: AnyCommand, args: Args): Reply {
     const { handler } = this;
     handler.begin(client.database);
@@ -464,10 +465,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return handler.reply(command, args, client.context);
   }
 
-  /**
-   * Runs a command on the row, or as a transaction on the rows, that its words name, without counting it: it is part
-   * of another one.
-   */
+  /** Runs a read, write or transaction on behalf of another command, without counting it in the statistics. */
   runUncounted(client: Client, words: Args, beyond = NOTHING_BEYOND): Promise<Reply> {
     const command = this.host.table.resolve(words) as AnyCommand;
     const { planned } = this;
@@ -486,7 +484,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   // --- several rows ------------------------------------------------------------------------------------------------
 
-  /** Runs `work` on a copy of the words, and counts the command when it is done. `workUs`: as for the observer. */
+  /** Runs `work` on a copy of the arguments, then counts the command. `workUs` is passed to the observer. */
   private async counted(
     client: Client,
     command: AnyCommand,
@@ -497,7 +495,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   ): Promise<Reply> {
     const words = args.copy();
     const { writes } = this;
-    // EXEC may only read; what it writes is counted as its transaction.
+    // An EXEC may only read. If it writes, its transaction is counted instead.
     const isChange =
       command.runs !== 'queue' && isWrite(command) && !this.server.scripts.isReadOnlyCall(command, words);
     if (isChange) writes.underWay++;
@@ -516,16 +514,16 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return reply;
   }
 
-  /** Runs a command that names no keys, but is about those of whole databases or of the system. Its words must not change. */
+  /** Runs a command on whole databases, or on users or functions. Its arguments must not change until it ends. */
   runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Reply> {
     const { systemRow } = command;
     if (systemRow === undefined) return this.keyspace.run(client, command, words);
     return this.runOnSystemRow(client, command, systemRow, words);
   }
 
-  // --- functions and users ---------------------------------------------------------------------------------------------------
+  // --- functions and users ---------------------------------------------------------------------------------------------
 
-  /** Runs a command on a row of the system database, as on any other row. */
+  /** Runs a command on a key of the system database, which is replicated like any other key. */
   private async runOnSystemRow(client: Client, command: AnyCommand, key: Uint8Array, words: Args): Promise<Reply> {
     const attempt = (): Promise<Reply> => {
       const run = this.part(client, command, words, rowNameOf(SYSTEM_DATABASE, key, 0, key.length));
@@ -571,7 +569,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 }
 
-/** The reply to a command that was split. An error of one part may say that nothing was changed: it holds only if all say so. */
+/**
+ * Combines the replies of an MSET that was split. An error that says "nothing was changed" is true only if every part
+ * returned it.
+ */
 function replyOfParts(replies: readonly Reply[]): Reply {
   const failed = replies.find((reply) => reply instanceof ErrorReply);
   if (failed === undefined) return OK;

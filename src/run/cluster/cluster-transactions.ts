@@ -1,6 +1,6 @@
 /**
- * The shell of `repl/transactions/transaction.ts`: its operations travel as forwarded changes to the row's coordinator, and
- * handlers run on the locked states. Also handles the locks that other commands meet.
+ * Connects two-phase commit (repl/transactions/transaction.ts) to the cluster. Each step on a key is routed to the
+ * key's coordinator like any other write. This class also deals with the locks that other commands run into.
  */
 
 import { utf8 } from '../../util/bytes.ts';
@@ -36,10 +36,10 @@ import { LockHolders } from './lock-holders.ts';
 import { route, type RouteView } from './route.ts';
 import { answerTo, LOCK_WAIT_MS, OpTask } from './row-op-task.ts';
 
-/** How long the end of a lock may take that nobody waits for. */
+/** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
 
-/** Slots tried to find one that this node coordinates. */
+/** How many slots `homeSlot` tries in order to find one that this node coordinates. */
 const HOME_TRIES = 512;
 
 export interface ClusterTransactionsOptions {
@@ -57,7 +57,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   private readonly waiters: LockWaiters;
   private readonly affinity: RowAffinity;
   private readonly routeView: RouteView;
-  /** Operations that begin at the end of this turn. */
+  /** Steps that start at the end of this tick. */
   private soon: OpTask[] = [];
   private readonly env: ClusterTransactionsOptions['env'];
   private readonly coordinator: Coordinator;
@@ -79,7 +79,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     options.coordinator.endLock = (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS);
   }
 
-  // --- TransactionWorld --------------------------------------------------------------------------------------------
+  // --- TransactionDeps ---------------------------------------------------------------------------------------------
 
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     return new Promise((resolve) => {
@@ -98,8 +98,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   /**
-   * Operations of a turn begin together, in order: so a row whose transaction has ended is unlocked, and locked for the next
-   * one, in a single ACCEPT.
+   * Starts all steps of one tick together, in order. A key can then be unlocked by one transaction and locked by the
+   * next in a single ACCEPT.
    */
   private runSoon(task: OpTask): void {
     if (this.soon.push(task) > 1) return;
@@ -184,7 +184,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   async decisionOf(lock: RowLock, deadlineMs: number): Promise<'committed' | 'aborted' | 'unknown'> {
     const outcome = await this.protocol.decidedBy(lock, deadlineMs);
-    // A later transaction in the lane shows that this one is over, but not how it ended.
+    // If a later transaction has reused the record, this one has ended, but its outcome is no longer known.
     return outcome.kind === 'done' && outcome.reply.kind === 'decided' ? outcome.reply.decision.kind : 'unknown';
   }
 
@@ -196,7 +196,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   // --- for the bus -------------------------------------------------------------------------------------------------
 
-  /** Serves an operation that another node has forwarded. */
+  /** Serves a step that another node has forwarded. */
   serve(payload: Uint8Array, answer: Answer): void {
     let request: ReturnType<typeof decodeRowOp>;
     try {
@@ -226,9 +226,12 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.runSoon(task);
   }
 
-  // --- for those who meet a lock -----------------------------------------------------------------------------------
+  // --- for commands that meet a lock -------------------------------------------------------------------------------
 
-  /** Calls `again` when a lock on the row has gone or some time has passed, `failed` when it is too late. */
+  /**
+   * Waits for the lock on a key. Calls `again` when the lock is gone or after a short wait, and `failed` if the
+   * deadline has passed.
+   */
   whenUnlocked(
     row: RowName,
     state: Uint8Array,
@@ -252,8 +255,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   /**
-   * Asks the row's coordinator for its state, for a read that has met a change half way; false: this node is the
-   * coordinator. If another node settled the change, its outcome would be uncertain.
+   * Asks the key's coordinator for its state, for a read that has found a write in progress. Returns false if this node
+   * is the coordinator. If another node completed that write with a no-op write, its outcome would become uncertain.
    */
   private readonly look: LookElsewhere = (row, elements, deadlineMs, found) => {
     if (this.forwarder.coordinatorOf(slotOfRow(row)) === this.view.self) return false;
@@ -266,8 +269,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   };
 
   /**
-   * A version of the row that includes all committed transactions; undefined: not known in time. Their writes may be
-   * applied after their clients were answered.
+   * Returns a version of the key that includes all committed transactions, or undefined on timeout. This is needed
+   * because a transaction's writes may be applied after its client was answered.
    */
   async appliedVersion(row: RowName, deadlineMs: number): Promise<Version | undefined> {
     while (this.nowMs() < deadlineMs) {
@@ -275,7 +278,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       if (outcome.kind === 'done' && outcome.reply.kind === 'locked') {
         const { state } = outcome.reply;
         if (!isLockedState(state)) return outcome.version;
-        // It is undecided, so it came after all committed ones and has read their writes.
+        // A transaction that is still undecided came after all committed ones, and has read their writes.
         const resolution = await this.protocol.resolveLock(row, lockOfState(state), deadlineMs);
         if (resolution === 'standing') return outcome.version;
         if (resolution === 'gone') continue;

@@ -1,8 +1,10 @@
 /**
- * EXEC in a cluster. If all queued commands (and WATCH) are about one row, they are one change of that row; with
- * several rows they are a transaction (cluster-run.ts). Commands that touch no row run at the client's node
- * afterwards. So do commands on whole databases (KEYS, DBSIZE, FLUSHDB), which are not part of the atomic change:
- * commands after one of them form another change. Replies keep the order of the queue.
+ * Splits the queue of a MULTI into atomic parts.
+ *
+ * The commands on keys in a part run as one write if they and WATCH concern a single key (exec-run.ts), and as a
+ * transaction otherwise. Commands without keys run afterwards at the client's node. So do commands on whole databases
+ * (KEYS, DBSIZE, FLUSHDB). Those are not atomic with the rest, and the commands after one form a new part. Replies keep
+ * the order of the queue.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -17,25 +19,22 @@ import { ErrorReply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
-/**
- * `HERE`: touches no row, and runs at the client's node. `AFTERWARDS`: on whole databases, and runs when the rows are
- * changed.
- */
+/** `HERE` marks a command without keys. `AFTERWARDS` marks a command on whole databases. */
 const HERE = -1;
 export const AFTERWARDS = -2;
 
-/** Successive commands of a queue, by where they run; those on rows come first, as one change. */
+/** Consecutive commands of a queue. Those on keys run first, atomically. */
 export interface ExecPart {
-  /** The rows named by commands and WATCH, with the marks of WATCH. */
+  /** The keys named by the commands and by WATCH, with their watched versions. */
   readonly rows: ReadonlyMap<RowName, readonly RowMark[]>;
   readonly calls: readonly RowCommand[];
-  /** For each queued command its index in `calls`, or HERE or AFTERWARDS. */
+  /** For each queued command, its index in `calls`, or `HERE` or `AFTERWARDS`. */
   readonly places: readonly number[];
 }
 
 /**
- * Splits the queue of a client into parts; an error if it cannot run in a cluster. The parts run one after the other;
- * the first has the marks of WATCH.
+ * Splits a client's queue into parts that run one after another. The first part checks the watched versions. Returns an
+ * error if the queue cannot run in a cluster.
  */
 export function planExec(
   queue: readonly QueuedCommand[],

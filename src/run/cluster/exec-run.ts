@@ -19,7 +19,7 @@ import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import type { ExecPart } from './exec-plan.ts';
 import { route } from './route.ts';
 
-/** The change of one EXEC under way. `ended` is called once, with the replies of `calls` or an error. */
+/** One EXEC in flight. `ended` is called once, with the replies of its commands or with an error. */
 export class ExecRun implements RowTask, ForwardTask {
   readonly elements = 'here';
   readonly recovery: 'row' | 'read';
@@ -28,13 +28,13 @@ export class ExecRun implements RowTask, ForwardTask {
   private readonly plan: ExecPart;
   private readonly row: RowName;
   private readonly marks: readonly RowMark[];
-  /** The row as the last run found it, if it was locked by a transaction. */
+  /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private readonly deadlineMs: number;
   private readonly ended: (reply: Reply) => void;
   private reply: Reply = null;
   private modified: Version = ZERO_VERSION;
-  /** Events of the last run. */
+  /** The notifications from the last run. */
   private notes: readonly Note[] = NO_NOTES;
   private runs: OwnRun<RowResult> | undefined = undefined;
 
@@ -82,7 +82,7 @@ export class ExecRun implements RowTask, ForwardTask {
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
     const reply = handler.runAll(calls, this.marks, this.client, this.row, state, ballot);
-    // Elements of a large collection belong to the engine and are valid until the turn ends.
+    // Elements of a large collection are in the engine's memory, and are valid only until the tick ends.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
     this.modified = modifiedOf(handler.state);
     this.notes = handler.notes;

@@ -1,20 +1,19 @@
 /**
- * Serves what other nodes forward (FORWARD). The first byte of a request says what it is:
+ * Serves the requests that other nodes forward (bus method FORWARD). The first byte gives the type of a request:
  *
  * ```
- * 1  a command or an EXEC on one row           forward-codec.ts, which has the answers too
- * 2  a transaction's operation on one row      repl/transactions/row-op.ts
- * 3  a whole transaction                       forward-several.ts
- * 4  what became of a version                  repl/coordinator/learner-reply.ts
- * 5  a read of a collection that is here       forwarded-reads.ts
- * 6  an envelope around 1 or 3                 repl/forwarding/tracked-request.ts
+ * 1  a command or an EXEC on one key               codecs/forward-codec.ts, which also has the answers
+ * 2  one step of two-phase commit                  repl/transactions/row-op.ts
+ * 3  a whole transaction                           codecs/transaction-codec.ts
+ * 4  a learner asks if a version was chosen        repl/coordinator/learner-reply.ts
+ * 5  a read of a large collection                  forwarded-reads.ts
+ * 6  an envelope around type 1 or 3                repl/forwarding/tracked-request.ts
  * ```
  *
- * Requests that another node forwarded in one turn come as a batch, and the memory of their rows is fetched in
- * parallel.
+ * The requests that a node forwards in one tick arrive as one batch.
  *
- * Invariant: a request that may have waited at this end for long is not begun. Its client was told `-UNCERTAIN`, may
- * have seen that it did not happen, and has gone on.
+ * Invariant: a request that may have waited at this node for a long time is not started. Its client may already have
+ * received `-UNCERTAIN`, seen that the write did not happen, and acted on that.
  */
 
 import { pooledCopy, utf8 } from '../../util/bytes.ts';
@@ -76,9 +75,9 @@ export class ForwardServer implements ServedDeps {
   readonly standIn: Client;
   readonly notChosen: NotChosen;
   private readonly options: ForwardServerOptions;
-  /** Runs that are not given back yet. */
+  /** The number of forwarded single-key writes in flight. */
   private underway = 0;
-  /** While this node finishes what it has begun: those who want something new; undefined: they get it. */
+  /** The requests that are held back while this node stops. Undefined during normal operation. */
   private held: Answer[] | undefined = undefined;
   private isRetired = false;
 
@@ -100,7 +99,7 @@ export class ForwardServer implements ServedDeps {
     this.serveRequest(payload, 0, payload.length, answer);
   };
 
-  /** As `serve`, for a batch. */
+  /** Serves a batch of requests, after prefetching the memory that their keys will need. */
   readonly serveAll = (arrival: Arrival, batch: ArrivedBatch): void => {
     if (arrival.isLate) {
       batch.answerAll(NOT_BEGUN);
@@ -121,21 +120,22 @@ export class ForwardServer implements ServedDeps {
     }
   };
 
-  /** What is under way here: others' changes, this node's own, and transactions. */
+  /** The number of forwarded writes, own writes and transactions in flight at this node. */
   get pending(): number {
     const { coordinator, transactions } = this.options;
     return this.underway + coordinator.pending + transactions.protocol.pending;
   }
 
   /**
-   * Begins no change any more, and keeps those who want one waiting until `retire`: sent on at once, the next owner would
-   * take the ballots of rows that still have a change under way here. Steps of transactions go on, since others wait for them.
+   * Stops starting new writes, and holds them back until `retire`. If they were declined at once, the next replica
+   * would outbid the writes that are still in flight here. Steps of transactions continue, because other nodes wait for
+   * them.
    */
   finish(): void {
     this.held ??= [];
   }
 
-  /** Sends those who wait, and all that come from now on, to the next owner. */
+  /** Declines the held requests and all future ones, so that their origins try the next replica. */
   retire(): void {
     this.isRetired = true;
     const held = this.held ?? [];
@@ -143,7 +143,7 @@ export class ForwardServer implements ServedDeps {
     for (const answer of held) answer(NOT_BEGUN);
   }
 
-  /** Whether it is not begun, since this node is leaving. What became of a change is told to the end. */
+  /** Holds back or declines a request if this node is stopping, and then returns true. Learners are always answered. */
   private isRefusedWhileStopping(format: number, answer: Answer): boolean {
     if (this.held === undefined || format === QUESTION_FORMAT) return false;
     if (this.isRetired) answer(NOT_BEGUN);
@@ -164,7 +164,7 @@ export class ForwardServer implements ServedDeps {
     this.underway--;
   }
 
-  /** Handles the request in payload[first, end), which does not change. */
+  /** Handles the request in payload[first, end). Requires: those bytes do not change. */
   private serveRequest(payload: Uint8Array, first: number, end: number, answer: Answer): void {
     const { coordinator, isMember } = this.options;
     const tracked = isTracked(payload, first, end) ? readTracked(payload, first) : undefined;
@@ -236,8 +236,8 @@ export class ForwardServer implements ServedDeps {
   }
 
   /**
-   * Answers what became of a version that a learner was told of. Another change of the row is made first: when that has had its turn,
-   * the attempt is over and its outcome known, or known to be uncertain. That needs a quorum.
+   * Tells a learner whether a version was chosen. This node first makes a no-op write of the key, which needs a quorum.
+   * Once that has run, the earlier proposal has ended, and its outcome is either known or known to be uncertain.
    */
   private answerLearner({ row, version }: ReturnType<typeof decodeQuestion>, answer: Answer): void {
     const { coordinator } = this.options;
@@ -248,7 +248,7 @@ export class ForwardServer implements ServedDeps {
     });
   }
 
-  /** The command with these words, if it is one on rows. */
+  /** Looks the command up. Returns undefined if it is unknown or does not work on keys. */
   private commandOf(args: Args): AnyCommand | undefined {
     const command = this.options.table.resolve(args);
     return command?.access === 'none' ? undefined : command;

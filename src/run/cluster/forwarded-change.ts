@@ -1,10 +1,10 @@
 /**
- * A change forwarded by another node, while it is under way here.
+ * A write of one key that another node has forwarded, while it runs at this node.
  *
  * Invariants:
- * - A run ends once, with its answer; it is then reused, so nobody may keep a reference to it.
- * - A tracked request (repl/forwarding/) changes its row only under a modification version that its envelope allows, and then
- *   gives the row that version.
+ * - The write ends exactly once, and its origin gets one answer.
+ * - A tracked request (repl/forwarding/tracked-request.ts) changes its key only under a modification version that its
+ *   envelope allows, and gives the key that version.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -29,17 +29,17 @@ import type { Answer } from '../../cluster/bus.ts';
 
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
-/** What all runs share. */
+/** What a forwarded write needs from the node. `ForwardServer` implements it. */
 export interface ServedDeps {
   readonly handler: RowHandler;
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
-  /** Stands in for clients of other nodes. */
+  /** The client object that handlers see in place of the client at the other node. */
   readonly standIn: Client;
-  /** Versions that learners were told of and that were not chosen. */
+  /** Versions that were sent in learner replies, but were not chosen. */
   readonly notChosen: NotChosen;
-  /** The answer that has the origin send a tracked request again. */
+  /** Returns the answer that makes the origin send a tracked request again. */
   postponement(): Uint8Array;
-  /** Starts the change, or restarts it. */
+  /** Submits the write to this node's coordinator, for the first time or again. */
   submit(run: ForwardedChange): void;
   /** Called once, when the write has ended. */
   release(): void;
@@ -64,23 +64,23 @@ export class ForwardedChange implements DirectTask {
   private readonly request: ForwardedChangeOptions['request'];
   private readonly calls: readonly RowCommand[];
   private readonly tracked: TrackedRequest | undefined;
-  /** The reply to the node that asked. */
+  /** Sends the answer to the origin. */
   private readonly asked: LearnerReply;
   private readonly deps: ServedDeps;
-  /** The row as the last run found it, if it was locked by a transaction. */
+  /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private reply: Reply = null;
   private modified: Version = ZERO_VERSION;
-  /** Events of the last run. */
+  /** The notifications from the last run. */
   private notes: readonly Note[] = NO_NOTES;
-  /** The reply in the making, if the last run was a long read (long-read.ts); undefined in it: it has failed. */
+  /** Set if the last run started a read over several ticks (long-read.ts). Resolves to undefined if that fails. */
   private long: Promise<LongRead | undefined> | undefined = undefined;
   private mayReadInSlices = true;
-  /** The last run came after the expiry of the tracked request, and has changed nothing. */
+  /** Whether the last run came after the expiry of the tracked request, and so changed nothing. */
   private isExpired = false;
   /** Whether any run has changed the row. */
   private hasChanged = false;
-  /** The answer of the last run, once it was needed. */
+  /** Caches the encoded answer of the last run. */
   private answer: Uint8Array | undefined = undefined;
 
   constructor(deps: ServedDeps, { request, calls, deadlineMs, tracked, answer }: ForwardedChangeOptions) {
@@ -115,7 +115,7 @@ export class ForwardedChange implements DirectTask {
       single === undefined
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
         : handler.runOnRow(single, standIn.context, row, state, ballot);
-    // Elements of a large collection belong to the engine and are valid until the turn ends.
+    // Elements of a large collection are in the engine's memory, and are valid only until the tick ends.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
     const after =
       this.tracked === undefined || handler.state === state ? handler.state : traceable(handler.state, ballot);
@@ -138,7 +138,7 @@ export class ForwardedChange implements DirectTask {
     return !this.isExpired && this.locked === undefined && this.long === undefined;
   }
 
-  /** Begins a long read; undefined: it is none. Throws `Miss`. */
+  /** Starts a read over several ticks. Returns undefined if the command is not such a read. Throws `Miss`. */
   private readLong(state: Uint8Array | undefined): Promise<LongRead | undefined> | undefined {
     const { handler, standIn } = this.deps;
     const { single } = this;
@@ -147,11 +147,11 @@ export class ForwardedChange implements DirectTask {
     if (!handler.isLong(single, states)) return undefined;
     this.modified = modifiedOf(state);
     this.notes = NO_NOTES;
-    // What goes wrong shows again in one turn.
+    // After a failure the command runs again within one tick, and that run reports the error.
     return readInSlices(handler.server, single, standIn.context, states).catch(() => undefined);
   }
 
-  /** The row was what the long read has begun with: answers when that is done. */
+  /** Answers when the long read has ended. Requires: the state that it started from has been chosen. */
   private async endLong(long: Promise<LongRead | undefined>): Promise<void> {
     const read = await long;
     if (read?.isOfOneMoment === true) {
@@ -163,7 +163,9 @@ export class ForwardedChange implements DirectTask {
     this.deps.submit(this);
   }
 
-  /** Publishes events now: the client gets its reply as soon as its node has the version. */
+  /**
+   * Sends the reply early, unless the write has notifications, which must be published before the client is answered.
+   */
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
     if (this.hasReply && areTraces(this.notes)) this.asked.tellLearner(version, this.encodedAnswer, home);
   }
@@ -173,13 +175,13 @@ export class ForwardedChange implements DirectTask {
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;
-    // A request that has changed nothing in any run can be made again.
+    // A request that has changed nothing in any run is safe to send again.
     if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
     else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
     else if (this.isExpired) this.end(deps.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);
     else if (this.asked.isTold) {
-      // Unless the change had to run again, its events were published when the learner was told.
+      // The origin already has its reply. The last run may still have lines for MONITOR to publish.
       if (locked === undefined) deps.handler.publish(this.notes);
       deps.release();
     } else if (locked !== undefined) {
@@ -208,8 +210,8 @@ export class ForwardedChange implements DirectTask {
 }
 
 /**
- * Commands of consumer groups keep a stream's modification version, so that WATCH does not notice them. The lineage would not
- * show them either, and they could be made twice.
+ * Gives the state a new modification version if it lacks one. Consumer group commands keep a stream's modification
+ * version so that WATCH ignores them. The lineage would then miss them too, and they could be applied twice.
  */
 function traceable(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
   if (state === undefined || isDeletedState(state) || equalVersions(modifiedOf(state), ballot)) return state;

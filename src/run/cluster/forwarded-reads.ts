@@ -1,14 +1,15 @@
 /**
- * Reads that need a large collection which this node does not have: the node that coordinates it runs them, as if its own
- * client had asked. Big-endian:
+ * Forwards a read that needs a large collection which this node lacks. The collection's coordinator runs the read as if
+ * its own client had sent it. Numbers are big-endian.
  *
  * ```
- * request   u8 format (5) | u8 flags: 1 RESP3, 2 of this row alone, 4 at level `one` | u32 length, name of that collection's row
- *           the command, as in forward-codec.ts
- * answer    as there; done with the highest version that was seen
+ * request   u8 format (5) | u8 flags: 1 RESP3, 2 reads only this key, 4 level `one` | u32 length, the collection's row name
+ *           the command, as in codecs/forward-codec.ts
+ * answer    as in codecs/forward-codec.ts; the version in "done" is the highest that the read has seen
  * ```
  *
- * Valid if and only if format and flags fit and nothing is left; else a `DamagedError`.
+ * A request is valid if and only if its format and flags are known and no bytes remain. Otherwise decoding throws
+ * `DamagedError`.
  *
  * Invariant: a forwarded read is not forwarded again.
  */
@@ -36,23 +37,22 @@ import { standInFor } from '../no-connection.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import type { Server } from '../server-state.ts';
 
-/** First byte of such a request. */
+/** The first byte of a forwarded read. */
 export const READ_FORMAT = 5;
 
 const flag = { RESP3: 1, ALONE: 2, ONE: 4 } as const;
 
 export interface ForwardedRead {
   readonly isResp3: boolean;
-  /** Whether the command reads this row alone. */
+  /** Whether the command reads only this key. */
   readonly isAlone: boolean;
   /** Whether any copy will do: the level is `one` or `available`. */
   readonly takesAnyCopy: boolean;
-  /** The collection that the node which asks lacks. */
+  /** The collection that the origin lacks. */
   readonly row: RowName;
   readonly command: ForwardedCommand;
 }
 
-/** Returns a new array. */
 function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, row, command }: ForwardedRead): Uint8Array {
   const out = new ByteWriter();
   out.u8(READ_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (isAlone ? flag.ALONE : 0) | (takesAnyCopy ? flag.ONE : 0));
@@ -61,7 +61,7 @@ function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, row, command }: F
   return out.finish();
 }
 
-/** Words are ranges of `payload`, which must not change while they are used. Throws `DamagedError`. */
+/** The arguments are views of `payload`, which must not change while they are in use. Throws `DamagedError`. */
 function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
   const from = new ByteReader(payload);
   if (from.u8() !== READ_FORMAT) throw new DamagedError('forwarded read has an unknown format');
@@ -90,7 +90,7 @@ export class ForwardedReads {
     this.readSeveral = readSeveral;
   }
 
-  /** Runs a read at the node that coordinates `row`; undefined: that is this node. */
+  /** Runs a read at the coordinator of `row`. Resolves to undefined if this node is the coordinator. */
   async forward(
     client: Client,
     command: ForwardedCommand,
@@ -118,7 +118,7 @@ export class ForwardedReads {
         else client.cluster.noteSeen(outcome.version);
         return outcome.reply;
       }
-      // A read may be repeated.
+      // A read is safe to repeat, so an uncertain one is retried until the deadline.
       const isLast = outcome.kind !== 'uncertain' || coordinator.nowMs() >= deadlineMs;
       if (isLast) return new ErrorReply(readFailureText(outcome.kind));
     }

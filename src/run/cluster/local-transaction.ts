@@ -1,4 +1,4 @@
-/** A transaction that runs at this node, for one of its clients or for another node: its body, and what its last run has produced. */
+/** Runs the commands of a transaction at this node, for one of its own clients or for another node. */
 
 import type { OwnRun } from '../../repl/forwarding/own-runs.ts';
 import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -25,7 +25,7 @@ import { findOwnOutcome } from './own-outcome.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';
 
-/** What a run of the body has produced. */
+/** The result of running the transaction's commands once. */
 interface Produced {
   readonly replies: readonly Reply[];
   readonly changed: Writes;
@@ -40,7 +40,7 @@ export interface LocalTransactionOptions {
   readonly client: Client;
   readonly calls: readonly RowCommand[];
   readonly deadlineMs: number;
-  /** Given if the reply is sent to another node. If it is too long for that, nothing is changed. */
+  /** Set if another node has forwarded the transaction. If the reply is too long to send, nothing is changed. */
   readonly told: ServedTransaction | undefined;
   readonly lacked: TransactionRun['lacked'];
 }
@@ -49,7 +49,7 @@ export class LocalTransaction {
   last = NOTHING;
   private readonly options: LocalTransactionOptions;
   private readonly versions = new Map<RowName, Version>();
-  /** The runs with writes that were proposed in a journal. */
+  /** The runs whose writes were proposed under a lease. */
   private journaled: OwnRun<Produced> | undefined = undefined;
   private usesLocks = false;
   private hasWritten = false;
@@ -58,7 +58,7 @@ export class LocalTransaction {
     this.options = options;
   }
 
-  /** The outcome of the last run. `at`: the version of all its rows. */
+  /** Returns the reply of the last run. If `at` is given, it is the version of all written keys. */
   reply(at?: Version): TransactionReply {
     const { replies, changed } = this.last;
     const written = new Map<RowName, Version>();
@@ -66,15 +66,16 @@ export class LocalTransaction {
     return { reply: replies, written };
   }
 
-  /** Runs it on these rows, and again if an uncertain attempt is found to have had no effect. */
+  /** Runs the transaction on these keys, and retries it if an uncertain attempt turns out to have had no effect. */
   async run(rows: MarkedRows): Promise<TransactionOutcome> {
     const { deps, calls, told, deadlineMs } = this.options;
     for (;;) {
       const outcome = await this.attempt(rows);
       if (outcome !== 'uncertain') return outcome;
-      // A read may have removed an expired key, which can be repeated.
+      // A read may have deleted an expired key, which is safe to repeat.
       const isWrite = this.hasWritten && !calls.every((call) => deps.onlyReads(call));
-      // Locks have read their lane until the deadline, and the origin of a forwarded write finds the outcome itself.
+      // Two-phase commit has already polled its transaction record until the deadline. For a forwarded transaction, the
+      // origin finds the outcome itself.
       if (isWrite && (this.usesLocks || told !== undefined)) return outcome;
       const found = await findOwnOutcome(deps, isWrite ? this.journaled : undefined, deadlineMs);
       if (typeof found === 'object') {
@@ -147,7 +148,7 @@ export class LocalTransaction {
     return this.options.told?.receipt(() => this.reply(written));
   }
 
-  /** A run without effects may be repeated, so its origin need not know of it. */
+  /** Announces the commit to the origin. A run without effects is safe to repeat, and needs no announcement. */
   private async mayCommit(told: ServedTransaction, lock: RowLock): Promise<boolean> {
     const { changed, notes } = this.last;
     return (changed.size === 0 && areTraces(notes)) || (await told.mayCommit(lock, this.reply()));

@@ -1,6 +1,6 @@
 /**
- * Which node runs the transaction of a lock, and whether to wait for it. A wrong answer costs time or one more attempt of
- * that transaction, never a write: whoever gives up still has to win its lane.
+ * Finds the node that runs a lock's transaction, and decides whether to wait for it. A wrong answer costs time or a
+ * retry, but never a write: a node that stops waiting must still abort the transaction in its transaction record.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -14,7 +14,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 export class LockHolders {
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy'>;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
-  /** When each actor last came into reach, by the wall clock. */
+  /** The wall-clock time at which each node last became reachable, by its actor number. */
   private readonly reachedMs = new Map<number, number>();
 
   constructor(view: LockHolders['view'], own: LockHolders['own']) {
@@ -26,12 +26,15 @@ export class LockHolders {
     this.reachedMs.set(actorOf(name), wallMs);
   }
 
-  /** undefined: it is no member. */
+  /** Returns the member that runs the lock's transaction, or undefined if that node is no longer a member. */
   nodeOf({ id }: RowLock): MemberId | undefined {
     return memberWithActor(this.view.topology, id.actor);
   }
 
-  /** Whether the node is out of reach, or has been since the transaction began: a node that starts knows nothing of it. */
+  /**
+   * Whether the lock's node is unreachable, or has been since the transaction began. A restarted node has forgotten the
+   * transaction.
+   */
   isGone(lock: RowLock): boolean {
     const { actor, stamp } = lock.id;
     if (actor === this.own.actor) return stamp <= this.own.earlierStamp;

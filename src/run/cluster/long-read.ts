@@ -1,11 +1,12 @@
 /**
- * Reads of many elements in a cluster: made in slices with turns of others in between, as on a single node
- * (dispatch.ts). Otherwise a long HGETALL would hold the event loop until other nodes take this one for dead.
+ * Reads a large collection in slices, with other work in between, as dispatch.ts does on a standalone node. Otherwise a
+ * long HGETALL would block the event loop until other nodes consider this one down.
  *
- * A reply must show one version of each row. A state that was sent here whole never changes. The elements of a delta
- * are cells of this node's store, which has the right version only in the turn in which that was checked: walks that
- * are opened in this turn, by the first slice, go on to show it. What is opened later may be newer (random draws open
- * a walk each); the result says so, and the caller must look whether the row has changed.
+ * A reply must show one version of each key. A state that was sent here whole never changes. But the elements of a
+ * large collection are read from this node's store, which is known to have the right version only in the tick in which
+ * that was checked. Cursors that the first slice opens in that tick keep showing that version. Cursors opened later, as
+ * by random sampling, may see a newer one. The result reports that, and the caller must then check whether the key has
+ * changed.
  */
 
 import { GivenRows } from '../../keyspace/state/given-rows.ts';
@@ -17,17 +18,17 @@ import { asFault, checkReply } from '../handler-faults.ts';
 import { overTurns } from '../../commands/sliced.ts';
 
 export interface LongRead {
-  /** In memory of its own. */
+  /** The reply, which refers to no shared memory. */
   readonly reply: Reply;
-  /** The rows that it has looked up. */
+  /** Holds the keys that the read has looked up. */
   readonly view: View;
   /** Whether all cells were read as they were in the first slice. */
   readonly isOfOneMoment: boolean;
 }
 
 /**
- * Runs a read for which `RowHandler.isLong` holds; the first slice runs within the call. Rejects as handlers throw, with
- * `Miss` too: it must then begin again.
+ * Runs a read for which `RowHandler.isLong` is true. The first slice runs during the call. Rejects with whatever the
+ * handler throws. After a `Miss`, the caller must start the read again.
  */
 export async function readInSlices(
   { keyspace, env }: HandlingServer,
@@ -37,7 +38,7 @@ export async function readInSlices(
 ): Promise<LongRead> {
   const given = new GivenRows();
   for (const [row, state] of states) given.give(row, state);
-  // The handler's own view serves the next command already.
+  // The read needs its own view, because the shared one serves other commands between the slices.
   const view = new View(keyspace, keyspace.store, given);
   view.begin(call.database, env.clock.wallMs());
   const runSliced = call.command.runSliced as NonNullable<AnyCommand['runSliced']>;

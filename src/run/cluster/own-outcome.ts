@@ -1,4 +1,4 @@
-/** What a command does when the outcome of a write that this node has proposed for it is uncertain (repl/forwarding/own-runs.ts). */
+/** Resolves the uncertain outcome of a write that this node has proposed itself (repl/forwarding/own-runs.ts). */
 
 import type { Reply } from '../../commands/reply.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
@@ -6,15 +6,15 @@ import type { Forwarder } from '../../repl/forwarding/forward.ts';
 import type { OwnRun } from '../../repl/forwarding/own-runs.ts';
 import type { Note } from '../pubsub/notify-events.ts';
 
-/** What a run on one row has produced. */
+/** The result of running a command on one key. */
 export interface RowResult {
   readonly reply: Reply;
   readonly notes: readonly Note[];
 }
 
 /**
- * Returns the run that took effect. `again`: none did, and there is time for another one. `runs` is undefined if no run has
- * changed anything, as with a command that only reads: that is never uncertain.
+ * Returns the run that took effect, or `again` if none did and there is time to retry. `runs` is undefined if no run
+ * has changed anything, and then the outcome is never uncertain.
  */
 export async function findOwnOutcome<T>(
   { coordinator, forwarder }: { readonly coordinator: Coordinator; readonly forwarder: Forwarder },

@@ -1,9 +1,10 @@
 /**
- * Makes the commands of one connection take effect in the order in which they were sent.
+ * Makes the commands of one connection take effect in the order in which they were sent (docs/design/routing.md).
  *
- * A command on one row is linked behind the connection's previous unanswered command: any command in the order `all`, or
- * one of the same slot in the order `slot`. It begins when that command has ended, or at once if it can join its *series*: requests
- * in one message to the same replicas, which keep their order (repl/coordinator/fast-path.ts, read-groups.ts).
+ * A single-key command joins a *line* behind the connection's previous unanswered command. In the order `all` there is
+ * one line, and in the order `slot` one for each slot. The command starts when its predecessor has ended, or at once if
+ * it can join the predecessor's *series*. A series is a run of requests in one message to the same replicas, which keep
+ * their order (repl/coordinator/fast-path.ts, read-groups.ts).
  *
  * ```
  * add ─▶ waiting ── is first, or joins a series ──▶ running ──▶ ended
@@ -12,12 +13,15 @@
  *
  * Invariants:
  * - The running commands of a line belong to one series.
- * - A dropped command begins again only when no command behind it is running, and never after one of them has ended.
+ * - A dropped command starts again only when no command behind it is running, and never after one of them has ended.
  */
 
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 
-/** `all`: every command takes effect after the previous one. `slot`: after the previous one in its slot, as in Redis Cluster. */
+/**
+ * With `all`, each command takes effect after the previous one. With `slot`, it takes effect after the previous one in
+ * its slot, as in Redis Cluster.
+ */
 export type Order = 'all' | 'slot';
 
 interface Sender {
@@ -25,36 +29,36 @@ interface Sender {
   readonly connection: { readonly portKind: { readonly isShard: boolean } };
 }
 
-/** The order that the client has chosen; else `slot` at a shard port, and the server's order at any other port. */
+/** Returns the order that the client has chosen. The default is `slot` at a shard port, and `ofServer` elsewhere. */
 export function orderOf({ cluster, connection }: Sender, ofServer: Order): Order {
   return cluster.order ?? (connection.portKind.isShard ? 'slot' : ofServer);
 }
 
 /**
- * Limits of the length of a series. When a command is dropped, all behind it are sent again, so a connection's series get
- * shorter while that happens.
+ * Bounds on the length of a series. When a command is dropped, all commands behind it are sent again, so a connection's
+ * series get shorter while drops occur.
  */
 const MIN_SERIES = 4;
 const MAX_SERIES = 256;
 
 export interface OrderedCommand {
   readonly row: RowName;
-  /** These five belong to `PipelineOrder`. `place`: its index in its series. */
+  /** Only `PipelineOrder` sets these five fields. `place` is the command's index in its series. */
   before: OrderedCommand | undefined;
   after: OrderedCommand | undefined;
   place: number;
   isRunning: boolean;
   isOvertaken: boolean;
-  /** Begins the command, which is the first of its line. `hasWaited`: it has not arrived just now. */
+  /** Starts the command, which is the first of its line. `hasWaited` is false if it has only just arrived. */
   begin(hasWaited: boolean): void;
   /** Begins the command in the series of `before`. Returns false, having done nothing, if it cannot join. */
   join(hasWaited: boolean): boolean;
-  /** Ends the command with an error: it has had no effect, and a later command may have had one. */
+  /** Ends the command with an error. It has had no effect, but a later command may have had one. */
   giveUp(): void;
 }
 
 export class PipelineOrder {
-  /** In the order of their arrival. */
+  /** The commands that have not ended, in order of arrival. */
   private readonly underWay: OrderedCommand[] = [];
   private order: Order = 'all';
   private maxSeries = MAX_SERIES;
@@ -70,7 +74,7 @@ export class PipelineOrder {
     return false;
   }
 
-  /** Begins the command now or later. A new order applies once no command is under way. */
+  /** Starts the command, now or later. A changed order applies once no command is in flight. */
   add(command: OrderedCommand, order: Order): void {
     const { underWay } = this;
     if (underWay.length === 0) this.order = order;
@@ -86,7 +90,7 @@ export class PipelineOrder {
     this.join(command, before, false);
   }
 
-  /** The command has left its series without any effect, and has to begin again. */
+  /** Restarts, in its turn, a command that has left its series without any effect. */
   dropped(command: OrderedCommand): void {
     command.isRunning = false;
     if (command.place > 0) this.maxSeries = Math.max(MIN_SERIES, Math.min(this.maxSeries, 2 * command.place));
@@ -111,7 +115,7 @@ export class PipelineOrder {
     return first;
   }
 
-  /** Begins the first command of a line if it may, and those that can join its series. */
+  /** Starts the first command of a line if that is allowed, and then those that can join its series. */
   resume(first: OrderedCommand): void {
     if (first.isRunning || hasRunningBehind(first)) return;
     first.isRunning = true;
@@ -147,7 +151,7 @@ export function mayBeOvertaken(command: OrderedCommand): boolean {
   return command.isOvertaken || hasRunningBehind(command);
 }
 
-/** A command that has never been in a series has place 0, and so have all behind it. */
+/** The search stops at place 0, because neither that command nor any behind it has joined a series. */
 function hasRunningBehind({ after }: OrderedCommand): boolean {
   for (let each = after; each !== undefined && each.place > 0; each = each.after) if (each.isRunning) return true;
   return false;

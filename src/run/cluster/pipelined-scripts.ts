@@ -1,13 +1,13 @@
 /**
- * Scripts that a client sends without waiting for replies, as libraries for job queues do. One after another, each would
- * take all rounds of a transaction; so those that come while one is under way gather at the client's node, and run
- * together next, as if they were in MULTI.
+ * Batches the scripts that a client pipelines, as job queue libraries do. Run one by one, each script would pay for all
+ * rounds of a transaction. So the scripts that arrive while one is in flight wait at the client's node, and then run as
+ * one transaction, as if they were in MULTI.
  *
  * Invariants:
- * - A client has one such transaction under way at a time: its scripts run in the order of their requests.
- * - Only scripts that name a row in common run together, and none that may ask about whole databases: that would not show
- *   it the changes of those before it.
- * - Where only one of them may be to blame, nothing was changed, and each runs by itself.
+ * - A client has at most one such transaction in flight, so its scripts run in the order in which they were sent.
+ * - A script joins a batch only if it shares a key with it. A script that may query a whole database never joins,
+ *   because the query would not see the writes of the scripts before it.
+ * - If a batch fails in a way that one script may have caused, nothing has changed, and each script runs again alone.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -19,29 +19,29 @@ import { keyIndexes } from '../../commands/table.ts';
 import { PendingReply } from '../pending-reply.ts';
 
 /**
- * Scripts of one transaction. They run in one turn of the event loop, where a script of a job queue takes a fifth of a
- * millisecond; and if the outcome is uncertain, it is so for all.
+ * The most scripts in one batch. A batch blocks the event loop for about 0.2 ms for each job queue script, and an
+ * uncertain outcome affects all its scripts.
  */
 const MAX_TOGETHER = 25;
 
-/** Bytes of their words: they are sent to another node in one message. */
+/** The most bytes of arguments in one batch, which must fit into one message. */
 const MAX_TOGETHER_BYTES = 1 << 20;
 
-/** Commands on whole databases: quoted in a script, or one of its words. */
+/** Commands on whole databases. A script may use one if its source quotes the name, or an argument is the name. */
 const ASKS_WHOLE = /["'](?:keys|scan|dbsize|randomkey|kv\.range)["']/i;
 const WHOLE: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey', 'kv.range']);
 const MAX_WHOLE = 9;
 
-/** Scripts of which is remembered whether they quote such a command. */
+/** The size limit of the `asksWhole` cache. */
 const MAX_KNOWN = 1_000;
 
-/** What is used here of a client. */
+/** The parts of a client that this file uses. */
 interface Sender {
   readonly database: number;
   readonly cluster: { scripts: number; readonly named: unknown };
 }
 
-/** The owners that a row's level wants beyond a majority; undefined: none. */
+/** Returns undefined unless the key's level needs more replicas than a majority. */
 type Beyond = (row: RowName) => unknown;
 
 interface SentScript<C, K, B> {
@@ -57,40 +57,40 @@ interface SentScript<C, K, B> {
 }
 
 export interface PipelinedScriptsDeps<C, K, B> {
-  /** The source of a script that this node knows. */
+  /** Returns the source of a script, if this node has it. */
   bodyOf(sha: string): Uint8Array | undefined;
-  /** The reply is known. */
+  /** Called when a script has its reply. */
   after(client: C, command: K, args: Args, startUs: number, reply: Reply): void;
   rowAt(database: number, args: Args, i: number): RowName;
   beyondOf(client: C): B;
-  /** Runs one of them. */
+  /** Runs one script alone. */
   run(client: C, command: K, args: Args, beyond: B): Promise<Reply>;
   /**
-   * Runs several as one transaction. Returns their replies, or an error that all get; null: nothing was changed, and each
-   * must run by itself.
+   * Runs several scripts as one transaction. Returns their replies, or one error for all of them. Returns null if
+   * nothing was changed and each script must run alone.
    */
   runTogether(client: C, calls: readonly SentScript<C, K, B>[]): Promise<Reply>;
-  /** Makes a reply of an error that is none yet. */
+  /** Resolves to the reply, or to an error reply if the promise rejects. */
   orError(promised: Promise<Reply>): Promise<Reply>;
 }
 
-/** Whether the command is a script that others may follow before it is answered. */
+/** Whether the command is a script after which further scripts are accepted before it is answered. */
 export function isPipelined({ runs, access }: CommandRow): boolean {
   return (runs === 'script' || runs === 'digest') && access !== 'read';
 }
 
 export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends Beyond> {
   private readonly deps: PipelinedScriptsDeps<C, K, B>;
-  /** By client, what has not begun yet, while something is under way. */
+  /** The waiting scripts of each client that has a script in flight. */
   private readonly lines = new Map<C, SentScript<C, K, B>[]>();
-  /** By the SHA1 of a script. */
+  /** Caches, by SHA1, whether a script quotes a command on whole databases. */
   private readonly asksWhole = new Map<string, boolean>();
 
   constructor(deps: PipelinedScriptsDeps<C, K, B>) {
     this.deps = deps;
   }
 
-  /** Requires: of this client only such scripts are under way. */
+  /** Starts or queues a script. Requires: the client has no other kind of command in flight. */
   start(client: C, command: K, args: Args, startUs: number): PendingReply {
     const line = this.lines.get(client);
     const sent = this.sentBy(client, command, args.copy(), startUs);
@@ -106,7 +106,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     const pending = new PendingReply();
     const beyond = deps.beyondOf(client);
     const rows = keyIndexes(command, args).map((i) => deps.rowAt(database, args, i));
-    // One row alone is changed in one round.
+    // A script on one key needs no transaction, so it is not batched.
     const isPlain =
       rows.length > 1 && client.cluster.named === undefined && rows.every((row) => beyond(row) === undefined);
     return { client, command, args, database, startUs, beyond, rows, mayJoin: isPlain, pending };
@@ -133,7 +133,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     pending.settle(reply);
   }
 
-  /** How many scripts, from the first on, run together. */
+  /** Returns how many scripts from the front of the line can run as one batch. */
   private countTogether(line: readonly SentScript<C, K, B>[]): number {
     const [first] = line;
     if (line.length === 1 || first === undefined || !this.mayJoin(first)) return 1;
@@ -158,7 +158,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     const known = this.asksWhole.get(name);
     if (known !== undefined) return !known;
     const body = this.deps.bodyOf(name);
-    // Another node may know it.
+    // This node lacks the source, so the script runs alone and fetches it from another node.
     if (body === undefined) return false;
     const asks = ASKS_WHOLE.test(latin1(body));
     if (this.asksWhole.size >= MAX_KNOWN) this.asksWhole.clear();

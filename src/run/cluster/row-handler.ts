@@ -1,8 +1,8 @@
 /**
- * Runs handlers on given states instead of rows in the store: for a coordinator, on the state that a row's owners
- * have sent; for the client's node, on what it has read.
+ * Runs command handlers on given states instead of the local store. A write runs on the state that its proposal builds
+ * on, and a read on the state that the replicas have returned.
  *
- * Invariant: handlers are synchronous, so one view serves all; its content is replaced by the next run.
+ * Invariant: handlers are synchronous, so all share one view. Each run replaces the view's contents.
  */
 
 import { pushAll } from '../../util/arrays.ts';
@@ -39,7 +39,7 @@ import { expiredNote, type NotifyFeed } from '../pubsub/notify-feed.ts';
 import { WholeWanted } from '../scripts/script-wholes.ts';
 import { inOneGo } from '../../commands/sliced.ts';
 
-/** A command with its words and the logical database that it runs in. */
+/** A command with its arguments and the logical database that it runs in. */
 export interface RowCommand {
   readonly command: AnyCommand;
   readonly args: Args;
@@ -49,7 +49,7 @@ export interface RowCommand {
 /** States of rows by their names. */
 export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
-/** A collection whose whole state is shorter has too few elements for slices. */
+/** A collection with a smaller state has too few elements to be read in slices. */
 const MIN_LARGE_BYTES = 8192;
 
 function hasLarge(states: States): boolean {
@@ -59,22 +59,23 @@ function hasLarge(states: States): boolean {
   return false;
 }
 
-/** How long a run waits that has met a damaged table. */
+/** How long a run waits before it retries after finding a damaged SSTable. */
 const DAMAGED_AGAIN_MS = 50;
 
 /**
- * Elements of a large collection are in a damaged table of this node. That is no error of a command, beside which the rest of an EXEC
- * would be committed: the run is void. A read gets them from other owners; a change is repeated until the table has healed or its time is up.
+ * Thrown if elements of a large collection are in a damaged SSTable of this node. It voids the whole run, since an
+ * ordinary command error would let the rest of an EXEC commit. A read then gets the elements from other replicas. A
+ * write is retried until the SSTable is repaired or the deadline passes.
  */
 export class DamagedCopy extends Miss {}
 
-/** The reply to a command that threw this while it read; undefined: it is no matter of the command or its rows. */
+/** Converts an exception to an error reply. Returns undefined unless the command or its data caused it. */
 export function errorOf(thrown: unknown): ErrorReply | undefined {
   if (thrown instanceof CommandError) return thrown.reply;
   return thrown instanceof DamagedError ? new ErrorReply(DAMAGED_ROW) : undefined;
 }
 
-/** The state that a plain SET with these words makes (`RowHandler.isPlainSet`). */
+/** Returns the state that a plain SET produces (see `RowHandler.isPlainSet`). */
 export function plainState({ bytes, starts, ends }: Args, modified: Version): Uint8Array {
   const start = starts[2] as number;
   const end = ends[2] as number;
@@ -83,7 +84,7 @@ export function plainState({ bytes, starts, ends }: Args, modified: Version): Ui
   return state;
 }
 
-/** What handlers on given states need of the server. */
+/** The parts of the server that `RowHandler` needs. */
 export interface HandlingServer {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly keyspace: Keyspace;
@@ -95,21 +96,23 @@ export interface HandlingServer {
 export class RowHandler {
   readonly view: View;
   readonly given = new GivenRows();
-  /** What the last run asked about a whole database, which this node cannot answer. */
+  /** Set if the last run queried a whole database, which this node cannot answer alone. */
   wanted: WholeWanted | undefined = undefined;
-  /** After a run with a ballot: the new state of the row. */
+  /** The key's new state, after a run with a ballot. */
   state: Uint8Array | undefined = undefined;
-  /** Time to live, in ms, for a row that is written without a deadline; 0: none. */
+  /** Returns the policy's TTL for a key that is written without one, or 0 if there is none. */
   ttlMsOf: ((row: RowName) => number) | undefined = undefined;
   /** Returns a new dot if the row's policy keeps siblings. */
   dotOf: ((row: RowName) => Version | undefined) | undefined = undefined;
-  /** Events since `begin`, to be published when the command is done. */
+  /** The notifications since `begin`. They are published when the command has taken effect. */
   notes: readonly Note[] = NO_NOTES;
-  /** The last command threw, so its changes are void. An error returned by a script that has written does not count. */
+  /**
+   * Whether the last command threw, which voids its changes. A script that writes and returns an error does not count.
+   */
   private threw = false;
   /** The error that has made the whole run void (handler-faults.ts). */
   private fault: ErrorReply | undefined = undefined;
-  /** Of all replies since `begin`. */
+  /** The total size of all replies since `begin`. */
   private replyBytes = 0;
   readonly server: HandlingServer;
 
@@ -119,12 +122,12 @@ export class RowHandler {
     this.server = server;
   }
 
-  /** The changes are made: publishes what was noted. */
+  /** Publishes the notifications of a run that has taken effect. */
   publish(notes: readonly Note[]): void {
     if (notes.length > 0) this.server.notify.publish(notes);
   }
 
-  /** Whether the last run met a row past its deadline that has to be deleted. */
+  /** Whether the last run found an expired key that has to be deleted. */
   get metExpired(): boolean {
     if (this.server.following.isOn) return false;
     const { rows, rowCount } = this.view;
@@ -132,7 +135,7 @@ export class RowHandler {
     return false;
   }
 
-  /** Begins a run over several rows: fill `given`, then call `reply` for each command. */
+  /** Begins a run. The caller then fills `given`, and calls `reply` for each command. */
   begin(database: number): void {
     this.given.clear();
     this.wanted = undefined;
@@ -143,27 +146,25 @@ export class RowHandler {
     this.view.begin(database, this.server.env.clock.wallMs());
   }
 
-  /** The handler's reply over the given rows. Errors are replies; if a row was missing, see `given.missed`. */
+  /** Runs the handler on the given rows. Errors are returned as replies. Missing rows are listed in `given.missed`. */
   reply(command: AnyCommand, args: Args, context: ClientContext): Reply {
     const { notify, following } = this.server;
     this.view.expiryMs = following.expiryMs(context.client, command, this.view.nowMs);
-    // Left by a run that was abandoned.
+    // An abandoned run may have left notifications behind.
     notify.clear();
     const before = notify.isActive ? notify.mark(this.view) : undefined;
     const reply = this.replyOf(command, args, context);
     if (before !== undefined) notify.collect(this.view, command, args, before);
     const told = notify.take();
     const { notes } = this;
-    // It will run again with more rows, or not at all.
+    // Drop the notifications of a run that is void, or that will be repeated with more rows.
     if (this.given.missed !== undefined || this.wanted !== undefined || this.fault !== undefined) this.notes = NO_NOTES;
     else if (notes.length > 0) pushAll(notes as Note[], told);
     else if (told.length > 0) this.notes = told;
     return reply;
   }
 
-  /**
-   * Whether a read of rows in these states visits so much that it is made in slices (long-read.ts). Throws `Miss`.
-   */
+  /** Whether the read visits so many elements that it should run in slices (long-read.ts). Throws `Miss`. */
   isLong({ command, args, database }: RowCommand, states: States): boolean {
     if (command.run === undefined) return true;
     if (command.isLong === undefined || !hasLarge(states)) return false;
@@ -173,7 +174,7 @@ export class RowHandler {
       return command.isLong(this.view, args);
     } catch (thrown) {
       if (thrown instanceof Miss && this.given.missed === undefined) throw thrown;
-      // In one turn it will meet the same, and say so.
+      // The ordinary run will hit the same problem and report it.
       return false;
     }
   }
@@ -242,13 +243,13 @@ export class RowHandler {
     return ballot === undefined || this.threw ? reply : this.become(row, state, ballot, reply);
   }
 
-  /** Whether the new state depends on nothing but the words: neither on the row nor on policies, and nobody hears of it. */
+  /** Whether this is a SET whose new state depends only on its arguments: no options, policies or notifications. */
   isPlainSet({ command, args }: RowCommand): boolean {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
     return this.ttlMsOf === undefined && this.dotOf === undefined && !this.server.notify.isActive;
   }
 
-  /** By far the most frequent change, without a view. */
+  /** Runs a plain SET without the view, because it is by far the most frequent write. */
   private runPlainSet(args: Args, modified: Version): Reply {
     this.state = plainState(args, modified);
     this.wanted = undefined;
@@ -256,10 +257,7 @@ export class RowHandler {
     return OK;
   }
 
-  /**
-   * Sets `state` to the row's state after the staged changes; returns the reply, or the error if there can be no such
-   * state.
-   */
+  /** Applies the staged changes to `state`. Returns the reply, or an error if the new state cannot be built or sent. */
   private become(row: RowName, state: Uint8Array | undefined, ballot: Version, reply: Reply): Reply {
     let after: Uint8Array | undefined;
     try {
@@ -277,8 +275,8 @@ export class RowHandler {
   }
 
   /**
-   * Runs the commands of an EXEC on their one row. Returns a null array if a mark of WATCH no longer holds, or the
-   * error OTHER_ROWS if a command needs other rows; nothing changes then.
+   * Runs the commands of an EXEC on their only key. Returns a null array if a watched version has changed, or the error
+   * OTHER_ROWS if a command needs other keys. In both cases nothing changes.
    */
   runAll(
     calls: readonly RowCommand[],
@@ -309,9 +307,9 @@ export class RowHandler {
   }
 
   /**
-   * Runs the commands of a transaction on several rows. Returns copies of their replies and the new states of the
-   * rows; or what is missing: further rows, or data on disk of this node's copies. Throws `WholeWanted`. The states
-   * have the version `ballot`, which is replaced when the rows are written. `guess`: for rows that are not given.
+   * Runs the commands of a transaction. Returns copies of their replies and the new states of the keys. If further keys
+   * or data on disk are needed first, returns those instead. The new states have the version `ballot`, which is
+   * replaced when they are written. `guess` supplies the states of keys that are not given. Throws `WholeWanted`.
    */
   runRows(
     calls: readonly RowCommand[],
@@ -370,7 +368,7 @@ export class RowHandler {
     return { replies: replies.map(ownBytes), writes };
   }
 
-  /** As `reply`, for one of several commands. The client's node may be another one, and hears nothing of the time it took. */
+  /** Runs one of several commands, and records its duration here, since the client's node may be another one. */
   private observed({ command, args, database }: RowCommand, client: Client): Reply {
     const { env, observer } = this.server;
     const startUs = env.clock.monotonicUs();
@@ -380,7 +378,7 @@ export class RowHandler {
     return reply;
   }
 
-  /** The new state of the only row given. */
+  /** Returns the new state of the only given row. */
   private after(name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { rows, rowCount } = this.view;
     for (let i = 0; i < rowCount; i++) {
@@ -390,7 +388,7 @@ export class RowHandler {
     return state;
   }
 
-  /** The new state of a row. Any command that meets a row past its deadline deletes it, and reports that. */
+  /** Returns the new state of a row. Any command that finds an expired key deletes it and publishes `expired`. */
   private afterRow(row: Row, name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { view, ttlMsOf } = this;
     if (!row.dirty) {
@@ -407,7 +405,7 @@ export class RowHandler {
   }
 }
 
-/** Whether there is no stamp for a new dot, since the disk does not take the clock's next ceiling. */
+/** Whether the clock refused a new stamp because it could not persist its next upper bound. */
 function isWithoutStamps(thrown: unknown): boolean {
   return thrown instanceof EngineError && thrown.code === 'refused';
 }

@@ -17,7 +17,7 @@ import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { encodeForwardAnswer, outcomeOf } from './codecs/forward-codec.ts';
 
-/** How long, in ms, a busy row's coordinator waits for its lock before the lock's transaction is looked up. */
+/** How long a key's coordinator waits for a lock to be released before the lock's transaction record is checked. */
 export const LOCK_WAIT_MS = 30;
 
 export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
@@ -26,7 +26,7 @@ export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8A
   return encodeForwardAnswer({ kind: 'done', version: outcome.version, reply });
 }
 
-/** One operation under way. `ended` is called once. */
+/** One step in flight. `ended` is called once. */
 export class OpTask implements RowTask, ForwardTask {
   readonly elements: ElementsNeeded;
   readonly looks: boolean;
@@ -37,7 +37,7 @@ export class OpTask implements RowTask, ForwardTask {
   private readonly clock: Env['clock'];
   private readonly waiters: LockWaiters;
   private hasWaited = false;
-  /** The node that forwarded it, if it may be told as a learner, and the reply to it. */
+  /** The origin of a forwarded step, if it can act as a learner. `asked` sends the answer to the origin. */
   learners: readonly MemberId[] = [];
   asked: LearnerReply | undefined = undefined;
   private readonly ended: (outcome: ChangeOutcome<RowOpResult>) => void;
@@ -72,10 +72,10 @@ export class OpTask implements RowTask, ForwardTask {
     this.asked?.noteRun();
     const after = applyRowOp(op, state, ballot, this.clock.wallMs(), whole);
     const { result } = after;
-    // A lock changes only the head of a large collection; the elements are needed only if they were asked for.
+    // A lock changes only the head of a large collection. The elements are returned only if they were requested.
     const isTold = result.kind === 'locked' && isDelta(result.state) && this.elements !== 'none';
     const mayBeLarge = op.kind !== 'lock' || op.whole === true;
-    // What would not fit into a message stays as it is: whoever asked cannot have it.
+    // A collection that does not fit into a message is returned by reference instead.
     const isWhole =
       isTold &&
       wholeLength(result.state) <= MAX_STATE_BYTES &&
@@ -86,7 +86,7 @@ export class OpTask implements RowTask, ForwardTask {
 
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
     const { op, result } = this;
-    // The answer has the row's version, which the journal's does not tell.
+    // Under a lease, `version` belongs to the journal. The answer needs the key's version, so it is not sent early.
     if (home !== undefined) return;
     if (result === undefined || (op.kind === 'lock' && op.waits && this.mayWait())) return;
     this.asked?.tellLearner(version, () => answerTo(op, { kind: 'done', version, reply: result }));
@@ -104,13 +104,15 @@ export class OpTask implements RowTask, ForwardTask {
     return this.result?.kind === 'busy' && !this.hasWaited && this.coordinator.nowMs() < this.deadlineMs;
   }
 
-  /** Another transaction has the row: tries again when its lock is gone, as long as waits are short. */
+  /**
+   * Waits for another transaction's lock, then tries again. After a wait that timed out, the step does not wait again.
+   */
   private async wait(): Promise<void> {
     this.hasWaited = !(await this.waiters.wait(this.row, LOCK_WAIT_MS));
     this.runHere();
   }
 
-  /** As `runHere`, but a lock does not overtake those who wait for the last one to go: they might wait for ever. */
+  /** Starts the step. A lock request queues behind those that already wait for the key, so that they cannot starve. */
   runInLine(): void {
     if (this.op.kind === 'lock' && this.waiters.has(this.row)) void this.wait();
     else this.runHere();
@@ -136,7 +138,7 @@ export class OpTask implements RowTask, ForwardTask {
   }
 
   failed(reason: ForwardFailure): void {
-    // An operation on a row names no command.
+    // A step contains no command, so `unknown-command` is not expected here.
     this.ended({ kind: reason === 'unknown-command' ? 'uncertain' : reason });
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Scripts on their way to other nodes. EVALSHA becomes EVAL, since the other node may not know the script; but a node that has
- * run it for this one is sent only its name from then on: libraries for job queues have scripts of 20 kB.
+ * Decides whether a forwarded script is sent with its source or only by its SHA1. The first time, EVALSHA becomes EVAL,
+ * since the other node may not have the script. After that only the SHA1 is sent, because job queue libraries have
+ * scripts of 20 kB.
  *
- * A node that has forgotten a script fetches it (script-exchange.ts). An older version answers NOSCRIPT instead: see `isMissing`.
+ * A node that has lost a script fetches it (script-exchange.ts). An earlier release answers NOSCRIPT (see `isMissing`).
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -12,13 +13,13 @@ import type { ScriptCache } from '../scripts/script-cache.ts';
 import type { AnyCommand as Command } from '../client.ts';
 import type { RowCommand } from './row-handler.ts';
 
-/** Commands that name a script by its digest, and those that contain it. */
+/** Maps each command that takes a script's SHA1 to the command that takes its source. */
 const BY_BODY: ReadonlyMap<string, string> = new Map([
   ['evalsha', 'eval'],
   ['evalsha_ro', 'eval_ro'],
 ]);
 
-/** Scripts of which is remembered that another node has them; beyond that all are forgotten. */
+/** The most scripts that are remembered for one member. At the limit, its set is cleared. */
 const MAX_KNOWN = 1_000;
 
 const NONE: ReadonlySet<string> = new Set();
@@ -26,7 +27,7 @@ const NONE: ReadonlySet<string> = new Set();
 export class SentScripts {
   private readonly scripts: Pick<ScriptCache, 'find'>;
   private readonly commands: { get(name: string): Command | undefined };
-  /** The names of scripts that members have run for this node. */
+  /** The SHA1s of the scripts that each member has run for this node. */
   private readonly known = new Map<MemberId, Set<string>>();
 
   constructor(scripts: SentScripts['scripts'], commands: SentScripts['commands']) {
@@ -34,7 +35,7 @@ export class SentScripts {
     this.commands = commands;
   }
 
-  /** The call with its script in place of the name. */
+  /** Returns the call with the script's source in place of its SHA1, if this node has the source. */
   whole(call: RowCommand): RowCommand {
     const { command, args, database } = call;
     const name = BY_BODY.get(command.name);
@@ -44,7 +45,7 @@ export class SentScripts {
     return { command: this.commands.get(name) as Command, args: words, database };
   }
 
-  /** Calls as they are sent to a member: each script once, unless the member knows it. */
+  /** Returns the calls to send to a member. Each script that it may lack is included once with its source. */
   callsFor(member: MemberId, calls: readonly RowCommand[]): RowCommand[] {
     const known = this.known.get(member) ?? NONE;
     const sent = new Set<string>();
@@ -56,7 +57,7 @@ export class SentScripts {
     });
   }
 
-  /** The member has run these calls, with this reply. */
+  /** Records that the member has the scripts of these calls, unless the reply says otherwise. */
   ran(member: MemberId, calls: readonly RowCommand[], reply: Reply): void {
     if (!Array.isArray(reply) || reply.some(isNoScript)) return;
     for (const call of calls) {
@@ -68,14 +69,14 @@ export class SentScripts {
     }
   }
 
-  /** Whether the reply says that the member lacks a script of which it was sent the name: then it is sent whole again. */
+  /** Returns true if the member lacks a script that it was thought to have. The caller must then resend the calls. */
   isMissing(member: MemberId, reply: Reply): boolean {
     if (!Array.isArray(reply) || !reply.some(isNoScript)) return false;
     return this.known.delete(member);
   }
 }
 
-/** The digest by which a command names its script; undefined: it does not. */
+/** Returns the SHA1 by which the command names its script, if it does. */
 function nameOf({ command, args }: RowCommand): string | undefined {
   return BY_BODY.has(command.name) ? args.text(1).toLowerCase() : undefined;
 }

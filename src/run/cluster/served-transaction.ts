@@ -1,9 +1,10 @@
 /**
- * A transaction that another node has forwarded, while it runs here: what that node is told, and when.
+ * A transaction that another node has forwarded, while it runs here. This class decides what the origin is told, and
+ * when.
  *
- * Invariant: a tracked transaction (repl/forwarding/) commits only in ways that its origin can find out about. Either it is in the
- * entry of a journal that the origin knows of, before its expiry, or the origin has agreed to its lock. Otherwise it writes
- * nothing and is postponed.
+ * Invariant: a tracked transaction (repl/forwarding/) commits only in ways that its origin can find out about. Either
+ * it commits before its expiry under a lease whose journal the origin would search, or the origin has agreed to its
+ * lock. Otherwise it writes nothing and is postponed.
  */
 
 import type { Answer } from '../../cluster/bus.ts';
@@ -25,7 +26,7 @@ export interface ServedTransactionOptions {
   readonly outcomes: Outcomes | undefined;
   readonly tracked: TrackedRequest | undefined;
   readonly firstRow: RowName;
-  /** As in `ForwardedTransaction`. */
+  /** The origin, if it can act as a learner, else 0. */
   readonly learner: MemberId;
   readonly answer: Answer;
 }
@@ -36,7 +37,7 @@ export class ServedTransaction {
   /** The reply of the last run does not fit into a message, so that run has changed nothing. */
   isTooLong = false;
   isCommitted = false;
-  /** It runs with locks, not in a journal. */
+  /** Whether the transaction runs by two-phase commit rather than under a lease. */
   usesLocks = false;
   private readonly options: ServedTransactionOptions;
   private isPostponed = false;
@@ -59,7 +60,7 @@ export class ServedTransaction {
     return !this.isTooLong && !this.isPostponed;
   }
 
-  /** To be called before each run of the body. If it returns false, the run must change nothing. */
+  /** Must be called before each run of the commands. If it returns false, the run must change nothing. */
   mayRun(): boolean {
     const { tracked, coordinator, outcomes, firstRow } = this.options;
     if (tracked === undefined) return true;
@@ -72,7 +73,7 @@ export class ServedTransaction {
     return !this.isPostponed;
   }
 
-  /** The receipt for the entry of a journal that has the last run. */
+  /** Returns the receipt for the journal entry that contains the last run. */
   receipt(done: () => TransactionReply): RunReceipt | undefined {
     const { tracked } = this.options;
     if (tracked === undefined || !this.hasRun) return undefined;

@@ -1,10 +1,10 @@
 /**
- * Runs a read on several rows: brings their states, each by a read of its own at its level, then runs the handler.
+ * Runs a read of several keys. Each key is read separately at its level, and then the handler runs on the results.
  *
- * Large collections are read from this node's copies. A copy had the version found when its row was read; it must still
- * have it in the turn in which the handler begins. Otherwise the row is read again; after a while another node runs the
- * command (forwarded-reads.ts), or the collection is brought whole. If it is too large for that, several-rows.ts locks
- * the rows.
+ * Large collections are read from this node's copies. A copy must still have the version that was read in the tick in
+ * which the handler starts. Otherwise the key is read again. After a few tries another node runs the command
+ * (forwarded-reads.ts), or the whole collection is fetched. If it is too large for that, several-rows.ts locks the
+ * keys.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -26,10 +26,10 @@ import { DamagedCopy, errorOf, type RowCommand, type States } from './row-handle
 import type { WholeWanted } from '../scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../client.ts';
 
-/** How often collections that keep changing are read from this node's copies before they are read whole. */
+/** How many times a frequently changing collection is read from this node's copy before it is fetched whole. */
 const MAX_TRIES = 3;
 
-/** Rows that a read still needs, and where their states are put. */
+/** The keys that a read still needs, and the map that receives their states. */
 export interface Fetch {
   readonly wanted: readonly RowName[];
   readonly states: Map<RowName, Uint8Array | undefined>;
@@ -41,7 +41,7 @@ export interface Fetch {
 
 type RowOptions = Omit<ReadOptions, 'elements'>;
 
-/** What became of a read: its reply, or the rows or the knowledge that it lacks, or a large collection. */
+/** The result of an attempt: a reply, or else the large collection, keys or database query that it still needs. */
 type Ran =
   | { readonly reply: Reply }
   | { readonly lacked: RowName }
@@ -57,7 +57,7 @@ export class SeveralReads {
     this.host = host;
   }
 
-  /** WATCH only notes the versions of rows, for this client: it needs no elements, and is not forwarded. */
+  /** WATCH only records the versions of keys for this client. It needs no elements and is never forwarded. */
   private async watch(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
     const failure = await this.bring(client, fetch, (row, options) =>
       this.runs.reader.readLater(row, { ...options, elements: 'none' }),
@@ -105,7 +105,7 @@ export class SeveralReads {
         const isInTime = this.runs.coordinator.nowMs() < deadlineMs;
         const mayLoad = thrown instanceof Miss && !(thrown instanceof DamagedCopy);
         if (mayLoad && isInTime && (await isLoaded(thrown))) continue;
-        // What this node's disk does not give, another one may have.
+        // After a local disk error, fetch the collections whole from other replicas.
         next = [...states.keys()].filter((row) => isDelta(states.get(row)));
         const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;
         if (!isOfDisk || next.length === 0) throw thrown;
@@ -114,14 +114,14 @@ export class SeveralReads {
     }
   }
 
-  /** Collections of which this node's copy has another version than was found. */
+  /** Returns the collections whose local copy no longer has the version that was read. */
   private changed(states: States): RowName[] {
     const changed: RowName[] = [];
     for (const [row, state] of states) if (!this.runs.reader.isHere(row, state)) changed.push(row);
     return changed;
   }
 
-  /** Throws `Miss`. */
+  /** Runs the handler on the states. Throws `Miss`. */
   private run(client: Client, call: RowCommand, states: States): Ran | Promise<LongRead> {
     const { handler } = this.runs;
     if (handler.isLong(call, states)) return readInSlices(handler.server, call, client.context, states);
@@ -136,7 +136,10 @@ export class SeveralReads {
     return { reply: ownBytes(reply) };
   }
 
-  /** Reads rows into `states`, but for those that are elsewhere; returns an error if one could not be read. Deletes rows past their deadline. */
+  /**
+   * Reads keys into `states`, skipping large collections that this node lacks, and deletes expired keys. Returns an
+   * error if a key could not be read.
+   */
   private async bring(
     client: Client,
     { wanted, states, levelOf, deadlineMs }: Fetch,
@@ -165,7 +168,7 @@ export class SeveralReads {
     return ended.find((reply) => reply instanceof ErrorReply);
   }
 
-  /** This node's copy of a large collection usually has the newest version a moment after the majority. */
+  /** Retries a few times, because this node's copy usually gets the newest version just after the majority. */
   private async awaitCopy(row: RowName, options: RowOptions): Promise<RowRead> {
     const { reader, transactions } = this.runs;
     for (let tries = 0; ; tries++) {
@@ -174,7 +177,7 @@ export class SeveralReads {
     }
   }
 
-  /** Deletes a row past its deadline: EXISTS, run as a change, does so. */
+  /** Deletes an expired key by running EXISTS as a write. */
   private deleteExpired(client: Client, row: RowName): Promise<Reply> {
     const exists = this.host.table.get('exists') as AnyCommand;
     const words = Args.of('exists', keyOfHead(Buffer.from(row, 'latin1')));

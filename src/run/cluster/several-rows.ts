@@ -1,7 +1,8 @@
 /**
- * Commands on several rows in a cluster: reads in parallel, changes as transactions, and the parts of EXEC.
+ * Runs multi-key commands, scripts and EXEC in a cluster. Each becomes parallel reads, a write of one key, or a
+ * transaction (transaction-runner.ts).
  *
- * The rows that a script or SORT needs may be known only while it runs: missing ones are added, and it runs again.
+ * A script or SORT may name further keys while it runs. The missing keys are then added, and it runs again.
  */
 
 import { type Level, QUORUM } from '../../repl/coordinator/level.ts';
@@ -53,11 +54,14 @@ import {
 
 const AT_QUORUM = (): Level => QUORUM;
 
-/** Errors of a transaction that do not depend on what it does, and those that one command may have brought upon others. */
+/**
+ * `OF_NODES` are errors caused by the state of the cluster. `OF_ONE` are errors that one script may cause for its whole
+ * batch.
+ */
 const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
 const OF_ONE: ReadonlySet<string> = new Set([TOO_LARGE, DAMAGED_ROW]);
 
-/** Rounds in which a read whose keys depend on values may run again with the rows that it has missed. */
+/** How many times a read may run again with further keys, if its keys depend on the values that it reads. */
 const MAX_ROUNDS = 64;
 
 export class SeveralRows {
@@ -68,7 +72,7 @@ export class SeveralRows {
   private readonly reader: SeveralReads;
   private readonly roaming: RoamingScripts;
   private readonly sent: SentScripts;
-  /** Reads that other nodes run for this one, and the other way round. */
+  /** Forwards reads of large collections, and serves those of other nodes. */
   readonly forwardedReads: ForwardedReads;
   readonly runner: TransactionRunner;
 
@@ -88,14 +92,14 @@ export class SeveralRows {
       sent: this.sent,
     });
     this.forwardedReads = new ForwardedReads(runs, host.server, (client, { command, args }) =>
-      // The client's node has heard from as many owners as the level wants.
+      // The origin has already heard from as many replicas as the client's level requires.
       this.read(client, command, args, AT_QUORUM),
     );
   }
 
   /**
-   * Reads the rows in its words, each at its level, in parallel, then runs the handler. A script that reads several rows is
-   * a transaction instead, so that it sees a snapshot.
+   * Reads the command's keys in parallel, each at its level, then runs the handler. A script that reads several keys
+   * runs as a transaction instead, so that it sees a snapshot.
    */
   async read(client: Client, command: Command, args: Args, asked = this.runs.levels.ofReads(client)): Promise<Reply> {
     const levelOf = isScript(command) || command.marksClient === true ? AT_QUORUM : asked;
@@ -126,7 +130,7 @@ export class SeveralRows {
       if ('reply' in ran) {
         const { reply } = ran;
         if (!(reply instanceof ErrorReply && reply.message === TOO_LARGE_TO_READ)) return reply;
-        // It keeps changing here, and cannot be sent whole: a lock holds it still.
+        // The collection keeps changing and is too large to fetch, so a transaction locks it for the read.
         return this.transactOne(client, command, args, new Set([...states.keys(), ...wanted]));
       }
       if ('lacked' in ran) {
@@ -152,8 +156,8 @@ export class SeveralRows {
   }
 
   /**
-   * Shows scripts in MONITOR, before what they run: that is seen at the node that runs them. Fetches those that this node
-   * does not know by name.
+   * Shows scripts in MONITOR before the commands that they run, which appear at the node that runs them. Also fetches
+   * the scripts that this node lacks.
    */
   private prepare(client: Client, calls: readonly QueuedCommand[]): Promise<unknown> | undefined {
     const { monitors, scripts, wallClockUs } = this.server;
@@ -163,7 +167,7 @@ export class SeveralRows {
     return scripts.exchange.bring(calls);
   }
 
-  /** Runs a command that changes several rows as a transaction. */
+  /** Runs a command that may write several keys. It becomes a transaction unless it turns out to need only one key. */
   async change(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
     const { database } = client;
     const call = { command, args, database };
@@ -220,7 +224,7 @@ export class SeveralRows {
     return Array.isArray(replies) ? (replies[0] as Reply) : replies;
   }
 
-  /** Runs a script that names one row as a change of that row; it may still turn out to need more. */
+  /** Runs a script that declares one key as a write of that key. It may still turn out to need more keys. */
   private changeOneRow(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
     const known = this.sent.whole({ command, args, database: client.database });
     const keyAt = keyIndexes(known.command, known.args)[0] as number;
@@ -231,8 +235,8 @@ export class SeveralRows {
   }
 
   /**
-   * Runs scripts of one client as one transaction. Returns their replies, or an error that is true of all; null: nothing
-   * was changed, and each must run by itself.
+   * Runs several scripts of one client as one transaction. Returns their replies, or one error for all of them. Returns
+   * null if nothing was changed and each script must run alone.
    */
   async changeTogether(
     client: Client,
@@ -252,11 +256,11 @@ export class SeveralRows {
     return isRefused ? null : reply;
   }
 
-  /** The replies of the commands on rows; or a null array, or an error. */
+  /** Runs the commands on keys in one part of an EXEC. Returns their replies, a null array or an error. */
   private execRows(client: Client, planned: ExecPart, beyond: Beyond): Promise<Reply> {
     const { rows, calls } = planned;
     if (rows.size === 0) return Promise.resolve([]);
-    // A transaction runs here if it must (`mustRunHere`); the change of one row runs at its coordinator.
+    // A script that must run here needs a transaction, because a write of one key may be forwarded.
     const hasScripts = calls.some(({ command }) => isScript(command));
     if (rows.size > 1 || (hasScripts && mustRunHere(client, calls))) {
       return this.runner.transact(client, rows, calls, beyond);
@@ -267,7 +271,7 @@ export class SeveralRows {
     return new Promise((ended) => {
       const deadlineMs = this.runs.deadlineMs();
       const done = (reply: Reply): void => {
-        // A script needs rows that its words do not name: nothing has happened yet.
+        // A script needs keys that it did not declare. Nothing has been written yet.
         if (reply instanceof ErrorReply && reply.message === OTHER_ROWS) {
           ended(this.runner.transact(client, rows, calls, beyond));
         } else if (isWritten && Array.isArray(reply))

@@ -1,4 +1,4 @@
-/** What the server knows of rows that it shares with other nodes. `ClusterRun` is the implementation. */
+/** What the rest of the server may ask about replicated data. `ClusterRun` implements it. */
 
 import type { Policy } from '../../cluster/policy.ts';
 import type { Ledger } from '../../repl/eventual/ledger.ts';
@@ -10,25 +10,24 @@ import type { SharedWrites } from '../backups.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 
 export interface SharedRows {
-  /** Whether other nodes have them too; false: this node is alone so far. */
+  /** Whether the cluster has other members. */
   readonly isShared: boolean;
-  /** Levels and policies. */
   readonly levels: ClusterLevels;
   readonly levelRun: LevelRun;
   /** Writes that were discarded because a newer one won. */
   readonly ledger: Ledger;
-  /** What this node's clients write. */
+  /** Counts the writes of this node's clients. */
   readonly writes: SharedWrites;
-  /** KV.POLICY; the reply. */
+  /** Changes the policies (KV.POLICY) and returns the reply. */
   changePolicies(change: (before: readonly Policy[]) => readonly Policy[]): Promise<Reply>;
   /** Whether the policy for this row keeps siblings. */
   keepsSiblings(name: Uint8Array): boolean;
-  /** KV.EXPLAIN: runs a command on one row and reports how; any other command is not run. */
+  /** Implements KV.EXPLAIN. A single-key command is run; for any other, only the route is reported. */
   explain(client: Client, args: Args): Promise<Reply>;
   /** Numbers for INFO, by name. */
   metrics(): Readonly<Record<string, number>>;
-  /** To be called periodically: other nodes may have taken permissions away. */
+  /** Reads the ACL users again. Must be called periodically, since another node may have revoked permissions. */
   followUsers(): Promise<void>;
-  /** Runs a command on the row that its words name, without counting it in the statistics. */
+  /** Runs a command on behalf of another one, without counting it in the statistics. */
   runUncounted(client: Client, words: Args): Promise<Reply>;
 }

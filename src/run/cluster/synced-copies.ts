@@ -1,16 +1,14 @@
 /**
- * WAITAOF in a cluster: on how many replicas a connection's writes are certainly fsynced.
+ * Implements WAITAOF in a cluster: counts the replicas on which a connection's writes are certainly fsynced.
  *
- * ```
- * ask the replicas of the connection's last writes who has them ─▶ ask every member to fsync its log ─▶ count, or repeat
- * SYNC   the question and the answer are empty. The answer says that all that the member had written is fsynced.
- * ```
+ * Each round asks the replicas which of them have the connection's last writes, and then sends SYNC to every member.
+ * The request and its answer are empty. The answer means that everything the member had written is fsynced.
  *
  * The count is a lower bound:
- * - A write that the connection remembers counts the replicas that had it, and have answered SYNC since.
- * - Other writes (transactions, and all but the last few) were acknowledged by a majority of their replicas, or by one at
- *   a level below quorum. Any member that has not answered may be one of those.
- * - A member that is recovering writes which it may have lost does not answer, nor does one of an earlier release.
+ * - For a write that the connection remembers, a replica counts if it had the write and has answered SYNC since.
+ * - Other writes (transactions, and all but the last few) were acknowledged by a majority of their replicas, or by one
+ *   at a level below quorum. Any member that has not answered may be one of those.
+ * - A member that is recovering lost writes does not answer, nor does one that runs an earlier release.
  */
 
 import { minOf } from '../../util/arrays.ts';
@@ -91,7 +89,7 @@ export class SyncedCopies {
     return wait.copies >= wanted || isComplete;
   }
 
-  /** The replicas that have this version of the row or a newer one, as far as they say so soon. */
+  /** Returns the replicas that confirm within `HOLDERS_MS` that they have this version of the key or a newer one. */
   private holdersOf(row: RowName, version: Version): Promise<MemberId[]> {
     const { view, runs } = this.deps;
     return new Promise((resolve) => {

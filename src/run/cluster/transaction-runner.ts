@@ -49,7 +49,7 @@ export const NO_MARKS: readonly RowMark[] = [];
 
 const NOTHING: ReadonlyMap<RowName, Version> = new Map();
 
-/** Looks commands up in the table; undefined: one of them is unknown. */
+/** Looks commands up in the command table. Returns undefined if one of them is unknown. */
 type Resolve = (commands: readonly ForwardedCommand[]) => readonly RowCommand[] | undefined;
 
 type Lacked = TransactionRun['lacked'];
@@ -86,8 +86,8 @@ export class TransactionRunner {
   }
 
   /**
-   * Runs commands on several rows, all or nothing: returns their replies, a null array if a mark no longer holds, or
-   * an error.
+   * Runs commands on several keys atomically. Returns their replies, a null array if a watched key has changed, or an
+   * error.
    */
   async transact(client: Client, rows: MarkedRows, calls: readonly RowCommand[], beyond: Beyond): Promise<Reply> {
     const deadlineMs = this.runs.deadlineMs();
@@ -99,7 +99,7 @@ export class TransactionRunner {
   async run(request: Request): Promise<TransactionReply> {
     const { client, rows, calls } = request;
     const { writes } = this.runs;
-    // CLIENT PAUSE WRITE waits for the writes in flight, but not for transactions that only read.
+    // A backup waits for the writes in flight (run/backups.ts), but not for transactions that only read.
     const isWrite = !this.onlyReads(calls);
     if (isWrite) {
       writes.transactions++;
@@ -138,8 +138,8 @@ export class TransactionRunner {
   }
 
   /**
-   * The reply, once as many owners have these rows as the level asks for; else an error saying that they were
-   * written.
+   * Waits until as many replicas have the written keys as their levels require, then returns the reply. On timeout,
+   * returns an error which says that the keys were written.
    */
   async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
     const { levelRun, transactions } = this.runs;
@@ -231,7 +231,7 @@ export class TransactionRunner {
       return;
     }
     const run = async (): Promise<void> => {
-      // Whoever sent only the name of a script has it.
+      // The origin may have sent only a script's SHA1. It has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
       told.end(await this.transactHere(standIn, rows, calls, deadlineMs, { told }));
     };
@@ -239,8 +239,8 @@ export class TransactionRunner {
   }
 
   /**
-   * `told`: the reply is sent to another node, perhaps as a learner's; if it is too long for that, nothing is changed. `lacked`: as in
-   * `TransactionRun`.
+   * Runs a transaction at this node. `told` is set if another node forwarded it. `lacked` is called, and nothing is
+   * written, if the transaction needs a large collection that this node lacks.
    */
   private async transactHere(
     client: Client,
@@ -255,7 +255,7 @@ export class TransactionRunner {
     const local = new LocalTransaction({ deps: this.runs, roaming, client, calls, deadlineMs, told, lacked });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
       const ended = await local.run(rows);
-      // A script that walks through a list of keys would ask for one after the other.
+      // Add all keys that the script's database query returned. Otherwise it would discover them one run at a time.
       return ended === 'rows' && likely.length > 0 ? local.run(new Map([...likely.map(unmarked), ...rows])) : ended;
     });
     client.wholeAnswers = undefined;
@@ -297,7 +297,7 @@ export function unmarked(row: RowName): [RowName, readonly RowMark[]] {
   return [row, NO_MARKS];
 }
 
-/** FCALL and FCALL_RO: only this node is known to have the functions. */
+/** Whether the command is FCALL or FCALL_RO. */
 export function callsFunctions({ runs }: Command): boolean {
   return runs === 'function';
 }

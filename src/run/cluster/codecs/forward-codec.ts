@@ -1,21 +1,22 @@
 /**
- * FORWARD: one or several commands on one row, sent by the client's node to the row's coordinator. Big-endian.
+ * The wire format of a forwarded command or EXEC on one key (bus method FORWARD). Numbers are big-endian.
  *
  * ```
  * request   u8 format (1) | u8 flags: 1 RESP3, 2 EXEC | u32 ms left until the client's deadline
- *           u32 the asker's number, if it may be told as a learner (repl/coordinator/learner-reply.ts), else 0
- *           u32 length | name of the row
- *           [u16 marks of WATCH, each: u8 live | u64 stamp | u32 actor]       with EXEC
- *           u16 commands, each: u16 logical database | u32 words, each: u32 length | bytes
- * answer    u8 0                                       not now: nothing was begun (repl/forwarding/forward.ts)
- *           u8 1 | u64 stamp | u32 actor | reply       done; the version of the row's last change; see reply-codec.ts
- *           u8 2                                       no quorum: nothing happened
+ *           u32 the origin's member number if it can act as a learner (repl/coordinator/learner-reply.ts), else 0
+ *           u32 length | row name
+ *           [u16 watched versions, each: u8 live | u64 stamp | u32 actor]     only with EXEC
+ *           u16 commands, each: u16 logical database | u32 arguments, each: u32 length | bytes
+ * answer    u8 0                                       declined: the write was not started
+ *           u8 1 | u64 stamp | u32 actor | reply       done, with the key's modification version (reply-codec.ts)
+ *           u8 2                                       no quorum: nothing was written
  *           u8 3                                       uncertain
- *           u8 4                                       overloaded: nothing happened
+ *           u8 4                                       overloaded: nothing was written
  * ```
  *
- * A request without EXEC has one command. With EXEC the reply is an array, one for each command; or a null array, when
- * a mark no longer holds. Valid if and only if format, flags and numbers fit and nothing is left; else `DamagedError`.
+ * A request without EXEC has one command. With EXEC the reply is an array with one element for each command, or a null
+ * array if a watched key has changed. A message is valid if and only if its format and flags are known, its lengths
+ * fit, and no bytes remain. Otherwise decoding throws `DamagedError`.
  */
 
 import { unreachable } from '../../../util/assert.ts';
@@ -35,10 +36,10 @@ const flag = { RESP3: 1, EXEC: 2 } as const;
 
 const answerTag = { NOT_NOW: 0, DONE: 1, NO_QUORUM: 2, UNCERTAIN: 3, OVERLOADED: 4 } as const;
 
-/** Most commands of a forwarded EXEC. */
+/** The most commands in a forwarded EXEC. */
 export const MAX_FORWARDED_COMMANDS = 0xffff;
 
-/** Length of a request before the name of its row. */
+/** The offset of the row name in a request. */
 const NAME_AT = 14;
 
 export interface ForwardedCommand {
@@ -64,7 +65,6 @@ const NO_MARKS: readonly RowMark[] = [];
 
 const scratch = new ByteWriter();
 
-/** Returns a new array. */
 export function encodeForward({
   isResp3,
   isExec,
@@ -91,7 +91,7 @@ export function writeMarks(out: ByteWriter, marks: readonly RowMark[]): void {
   for (const { live, stamp, actor } of marks) out.u8(Number(live)).u64(stamp).u32(actor);
 }
 
-/** Offset of the row's name in a request that begins at `start`. In a damaged request its end is arbitrary. */
+/** Returns the offset of the row name in a request that begins at `start`. The request is not validated. */
 export function forwardedNameStart(start: number): number {
   return start + NAME_AT;
 }
@@ -120,7 +120,7 @@ export function decodeForward(payload: Uint8Array): ForwardedRequest {
   return { isResp3: (flags & flag.RESP3) !== 0, isExec, leftMs, learner, row, marks, commands };
 }
 
-/** Throws `DamagedError`. */
+/** Reads the watched versions of one key. Throws `DamagedError`. */
 export function readMarks(from: ByteReader): RowMark[] {
   const marks: RowMark[] = [];
   const count = from.u16();
@@ -128,7 +128,7 @@ export function readMarks(from: ByteReader): RowMark[] {
   return marks;
 }
 
-/** Its words are ranges of `payload`. Throws `DamagedError`. */
+/** Reads one command, whose arguments are views of `payload`. Throws `DamagedError`. */
 export function readCommand(from: ByteReader, payload: Uint8Array): ForwardedCommand {
   const database = from.u16();
   const words = from.u32();
@@ -148,10 +148,10 @@ export function writeCommandTo(out: ByteWriter, { database, args }: ForwardedCom
   for (let i = 0; i < args.count; i++) out.block(args.bytes, args.starts[i], args.ends[i]);
 }
 
-/** The answer to a change that this node has not begun, and another one may. */
+/** The answer that declines a request. This node has not started it, so another node may. */
 export const NOT_BEGUN = Uint8Array.of(answerTag.NOT_NOW);
 
-/** Returns a new array. */
+/** Encodes the answer to a forwarded request. An undefined outcome declines the request. */
 export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint8Array {
   if (outcome === undefined) return NOT_BEGUN;
   switch (outcome.kind) {
@@ -171,7 +171,7 @@ export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint
   }
 }
 
-/** The outcome, copied. Throws `DamagedError`. Requires: the answer is not "not now". */
+/** Decodes an answer into new memory. Throws `DamagedError`. Requires: the answer is not `NOT_BEGUN`. */
 export function decodeForwardAnswer(payload: Uint8Array): ForwardedOutcome {
   const from = new ByteReader(payload);
   const kind: number = from.u8();
@@ -193,7 +193,7 @@ export function decodeForwardAnswer(payload: Uint8Array): ForwardedOutcome {
   }
 }
 
-/** The outcome in another node's answer payload[start, end); a damaged answer counts as uncertain. */
+/** Decodes the answer in payload[start, end). A malformed answer counts as uncertain. */
 export function outcomeOf(payload: Uint8Array, start: number, end: number): ForwardedOutcome {
   try {
     return decodeForwardAnswer(payload.subarray(start, end));

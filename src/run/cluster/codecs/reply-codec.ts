@@ -10,7 +10,7 @@
  *   6 bigint, 8 error, 9 simple string, 10 big number   as 2
  *   7 null   11 null array   12 OK   13 no reply   14 true   15 false
  *   16 array, 17 set, 18 map (keys and values in turn)  u32 number of replies | replies
- *   19 verbatim text                            u8 (0 txt, 1 mkd) | as 2
+ *   19 verbatim text                            u8 (0 txt, 1 mkd, 2 from a script) | as 2
  *   20 pairs, 21 entries                        as 18
  *   22 decimal                                  as 2
  *   23 long reply (bulks-reply.ts)              u8 (0 array, 1 set, 2 map) | u32 number of strings | as 1, encoded
@@ -70,16 +70,16 @@ const tag = {
   BULKS: 23,
 } as const;
 
-/** Deepest nesting of replies: scripts return at most a thousand levels (lua-values.ts), EXEC adds a few. */
+/** The deepest nesting of replies. Scripts return at most a thousand levels (lua-values.ts), and EXEC adds a few. */
 const MAX_DEPTH = 1024;
 
-/** Instead of a verbatim reply's format: the bytes begin with its three letters. */
+/** Marks a verbatim reply from a script. Its bytes begin with the three letters of its format. */
 const OF_SCRIPT = 2;
 const FORMAT_BYTES = 3;
 
 const BULKS_KINDS = ['array', 'set', 'map'] as const;
 
-/** Adds a reply. Requires: it is no push. */
+/** Appends an encoded reply. Requires: it is not a push message. */
 export function writeReplyValue(out: ByteWriter, reply: Reply): void {
   if (reply === OK) out.u8(tag.OK);
   else if (reply === null) out.u8(tag.NULL);
@@ -91,7 +91,7 @@ export function writeReplyValue(out: ByteWriter, reply: Reply): void {
   else writeRare(out, reply);
 }
 
-/** Upper bound of the encoded length of a reply; exact enough if it is large. */
+/** Returns an upper bound on the encoded length of a reply. The bound is close for large replies. */
 export function replyBytes(reply: Reply): number {
   if (reply instanceof Uint8Array) return 5 + reply.length;
   if (typeof reply === 'string') return 5 + 3 * reply.length;
@@ -157,7 +157,7 @@ function writeMany(out: ByteWriter, kind: number, replies: readonly Reply[]): vo
   for (const each of replies) writeReplyValue(out, each);
 }
 
-/** The next reply, copied. Throws `DamagedError`. */
+/** Reads the next reply into new memory. Throws `DamagedError`. */
 export function readReplyValue(from: ByteReader, depth = 0): Reply {
   const kind: number = from.u8();
   switch (kind) {
@@ -230,7 +230,7 @@ function readRare(from: ByteReader, kind: number, depth: number): Reply {
 
 function readMany(from: ByteReader, depth: number): Reply[] {
   const count = from.u32();
-  // Each reply has at least one byte: no memory is allocated for a damaged count.
+  // Each reply takes at least one byte. This check keeps a corrupt count from allocating memory.
   if (count > from.left) throw new DamagedError('forwarded reply has an invalid element count');
   const replies: Reply[] = [];
   for (let i = 0; i < count; i++) replies.push(readReplyValue(from, depth + 1));

@@ -1,20 +1,20 @@
 /**
- * A transaction that the client's node sends to another one. If its rows are all in one slot, that is the slot's
- * coordinator: there the rows are locked, changed and written with no messages between nodes except those of the
- * registers. Otherwise it is a node that has a collection which is too large to be sent. Big-endian:
+ * The wire format of a forwarded transaction (bus method FORWARD). Numbers are big-endian.
  *
  * ```
  * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner | u32 ms left until the client's deadline
- *           [u32 the asker's number]     if it may be told as a learner (repl/coordinator/learner-reply.ts)
- *           u16 rows, each: u32 length, name | u16 marks of WATCH, as in forward-codec.ts
- *           u16 commands, as there
- * answer    as there; done with a reply of two: what was written, as a list of name, stamp and actor in turn (the version
- *           under which the row was locked), and the reply of the transaction
+ *           [u32 the origin's member number]     only with the learner flag (repl/coordinator/learner-reply.ts)
+ *           u16 keys, each: u32 length, row name | watched versions, as in forward-codec.ts
+ *           u16 commands, as in forward-codec.ts
+ * answer    as in forward-codec.ts. The reply in "done" is a pair: a flat list with the name, stamp and actor of each
+ *           written key (the version under which it was locked), and the reply of the transaction
  * ```
  *
- * "Not now" (nothing was written) is also the answer if the reply would be too long: then the client's node runs it.
+ * If the reply would be too long to send, the receiver writes nothing and declines, so that in the end the origin runs
+ * the transaction itself.
  *
- * Valid if and only if the format and the numbers fit and nothing is left; else a `DamagedError`.
+ * A message is valid if and only if its format and flags are known, its lengths fit, and no bytes remain. Otherwise
+ * decoding throws `DamagedError`.
  */
 
 import { bytesOf } from '../../../util/bytes.ts';
@@ -37,7 +37,7 @@ import {
 import type { Reply } from '../../../commands/reply.ts';
 import { replyBytes } from './reply-codec.ts';
 
-/** First byte of such a request. */
+/** The first byte of a forwarded transaction. */
 export const SEVERAL_FORMAT = 3;
 
 const flag = { RESP3: 1, LEARNER: 2 } as const;
@@ -48,7 +48,7 @@ export type MarkedRows = ReadonlyMap<RowName, readonly RowMark[]>;
 export interface ForwardedTransaction {
   readonly isResp3: boolean;
   readonly leftMs: number;
-  /** The client's node, if it may be told as a learner, else 0. Only a node that knows journals understands it. */
+  /** The origin, if it can act as a learner, else 0. Must be 0 unless the receiver supports leases. */
   readonly learner: MemberId;
   readonly rows: MarkedRows;
   readonly commands: readonly ForwardedCommand[];
@@ -64,7 +64,6 @@ export function isForwardable(rows: MarkedRows, commands: number): boolean {
   return rows.size > 0 && rows.size <= 0xffff && commands <= MAX_FORWARDED_COMMANDS;
 }
 
-/** Returns a new array. */
 export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: ForwardedTransaction): Uint8Array {
   const out = new ByteWriter();
   out.u8(SEVERAL_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (learner === 0 ? 0 : flag.LEARNER));
@@ -77,7 +76,7 @@ export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: 
   return out.written();
 }
 
-/** Words are ranges of `payload`, which must not change while they are used. Throws `DamagedError`. */
+/** The arguments are views of `payload`, which must not change while they are in use. Throws `DamagedError`. */
 export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
   const from = new ByteReader(payload);
   if (from.u8() !== SEVERAL_FORMAT) throw new DamagedError('forwarded transaction has an unknown format');
@@ -98,7 +97,7 @@ export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
   return { isResp3: (flags & flag.RESP3) !== 0, leftMs, learner, rows, commands };
 }
 
-/** Bytes for a written row besides its name. */
+/** An upper bound on the encoded size of a written key, without its name. */
 const WRITTEN_BYTES = 32;
 
 /** Whether the replies and the written rows fit into one answer. */

@@ -1,4 +1,4 @@
-/** What commands need of this node's part in a cluster: CLUSTER and KV.MEMBERS. */
+/** The view of the cluster that the commands CLUSTER and KV.MEMBERS use. */
 
 import type { Bus } from '../../../cluster/bus.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
@@ -18,18 +18,18 @@ import type { TopologyRegister } from '../../../repl/topology/topology-register.
 export const FORGET_TIMEOUT_MS = 15_000;
 
 /**
- * How long a member must be unreachable before clients are sent elsewhere. So the layout that clients see does not
- * change with every pause of a busy machine.
+ * How long a member must be unreachable before clients are sent elsewhere. This keeps the layout that clients see from
+ * changing whenever a busy machine pauses.
  */
 const SHOWN_GRACE_MS = 2_000;
 
 /** The state of one member as known now. */
 export interface Standing {
   readonly status: MemberStatus | 'unknown';
-  /** From SWIM; 0: unknown. */
+  /** The member's SWIM incarnation number, or 0 if it is unknown. */
   readonly incarnation: number;
   readonly version: string;
-  /** The topology epoch that it mentioned last. */
+  /** The topology epoch that the member last reported. */
   readonly epoch: number;
 }
 
@@ -43,7 +43,7 @@ export interface ClusterFacadeOptions {
   readonly version: string;
   /** Where clients reach this node. */
   ports(): MemberPorts;
-  /** As `About.isRecovering`, for this node. */
+  /** Whether this node is recovering writes that it may have lost. */
   isRecovering(): boolean;
 }
 
@@ -57,7 +57,7 @@ export class ClusterFacade {
   private readonly version: string;
   private readonly ownPorts: () => MemberPorts;
   private readonly isSelfRecovering: () => boolean;
-  /** By name: since when nodes have been unreachable. */
+  /** The time at which each unreachable node was lost, by node name. */
   private readonly lostSinceMs = new Map<string, number>();
 
   constructor(options: ClusterFacadeOptions) {
@@ -103,7 +103,7 @@ export class ClusterFacade {
     if (this.keeper.isHealthy(id)) return true;
     const name = this.keeper.nameOf(id);
     const nowMs = this.nowMs();
-    // A member that was never reachable gets the same time, starting with the first question.
+    // For a member that was never reachable, the grace period starts with the first call.
     const sinceMs = this.lostSinceMs.get(name) ?? nowMs;
     this.lostSinceMs.set(name, sinceMs);
     return nowMs - sinceMs < SHOWN_GRACE_MS && !this.membership.isGone(name);
@@ -134,7 +134,7 @@ export class ClusterFacade {
     return { status: known.status, incarnation: known.incarnation, ...aboutOf(known.about) };
   }
 
-  /** Where clients reach a member; undefined: it has not told. */
+  /** Returns the member's client ports, or undefined if it has not announced them. */
   portsOf(id: MemberId): MemberPorts | undefined {
     if (id === this.keeper.self) return this.ownPorts();
     const known = this.membership.get(this.keeper.nameOf(id));
@@ -146,7 +146,7 @@ export class ClusterFacade {
     return id === this.keeper.self || (this.membership.get(this.keeper.nameOf(id))?.about ?? '') !== '';
   }
 
-  /** The port of a member for a client of Redis Cluster that has come by this kind of port. */
+  /** Returns the member's port for a Redis Cluster client that is connected to this kind of port. */
   portFor({ id, port }: Member, { isTls }: PortKind): number {
     const ports = this.portsOf(id);
     if (ports === undefined) return port;
@@ -157,12 +157,12 @@ export class ClusterFacade {
     return this.bus.metrics();
   }
 
-  /** CLUSTER MEET. Rejects with `TopologyError`. */
+  /** Implements CLUSTER MEET. Rejects with `TopologyError`. */
   meet(host: string, busPort: number): Promise<void> {
     return this.joining.meet(formatHostPort({ host, port: busPort }));
   }
 
-  /** CLUSTER FORGET, of a member that is not this one. Rejects with `TopologyError`. */
+  /** Implements CLUSTER FORGET for another member. Rejects with `TopologyError`. */
   forget(name: string): Promise<void> {
     const deadlineMs = this.nowMs() + FORGET_TIMEOUT_MS;
     const timeUp = (): Promise<void> =>

@@ -1,11 +1,11 @@
 /**
- * The topology as cluster-aware clients of Redis expect it: ranges of slots, each with a master. Here any node takes any
- * command, so this only tells clients the shortest way: the first reachable owner is shown as the master of a slot.
+ * Presents the topology as Redis Cluster clients expect it: ranges of slots, each with a master. Any node accepts any
+ * command, so this only shows clients the shortest path. The first reachable replica of a slot is shown as its master.
  *
- * The other owners are not shown as its replicas. In Redis a node is either a master or a replica, and some clients
- * (redis-py) take a node for a replica altogether once it is one of any slot.
+ * The other replicas are not listed. In Redis a node is either a master or a replica, and some clients (redis-py) treat
+ * a node as a replica for all slots once it is listed as a replica of any.
  *
- * Pure functions of the document and the set of reachable nodes.
+ * All functions here are pure functions of the topology and of the set of reachable nodes.
  */
 
 import type { Member, MemberId } from '../../../cluster/member.ts';
@@ -14,7 +14,7 @@ import type { Topology } from '../../../cluster/topology.ts';
 
 export interface SlotRange {
   readonly from: number;
-  /** Inclusive. */
+  /** The last slot of the range, inclusive. */
   readonly to: number;
   readonly master: MemberId;
 }
@@ -29,7 +29,7 @@ export function rangesOf(topology: Topology, isHealthy: Reach): SlotRange[] {
   for (const [slot, { owners }] of topology.slots.entries()) {
     let master = masters.get(owners);
     if (master === undefined) {
-      // Nobody in reach: the one who should be.
+      // If no replica is reachable, show the first one.
       master = (owners.current.find(isHealthy) ?? owners.current[0]) as MemberId;
       masters.set(owners, master);
     }
@@ -53,7 +53,7 @@ export function rangesByMaster(ranges: readonly SlotRange[]): ReadonlyMap<Member
   return byMaster;
 }
 
-/** Number of slots with a majority of their owners reachable: those available at level `quorum`. */
+/** Counts the slots that are available at level `quorum`, because a majority of their replicas is reachable. */
 export function slotsInReach(topology: Topology, isHealthy: Reach): number {
   const known = new Map<Owners, boolean>();
   let count = 0;
@@ -68,7 +68,7 @@ export function slotsInReach(topology: Topology, isHealthy: Reach): number {
   return count;
 }
 
-/** Number of slots with fewer owners in reach than there could be: another failure there costs more than usual. */
+/** Counts the under-replicated slots: those with fewer reachable replicas than the cluster could give them. */
 export function slotsShortOfReplicas(topology: Topology, isHealthy: Reach): number {
   const copies = Math.min(topology.replicas, topology.members.filter(({ weight }) => weight > 0).length);
   const known = new Map<Owners, boolean>();
@@ -84,14 +84,14 @@ export function slotsShortOfReplicas(topology: Topology, isHealthy: Reach): numb
   return count;
 }
 
-/** Number of slots that each member owns. */
+/** Counts the slots of which each member is a replica. */
 export function slotsByOwner(topology: Topology): Map<MemberId, number> {
   const counts = new Map<MemberId, number>(topology.members.map((member) => [member.id, 0]));
   for (const { owners } of topology.slots) for (const id of owners.current) counts.set(id, (counts.get(id) ?? 0) + 1);
   return counts;
 }
 
-/** Share of all replicas that a member is entitled to by its weight alone; 0 without weight. */
+/** Returns the member's fraction of the total weight, or 0 if all weights are 0. */
 export function weightShare(topology: Topology, member: Member): number {
   const sum = topology.members.reduce((all, each) => all + each.weight, 0);
   return sum === 0 ? 0 : member.weight / sum;

@@ -1,26 +1,26 @@
 /**
- * A node as one shard of a Redis Cluster, for clients that come by its shard port.
+ * Makes a node act as one shard of a Redis Cluster for clients at its shard port (docs/design/routing.md).
  *
- * Any node takes any command for any key, and at its client port answers for the whole keyspace. Clients of Redis Cluster
- * expect otherwise: they ask every master for DBSIZE, KEYS, SCAN or FLUSHDB, and add up. So each node has a second port
- * for them, where such commands cover only the slots that it *speaks for*: those of which it is shown as the master.
+ * At its client port a node answers for the whole keyspace. Redis Cluster clients instead send DBSIZE, KEYS, SCAN or
+ * FLUSHDB to every master and combine the replies. So each node has a second port for them, where such commands cover
+ * only the slots of which the node is shown as master.
  *
  * ```
  * client port   one server      DBSIZE = all keys               no MOVED
  * shard port    one shard       DBSIZE = keys of its slots      MOVED to clients whose map of the slots is old
  * ```
  *
- * `redis-cli --cluster` asks all nodes too, but the first one at the address that it was given. It is known by its first two
- * commands, INFO and CLUSTER NODES, and treated as if it had come by the shard port for the few that follow. (redis-cli with a
- * prompt begins with COMMAND, and libraries name themselves first.)
+ * `redis-cli --cluster` also asks all nodes, but reaches the first one at the address that it was given. It is
+ * recognised by its first two commands, INFO and CLUSTER NODES, and its next few commands are treated as if they came
+ * by the shard port. (An interactive redis-cli begins with COMMAND, and libraries send their name first.)
  *
- * A client may still have the map from before a slot got another master. So a flush also covers the slots that a node spoke for
- * until a moment ago: together the nodes flush everything that either map names.
+ * A client may still use the slot map from before a slot changed its master. So a flush also covers the slots of which
+ * the node was master until recently. Together, the nodes then flush every slot under either map.
  *
  * Invariants:
- * - By any one layout every slot has exactly one node that speaks for it, so the shards together are the keyspace.
- * - MOVED leads to an owner that stands before this one among the slot's owners, so it cannot go round in circles. None is
- *   sent before the slot has had its master for MOVED_DELAY_MS; until then the command is simply run.
+ * - In any one layout each slot has exactly one master, so the shards add up to the keyspace.
+ * - MOVED points to a replica that is earlier in the slot's replica list, so redirects cannot loop. Until a slot has
+ *   had its master for `MOVED_DELAY_MS`, the command is run without a redirect.
  */
 
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
@@ -30,43 +30,43 @@ import type { ClusterFacade } from './cluster-facade.ts';
 import { rangesOf, type SlotRange } from './cluster-layout.ts';
 
 /**
- * How long a slot must have had its master before clients are sent there: by then all nodes show the same, also if a member
- * was lost, which is shown for two seconds more.
+ * How long a slot must have had its master before clients are redirected to it. By then all nodes show the same master,
+ * even though a lost member is still shown for two seconds.
  */
 const MOVED_DELAY_MS = 4_000;
 
-/** How long the layout is taken to be the same by commands on keys, which are many. */
+/** How long commands on keys reuse the layout without checking whether it has changed. */
 const LAYOUT_CACHE_MS = 50;
 
-/** Who is shown as the master of each slot. */
+/** The master that clients are shown for each slot. */
 export interface Layout {
   readonly topology: Topology;
-  /** Which members are shown, a digit each. */
+  /** One digit for each member: 1 if the member is shown to clients, else 0. */
   readonly reach: string;
   readonly ranges: readonly SlotRange[];
-  /** By slot. */
+  /** The master of each slot. */
   readonly masters: Uint32Array;
 }
 
-/** Commands of `redis-cli --cluster` after the first two, at most. */
+/** The most commands that `redis-cli --cluster` sends after its first two. */
 const TOOL_COMMANDS = 5;
 
-/** How long a node goes on flushing slots that it does not speak for any more. */
+/** How long a flush still covers a slot after this node has stopped being its master. */
 const FLUSHED_MS = 10_000;
 
 interface Seen {
   layout: Layout;
-  /** By slot: when this node stopped speaking for it; -Infinity: it never did. */
+  /** For each slot, when this node stopped being its master, or -Infinity if that has not happened. */
   readonly leftMs: Float64Array;
-  /** By slot: when it got its master. */
+  /** For each slot, when it got its current master. */
   readonly givenMs: Float64Array;
-  /** When it was last found to be the present one. */
+  /** When the layout was last checked. */
   atMs: number;
 }
 
 const seen = new WeakMap<ClusterFacade, Seen>();
 
-/** The present layout, which is made anew only if it has changed: clients ask for it every few seconds. */
+/** Returns the current layout. It is cached until it changes, because clients ask for it every few seconds. */
 export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   const before = seen.get(cluster);
   const atMs = cluster.nowMs();
@@ -91,27 +91,27 @@ export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   return layout;
 }
 
-/** Notes every layout from now on, also those that no client asks for. */
+/** Computes the layout on every topology change, so that changes of master are timed even if no client asks. */
 export function followLayouts(cluster: ClusterFacade): void {
   cluster.onTopology((topology) => layoutOf(cluster, topology));
 }
 
-/** Whether this node speaks for a slot. */
+/** Whether a command at this node covers the slot. */
 export type SpeaksFor = (slot: number) => boolean;
 
-/** The last words before the client asks each node: notes whether it is `redis-cli --cluster`. */
+/** Called on CLUSTER NODES. Recognizes `redis-cli --cluster`, which is about to query each node. */
 export function noteNodesAsked({ cluster, commandsRun, libraryName }: Client): void {
   // AUTH may come before INFO.
   const isOpening = cluster.infoAt > 0 && cluster.infoAt <= 2 && commandsRun === cluster.infoAt + 1;
   if (isOpening && libraryName === '') cluster.toolUntil = commandsRun + TOOL_COMMANDS;
 }
 
-/** Whether the client takes this node for one shard, and asks the others as well. */
+/** Whether the client treats this node as one shard, and also queries the other nodes. */
 export function asksEveryNode({ cluster, commandsRun, connection }: Client): boolean {
   return connection.portKind.isShard || (cluster.toolUntil > 0 && commandsRun <= cluster.toolUntil);
 }
 
-/** The slots that a command about a whole node covers for this client; undefined: all. */
+/** Returns the slots that a command on whole databases covers for this client, or undefined for all slots. */
 export function coverageOf(client: Client, cluster: ClusterFacade | undefined): SpeaksFor | undefined {
   const topology = cluster?.topology;
   if (!asksEveryNode(client) || cluster === undefined || topology === undefined || !cluster.isShared) return undefined;
@@ -119,7 +119,7 @@ export function coverageOf(client: Client, cluster: ClusterFacade | undefined): 
   return (slot) => masters[slot] === cluster.self;
 }
 
-/** The slots that a flush covers for this client; undefined: all. */
+/** Returns the slots that a flush covers for this client, or undefined for all slots. */
 export function flushCoverageOf(client: Client, cluster: ClusterFacade | undefined): SpeaksFor | undefined {
   const covers = coverageOf(client, cluster);
   const leftMs = cluster === undefined ? undefined : seen.get(cluster)?.leftMs;
@@ -128,7 +128,7 @@ export function flushCoverageOf(client: Client, cluster: ClusterFacade | undefin
   return (slot) => covers(slot) || (leftMs[slot] as number) > sinceMs;
 }
 
-/** The error that sends a client to the node that speaks for the slot; undefined: the command is run here. */
+/** Returns the MOVED error that redirects a client to the slot's master, or undefined if the command runs here. */
 export function movedText({ connection }: Client, slot: number, cluster: ClusterFacade): string | undefined {
   const { topology, self } = cluster;
   if (topology === undefined) return undefined;

@@ -1,11 +1,13 @@
 /**
- * Commands over whole databases in a cluster: DBSIZE, SCAN, KEYS, RANDOMKEY, KV.RANGE, FLUSHDB, FLUSHALL answer for
- * all nodes, whichever is asked, from a quorum of the owners of each slot. At a shard port they cover only the slots that this
- * node speaks for (shard.ts), except KV.RANGE, which clients of Redis Cluster do not know.
+ * Runs commands on whole databases in a cluster: DBSIZE, SCAN, KEYS, RANDOMKEY, KV.RANGE, FLUSHDB and FLUSHALL. Any
+ * node answers for the whole cluster, by asking a quorum of each slot's replicas. At a shard port the commands cover
+ * only the slots of which this node is shown as master (layout/shard.ts). KV.RANGE is the exception, because Redis
+ * Cluster clients do not know it.
  *
- * A cursor of SCAN is valid at every node (scan-cursors.ts).
- * A flush sets one mark for each slot that has rows. A row written while it runs may or may not be deleted; every row
- * that was acknowledged before it began is gone when it has been answered.
+ * A SCAN cursor is valid at every node (scan-cursors.ts).
+ *
+ * A flush sets a flush marker in each slot that has keys. A key that is written during the flush may or may not be
+ * deleted. Every key that was acknowledged before the flush began is gone when the flush is answered.
  */
 
 import { sleep } from '../../../env/env.ts';
@@ -34,15 +36,15 @@ import { overTurns } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
 import { coverageOf, flushCoverageOf, type SpeaksFor } from '../layout/shard.ts';
 
-/** How many such questions one script may ask: it runs again from the start after each. */
+/** How many queries on whole databases one script may make. The script restarts after each of them. */
 const MAX_DATABASE_QUERIES = 1_000;
 
-/** Pause before a mark is set again, at least. */
+/** The shortest pause before a failed flush marker is retried. */
 const MARK_RETRY_MS = 10;
 
 const ALL_SLOTS = { from: 0, end: SLOT_COUNT } as const;
 
-/** Marks set at a time. */
+/** How many flush markers are written concurrently. */
 const FLUSH_WIDTH = 256;
 
 export class ClusterKeyspace {
@@ -66,7 +68,9 @@ export class ClusterKeyspace {
     this.requestTimeoutMs = () => options.requestTimeoutMs();
   }
 
-  /** Runs a command over one or all databases. Its words must not change meanwhile. Errors are replies. */
+  /**
+   * Runs a command on one or all databases. Its arguments must not change meanwhile. Errors are returned as replies.
+   */
   async run(client: Client, command: AnyCommand, args: Args, logical = client.database): Promise<Reply> {
     try {
       return await this.reply(client, command, args, logical);
@@ -81,7 +85,7 @@ export class ClusterKeyspace {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster } = this.server;
     const { lists, reader } = this;
-    // Clients of Redis Cluster ask every node if the command says so.
+    // Redis Cluster clients send a command to every node if its command tips say so.
     const isOfShard =
       command.slotAt !== undefined || command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
     const covers = (): SpeaksFor | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
@@ -98,7 +102,10 @@ export class ClusterKeyspace {
     return await this.flush(flushed, () => flushCoverageOf(client, cluster));
   }
 
-  /** The number of rows in each slot. A command on one slot has only that one counted, after its handler has checked the number. */
+  /**
+   * Counts the keys in each slot. For a command on one slot, whose handler has validated the number, counts only that
+   * slot.
+   */
   private async counts({ slotAt }: AnyCommand, args: Args, database: number): Promise<Uint32Array | undefined> {
     if (slotAt === undefined) return await this.lists.counts(ALL_SLOTS, database);
     const slot = Number(args.text(slotAt));
@@ -109,7 +116,7 @@ export class ClusterKeyspace {
     return counts;
   }
 
-  /** Runs the command's handler, again from the start after each miss. */
+  /** Runs the command's handler, and restarts it after each miss. */
   private async runHandler(
     view: View,
     command: AnyCommand,
@@ -132,7 +139,7 @@ export class ClusterKeyspace {
     }
   }
 
-  /** Answers a script's question about a whole database; returns the rows that it is likely to read next. */
+  /** Answers a script's query on a whole database. Returns the keys that the script is likely to read next. */
   async tell(client: Client, wanted: WholeWanted): Promise<RowName[]> {
     const { command, args, database } = wanted;
     const reply = ownBytes(await this.run(client, command, args, database));
@@ -141,7 +148,7 @@ export class ClusterKeyspace {
     return likelyRows([reply], (key) => rowNameOf(physical, key, 0, key.length));
   }
 
-  /** Runs `work`, and again after each question about a whole database that a script in it has asked. */
+  /** Runs `work`, and restarts it after answering each query on a whole database that a script in it makes. */
   async telling<T>(client: Client, tooOften: T, work: (likely: readonly RowName[]) => Promise<T>): Promise<T> {
     const likely: RowName[] = [];
     for (let round = 0; round <= MAX_DATABASE_QUERIES; round++) {
@@ -161,7 +168,7 @@ export class ClusterKeyspace {
 
   // --- flushes -----------------------------------------------------------------------------------------------------
 
-  /** Sets the mark for a database, or for all, in every slot that has rows of it. */
+  /** Sets the flush marker of one database, or of all, in every slot that has keys in it. */
   private async flush(database: number, coverage: () => SpeaksFor | undefined): Promise<Reply> {
     const counts = await covered(this.lists.highestCounts(ALL_SLOTS, database), coverage);
     const slots: number[] = [];
@@ -174,8 +181,8 @@ export class ClusterKeyspace {
   }
 
   /**
-   * Sets the mark of one slot; false: perhaps not. Whoever flushes at another node sets the same mark, and of two changes at
-   * once one may be uncertain; it can be repeated, since a mark only rises.
+   * Sets the flush marker of one slot. Returns false if that was not confirmed in time. A concurrent flush at another
+   * node can make the write uncertain. It is safe to retry, since a marker only rises.
    */
   private async mark(slot: number, database: number): Promise<boolean> {
     const untilMs = this.deadlineMs();
@@ -198,7 +205,7 @@ export class ClusterKeyspace {
   }
 }
 
-/** Rows by slot; 0 for slots that are not covered by the layout after they were counted. */
+/** Returns the count of each slot, with 0 for slots that are not covered. Coverage is checked after counting. */
 async function covered(
   counting: Promise<Uint32Array | undefined>,
   coverage: () => SpeaksFor | undefined,

@@ -1,6 +1,7 @@
 /**
- * Lets a SCAN continue at another node than the one that returned its cursor, as behind a load balancer. A cursor stands for a key
- * that only that node remembers (commands/keys/scan-tokens.ts), so a node that meets an unknown cursor asks the others.
+ * Lets a SCAN continue at another node than the one that returned its cursor, for example behind a load balancer. A
+ * cursor refers to a key that only that node remembers (commands/keys/scan-tokens.ts). So a node that receives an
+ * unknown cursor asks the others.
  *
  * ```
  * question   u64 cursor, big-endian
@@ -25,7 +26,7 @@ export async function askForCursor(
   return (await askOthers(question)).find((answer) => answer.length > 0);
 }
 
-/** This node's answer to a question. Throws `DamagedError`. */
+/** Answers another node's lookup of a cursor. Throws `DamagedError`. */
 export function answerCursor(tokens: ScanTokens, question: Uint8Array): Uint8Array {
   if (question.length !== CURSOR_BYTES) throw new DamagedError('malformed SCAN cursor lookup from peer');
   return tokens.keyOf(readU64(question, 0)) ?? EMPTY;

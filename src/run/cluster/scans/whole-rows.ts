@@ -1,6 +1,6 @@
 /**
- * The rows of a whole cluster as a view sees them, for the handlers of SCAN, DBSIZE and the like: they are the same as
- * on one node, and only wait for other nodes where they would wait for the disk.
+ * Presents the keys of the whole cluster to the handlers of SCAN, DBSIZE and similar commands. The handlers are the
+ * same as on a standalone node. They wait for other nodes where they would otherwise wait for the disk.
  */
 
 import { GivenRows } from '../../../keyspace/state/given-rows.ts';
@@ -27,20 +27,20 @@ import { CommandError } from '../../../commands/errors.ts';
 import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
 import type { SpeaksFor } from '../layout/shard.ts';
 
-/** Slots that a walk lists at first; doubled after each list that ends there. */
+/** How many slots a scan lists at first. The number doubles whenever a list reaches the end of its slots. */
 const FIRST_WINDOW_SLOTS = 1_024;
 
-/** Rows that are listed at first if few are wanted; doubled after each list, since most may be deleted. */
+/** The smallest page size. It doubles after each page, since most of the listed keys may be tombstones. */
 const FIRST_ROWS = 32;
 
 interface WholeRowsOptions {
   readonly lists: RowLists;
   readonly reader: RowReader;
-  /** Physical. */
+  /** The physical number of the database. */
   readonly database: number;
-  /** The slots that are shown; undefined: all. */
+  /** Returns the slots that the command covers, or undefined for all slots. */
   covers(): SpeaksFor | undefined;
-  /** The number of rows in each slot that is shown. */
+  /** Counts the keys in each covered slot. */
   count(): Promise<Uint32Array>;
   wallMs(): number;
   deadlineMs(): number;
@@ -55,7 +55,7 @@ export class WholeRows implements RowSource {
     this.options = options;
   }
 
-  /** Throws `Miss`. */
+  /** The key counts. Throws `Miss` until they have been fetched. */
   get counts(): CountedRows {
     if (this.counted !== undefined) return this.counted;
     throw new Miss(async () => {
@@ -77,7 +77,7 @@ export class WholeRows implements RowSource {
     }
   }
 
-  /** Reads these rows side by side, in place of those read before. */
+  /** Reads these keys in parallel, and forgets those that were read before. */
   async bring(rows: readonly RowName[]): Promise<void> {
     this.given.clear();
     await Promise.all(rows.map((row) => this.bringOne(row)));
@@ -91,7 +91,7 @@ export class WholeRows implements RowSource {
   }
 }
 
-/** A walk over the lists that the owners of all slots give (row-lists.ts), a page at a time. */
+/** Iterates, a page at a time, over the key lists that the replicas of all slots return (row-lists.ts). */
 class ListedRows implements RowScan {
   private readonly source: WholeRowsOptions;
   private readonly options: ScanOptions;
@@ -101,7 +101,7 @@ class ListedRows implements RowScan {
   private at = 0;
   private row: RowName = '';
   type: RowType = rowType.DELETED;
-  /** Where the next page begins: after this row, or with this slot. */
+  /** The next page begins after the key `after`, or else at the slot `from`. */
   private after: RowName | undefined;
   private from: number;
   private window = FIRST_WINDOW_SLOTS;
@@ -116,7 +116,7 @@ class ListedRows implements RowScan {
     this.endSlot = endSlot;
     this.covers = source.covers();
     this.from = slot;
-    // The start of a slot's database is no row.
+    // A position of three bytes is the start of a database within a slot, not a key.
     this.after = after === undefined || after.length <= 3 ? undefined : latin1(after);
     this.limit = wanted === undefined ? MAX_LISTED : Math.min(MAX_LISTED, Math.max(FIRST_ROWS, wanted * 2));
   }
@@ -160,7 +160,7 @@ class ListedRows implements RowScan {
   }
 
   skipSlot(): void {
-    // Lists ascend: what comes later in the slot may be what a descending walk is after.
+    // Lists are in ascending order, so a descending scan may need the keys that come later in the slot.
     if (this.options.reverse === true) return;
     const { slot } = this;
     while (this.at < this.page.length && slotOf((this.page[this.at] as ListedRow).name) === slot) this.at++;

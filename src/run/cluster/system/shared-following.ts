@@ -1,8 +1,8 @@
 /**
  * Tells all members of a cluster that one of them follows a source (run/following.ts). Every member runs the source's
- * commands, sweeps, and serves clients, so every member has to know.
+ * commands, expires keys and serves clients, so every member has to know.
  *
- * One register names the member that follows. Each node keeps a durable copy, so it knows from its start.
+ * One register names the member that follows. Each node keeps a durable copy, so it knows this as soon as it starts.
  *
  * ```
  * REPLICAOF   every member supports it ─▶ the register is set ─▶ every member reads it, stores it, and answers
@@ -13,7 +13,8 @@
  * Invariant: no data of the source is written before every member has stored that the cluster follows. A cluster that
  * follows no source sends no message for it.
  *
- * Row "following" of the system database: a string with the JSON of a `FollowingMember`. No row, or an empty one: none.
+ * The register is the key "following" of the system database. It holds the JSON of a `FollowingMember`, and is absent
+ * or empty if the cluster follows no source.
  */
 
 import { EMPTY, utf8 } from '../../../util/bytes.ts';
@@ -39,8 +40,8 @@ const POLL_MS = 1_000;
 /** How long a member may take to read the register and store it. */
 const ANSWER_MS = 5_000;
 
-/** Payloads of the bus method REREAD. An earlier release ignores them, and its answer is empty instead of DONE. */
-const GREETING = Uint8Array.of(0);
+/** Payloads of the bus method REREAD: a ping, a request to read the register, and the answer to both. */
+const PING = Uint8Array.of(0);
 const READ = Uint8Array.of(1);
 const DONE = Uint8Array.of(1);
 
@@ -55,7 +56,7 @@ export interface SharedFollowingOptions {
 export class SharedFollowing implements FollowClaims {
   private readonly options: SharedFollowingOptions;
   private timer: Timer | undefined = undefined;
-  /** Reads that were begun, and the number of the newest one whose result is in use. */
+  /** The number of reads started so far. `newestRead` is the number of the read whose result is in use. */
   private reads = 0;
   private newestRead = 0;
   private stored: Promise<void> = Promise.resolve();
@@ -67,7 +68,7 @@ export class SharedFollowing implements FollowClaims {
     options.view.onTopology(() => {
       const { member } = options.run.server.following;
       if (member === undefined) return;
-      // A new member must know before it gets slots.
+      // A new member must learn that the cluster follows a source before it gets slots.
       if (member.name === this.ownName) void this.askOthers(READ);
       else void this.read().catch(() => undefined);
     });
@@ -102,7 +103,7 @@ export class SharedFollowing implements FollowClaims {
     const member = await this.read();
     // A member that is only slow must not lose what it has received.
     const isOther = member !== undefined && member.name !== this.ownName;
-    if (isOther && (await this.ask(member.name, GREETING))) throw new Error(busyText(member));
+    if (isOther && (await this.ask(member.name, PING))) throw new Error(busyText(member));
     const before = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
     if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
     // The member may be cut off but running, and may write until its lease has ended.
@@ -117,7 +118,7 @@ export class SharedFollowing implements FollowClaims {
 
   /** Answers the request of another member. */
   serve(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
-    if (payload[0] === GREETING[0]) answer(DONE);
+    if (payload[0] === PING[0]) answer(DONE);
     else {
       this.read().then(
         () => answer(DONE),
@@ -142,7 +143,7 @@ export class SharedFollowing implements FollowClaims {
     return { name: this.ownName, address: entry === undefined ? '' : formatHostPort(entry), isPartial };
   }
 
-  /** Whether it is another member, and reachable. */
+  /** Whether the follower is another member that is reachable. */
   private isBusy(member: FollowingMember | undefined): boolean {
     const { view } = this.options;
     const id = view.topology?.members.find(({ identity }) => identity === member?.name)?.id;
@@ -178,7 +179,7 @@ export class SharedFollowing implements FollowClaims {
     });
   }
 
-  /** Reads the register, uses what it says, and stores it. Rejects if there is no quorum. */
+  /** Reads the register, applies its value and stores it durably. Rejects if there is no quorum. */
   private async read(): Promise<FollowingMember | undefined> {
     const { run, values } = this.options;
     const number = ++this.reads;
@@ -200,7 +201,7 @@ export class SharedFollowing implements FollowClaims {
     const { following, env } = this.options.run.server;
     following.setMember(member);
     this.timer?.cancel();
-    // The notice that following has ended may not reach this node.
+    // Poll the register, because the notice that following has ended may not reach this node.
     this.timer = member && env.timers.every(POLL_MS, () => void this.read().catch(() => undefined));
   }
 

@@ -1,18 +1,16 @@
 /**
- * Changes of function libraries and users in a cluster: one succeeds if the same was done at the same time.
+ * Makes a change of function libraries or users succeed if the same change was made concurrently through another node.
  *
- * Clients of Redis Cluster send FUNCTION LOAD and DELETE to every master, since there each has its own libraries. Here all
- * nodes share them, so only the first finds what it expects:
+ * Redis Cluster clients send FUNCTION LOAD and DELETE to every master, since in Redis each master has its own
+ * libraries. Here all nodes share them, so every request but the first would fail. Therefore:
+ * - A failed LOAD, DELETE or RESTORE succeeds if the libraries are as the client wants them, and this node did not know
+ *   that when the request arrived.
+ * - A change with an uncertain outcome is repeated.
  *
- * ```
- * LOAD      the library exists ─┐   the libraries are as the client wants them, and this node did not know
- * DELETE    there is none ──────┴─▶ that when the client asked: success; else the error
- * any       uncertain ────────────▶ once more: the second time it finds what it wants
- * ```
- *
- * Every reachable node knows of a change before its client is answered (system-rows.ts), so a client that has waited for the
- * answer of one node gets the error of the next. One at a shard port may ask the nodes like that; there the success of others
- * counts for SWEEP_MS, unless this node has made the change itself: whoever loads a library twice is told so, as in Redis.
+ * Every reachable node learns of a change before its client is answered (system-rows.ts). So a client that waits for
+ * one node's reply gets the error from the next node. A client at a shard port may visit the nodes in just that way.
+ * For such a client a change made through another node counts as success for `SWEEP_MS`. Loading a library twice
+ * through the same node is still an error, as in Redis.
  */
 
 import { equalBytes, latin1 } from '../../../util/bytes.ts';
@@ -31,7 +29,7 @@ const SWEEP_MS = 5_000;
 /** Pause before an uncertain change is made again. */
 const RETRY_MS = 50;
 
-/** Changes that this node remembers to have made. */
+/** How many of its own recent changes this node remembers. */
 const MAX_MADE = 64;
 
 /** A stamp that no libraries have. */
@@ -40,11 +38,11 @@ const UNKNOWN = -1;
 /** The libraries as a quorum has them. */
 export interface Libraries {
   readonly codes: readonly Uint8Array[];
-  /** Of the last change; 0: there was none. */
+  /** The stamp of the last change, or 0 if there was none. */
   readonly stamp: number;
 }
 
-/** What this node knows of the libraries. */
+/** The stamp of the newest libraries that this node has seen, and when it first saw them. */
 export interface Known {
   readonly stamp: number;
   readonly learnedMs: number;
@@ -52,20 +50,20 @@ export interface Known {
 
 export interface SystemChangesDeps {
   nowMs(): number;
-  /** The clock that stamps are made of. */
+  /** The wall clock, on which stamps are based. */
   wallMs(): number;
   sleep(ms: number): Promise<void>;
-  /** Undefined: they cannot be read now. */
+  /** Reads the libraries at quorum. Resolves to undefined if that fails. */
   libraries(): Promise<Libraries | undefined>;
-  /** Undefined: nothing yet. */
+  /** Returns undefined if this node has not read the libraries yet. */
   known(): Known | undefined;
 }
 
 export class SystemChanges {
   private readonly deps: SystemChangesDeps;
-  /** When clients of this node were told that such a change was made, by its words. */
+  /** When each recent change succeeded through this node, keyed by its arguments. */
   private readonly made = new Map<string, number>();
-  /** Subcommand of all of them. */
+  /** The subcommand of all changes in `made`. */
   private madeKind = '';
 
   constructor(deps: SystemChangesDeps) {
@@ -73,8 +71,8 @@ export class SystemChanges {
   }
 
   /**
-   * Calls `attempt` until its outcome is known, at most for `patienceMs` and the attempt then under way. `isShard`: the client
-   * has come by a shard port.
+   * Calls `attempt` until its outcome is known. No new attempt starts after `patienceMs`. `isShard` is true if the
+   * client sends the command to every node.
    */
   async run(
     command: CommandRow,
@@ -105,8 +103,8 @@ export class SystemChanges {
   }
 
   /**
-   * What this node would have known when it was asked. Its first look at the libraries may already show a change that was made
-   * meanwhile, or just before: their stamp tells when.
+   * Estimates what this node would have known when the request arrived. Its first read of the libraries may already
+   * show a concurrent change. The stamp of that change says when it was made.
    */
   private async lookFirst(askedMs: number): Promise<Known> {
     const askedWallMs = this.deps.wallMs();
@@ -115,7 +113,10 @@ export class SystemChanges {
     return ageMs < 0 ? { stamp: UNKNOWN, learnedMs: askedMs } : { stamp, learnedMs: askedMs - ageMs };
   }
 
-  /** `before`: the libraries must have changed since this stamp. */
+  /**
+   * Returns a success reply if the change has already been made. If `before` is given, the libraries must have changed
+   * since that stamp.
+   */
   private async replyIfMade(command: CommandRow, args: Args, before: number | undefined): Promise<Reply | undefined> {
     if (!REPEATED.has(command.name)) return undefined;
     const libraries = await this.deps.libraries();
@@ -127,7 +128,7 @@ export class SystemChanges {
     return (this.made.get(words) ?? -Infinity) >= sinceMs;
   }
 
-  /** Once a library is deleted, loading it is no repetition, and the other way round. */
+  /** Remembers a successful change. Another subcommand clears the list: loading a deleted library is not a repeat. */
   private noteMade(kind: string, words: string): void {
     if (kind !== this.madeKind) this.made.clear();
     this.madeKind = kind;
@@ -138,7 +139,7 @@ export class SystemChanges {
   }
 }
 
-/** Nothing is decided yet, or nobody knows what. */
+/** Whether the reply is a transient error, after which the change is retried. */
 function isPassing(reply: Reply): boolean {
   return reply instanceof ErrorReply && (reply.message === UNCERTAIN || reply.message === NO_QUORUM);
 }
@@ -146,7 +147,7 @@ function isPassing(reply: Reply): boolean {
 /** Subcommands of FUNCTION that fail the second time. */
 const REPEATED: ReadonlySet<string> = new Set(['load', 'delete', 'restore']);
 
-/** The reply to a change that these libraries already show; undefined: they do not. */
+/** Returns the success reply if these libraries already include the change, else undefined. */
 function replyFor({ name }: CommandRow, args: Args, codes: readonly Uint8Array[]): Reply | undefined {
   const has = (code: Uint8Array): boolean => codes.some((each) => equalBytes(each, code));
   switch (name) {

@@ -1,15 +1,11 @@
 /**
- * Rows of the system database that every node of a cluster follows: function libraries, and users of the ACL.
+ * Keeps this node's copy of the function libraries and ACL users current. Both are keys of the system database.
  *
- * ```
- * changed by a client of this node ─▶ read again here, and by every node in reach ─▶ the client is answered
- * a node that was out of reach     ─▶ users: reads them every second; functions: when one is called
- * ```
+ * When a client changes one of them, this node and every reachable node read it again before the client is answered. A
+ * node that was unreachable catches up within a second of becoming reachable: it reads the users every second, and the
+ * functions when one is called.
  *
- * So a change is in force, before its client is answered, at every node that could be reached, and at any other
- * within a second after it is reachable again.
- *
- * Invariant: of two overlapping reads of a row, the result of the one that began first is dropped.
+ * Invariant: if two reads of a key overlap, the result of the one that began first is dropped.
  */
 
 import { EMPTY } from '../../../util/bytes.ts';
@@ -28,9 +24,9 @@ import type { Server } from '../../server-state.ts';
 const FOLLOW_MS = 1_000;
 
 export class SystemRows {
-  /** Makes the reachable nodes read the rows again, and waits for them a short time. */
+  /** Asks the reachable nodes to read both keys again, and waits a short time for them. */
   rereadElsewhere: (() => Promise<unknown>) | undefined = undefined;
-  /** Which change of the libraries this node has followed last, and when; undefined: it has not read them yet. */
+  /** The newest libraries that this node has loaded, and when. Undefined until it has read them. */
   known: Known | undefined = undefined;
   private readonly server: Server;
   private readonly coordinator: Coordinator;
@@ -50,12 +46,15 @@ export class SystemRows {
     this.deadlineMs = () => options.deadlineMs();
   }
 
-  /** A client of this node has changed one of them: settles when the reachable nodes follow it. */
+  /**
+   * Called after a client of this node has changed users or functions. Resolves when the reachable nodes have the
+   * change.
+   */
   async changed(): Promise<void> {
     await Promise.all([this.reread(), this.rereadElsewhere?.()]);
   }
 
-  /** Reads them again now. */
+  /** Reads users and functions again now. */
   async reread(): Promise<void> {
     const { functions, users } = this.server;
     functions.readAtMs = Number.NEGATIVE_INFINITY;
@@ -63,13 +62,13 @@ export class SystemRows {
     await Promise.all([this.followFunctions(), this.followUsers()]);
   }
 
-  /** The libraries as a quorum has them now; undefined: it cannot be read. */
+  /** Reads the libraries at quorum. Resolves to undefined if that fails. */
   async libraries(): Promise<Libraries | undefined> {
     const found = await this.valueOf(FUNCTIONS_KEY);
     return found && { codes: decodeCodes(found.value), stamp: found.stamp };
   }
 
-  /** The libraries, at most a second old; unchanged if they cannot be read. */
+  /** Reloads the libraries if this node's copy is over a second old. Keeps the copy if the read fails. */
   followFunctions(): Promise<void> {
     const { functions } = this.server;
     return this.follow(FUNCTIONS_KEY, functions, (value, stamp) => {
@@ -78,7 +77,9 @@ export class SystemRows {
     });
   }
 
-  /** The same for users; also to be called periodically, since permissions may be taken away. */
+  /**
+   * Reloads the users if the copy is over a second old. Must be called periodically, since permissions can be revoked.
+   */
   followUsers(): Promise<void> {
     const { users } = this.server;
     return this.follow(USERS_KEY, users, (value, stamp) => users.follow(value, stamp));
@@ -96,7 +97,7 @@ export class SystemRows {
     if (found !== undefined && follower.readAtMs <= nowMs) follow(found.value, found.stamp);
   }
 
-  /** With the stamp of its last change; undefined: it cannot be read. */
+  /** Reads a system key's value and the stamp of its last change. Resolves to undefined if the read fails. */
   private async valueOf(key: Uint8Array): Promise<{ value: Uint8Array; stamp: number } | undefined> {
     const row = rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
     const read = await this.reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: this.deadlineMs() });
