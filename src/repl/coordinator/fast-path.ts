@@ -27,8 +27,6 @@
  * - This node accepts its own direct write only after another replica has, because its promise alone is no majority.
  * - A direct write is sent only once. So a replica that has refused it can get it later only if it was chosen.
  * - A ballot is removed from the cache before use, and the next one is cached only after a majority has accepted.
- * - Nobody sends a direct change twice; so an owner that has answered anything but "accepted" never has it, unless it was chosen.
- * - A ballot is taken out of the cache before use, and the next one is put there only once a majority has accepted.
  */
 
 import { assert } from '../../util/assert.ts';
