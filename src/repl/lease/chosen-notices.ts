@@ -1,23 +1,19 @@
 /**
- * When the other owners are told that an entry is chosen. The next entry says so too, and a notice wakes each of them and costs it a write
- * to its log: as much as a small entry itself. So after a small entry a notice waits a moment for the next. A read of the entry's rows
- * at another owner would wait as long; that owner says so, and for a while notices leave at once.
+ * Decides when the leaseholder sends a commit notice (CHOSEN), which tells the other replicas that an entry is chosen.
+ *
+ * The next entry implies the same, and a notice costs each replica a wake-up and a log write, as much as a small entry
+ * does. So the notice of a small entry is delayed briefly, in the hope that another entry follows. A read of the entry's
+ * rows at another replica has to wait just as long. That replica then sends AWAITED, and the delay is off for a while.
  */
 
 import type { Version } from '../../keyspace/versions/version.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 
-/** How long a notice waits at least, and how often that is looked at. */
-const WAIT_MS = 2;
-
-/** How long notices leave at once after a read has waited; where reads go on, owners say so again well before. */
-const AWAITED_MS = 1_000;
-export const AWAITED_AGAIN_MS = 250;
-
-/** Larger entries are better written to the rows while nobody waits for the next one. */
+/** The notice of an entry with more rows is not delayed, so that replicas write them before the next entry arrives. */
 const MAX_ROWS = 8;
 
 export interface NoticeDeps {
-  /** Tells the other owners that the entry is chosen. */
+  /** Sends CHOSEN for this entry to the other replicas. */
   tell(version: Version): void;
   nowMs(): number;
   after(ms: number, run: () => void): void;
@@ -27,45 +23,46 @@ export class ChosenNotices {
   private readonly deps: NoticeDeps;
   private chosenMs = Number.NEGATIVE_INFINITY;
   private awaitedMs = Number.NEGATIVE_INFINITY;
-  private untold: Version | undefined = undefined;
-  private isWaiting = false;
+  private unsent: Version | undefined = undefined;
+  private isTimerSet = false;
 
   constructor(deps: NoticeDeps) {
     this.deps = deps;
   }
 
-  /** An entry of so many rows is chosen, and no other one follows yet. */
+  /** Reports that an entry with this number of rows is chosen, and that no other entry follows yet. */
   chosen(version: Version, rows: number): void {
     this.chosenMs = this.deps.nowMs();
-    this.untold = version;
-    if (rows > MAX_ROWS || this.chosenMs - this.awaitedMs < AWAITED_MS) this.tell();
-    else this.wait();
+    this.unsent = version;
+    if (rows > MAX_ROWS || this.chosenMs - this.awaitedMs < LEASE_LIMITS.promptNoticesMs) this.send();
+    else this.sendLater();
   }
 
-  /** The next entry is proposed. */
+  /** Reports that the next entry has been proposed, which makes the notice unnecessary. */
   followed(): void {
-    this.untold = undefined;
+    this.unsent = undefined;
   }
 
-  /** A read waits at another owner. */
+  /** Reports that a read waits at another replica. */
   awaited(): void {
     this.awaitedMs = this.deps.nowMs();
-    this.tell();
+    this.send();
   }
 
-  private tell(): void {
-    const { untold } = this;
-    this.untold = undefined;
-    if (untold !== undefined) this.deps.tell(untold);
+  private send(): void {
+    const { unsent } = this;
+    this.unsent = undefined;
+    if (unsent !== undefined) this.deps.tell(unsent);
   }
 
-  private wait(): void {
-    if (this.isWaiting) return;
-    this.isWaiting = true;
-    this.deps.after(WAIT_MS, () => {
-      this.isWaiting = false;
-      if (this.deps.nowMs() - this.chosenMs >= WAIT_MS) this.tell();
-      else if (this.untold !== undefined) this.wait();
+  /** One timer serves a run of entries. If a newer entry was chosen meanwhile, the timer is set again for that one. */
+  private sendLater(): void {
+    if (this.isTimerSet) return;
+    this.isTimerSet = true;
+    this.deps.after(LEASE_LIMITS.noticeDelayMs, () => {
+      this.isTimerSet = false;
+      if (this.deps.nowMs() - this.chosenMs >= LEASE_LIMITS.noticeDelayMs) this.send();
+      else if (this.unsent !== undefined) this.sendLater();
     });
   }
 }

@@ -1,10 +1,12 @@
 /**
- * One turn of a journal's writer (leaseholder.ts): what runs together, and what came of it.
+ * One round of a leaseholder (leaseholder.ts): the work that runs together, and its results. To the coordinator, a round
+ * is a single write to the journal's register.
  *
- * Clients of other owners need not wait for the writer's answer. Once only their node is missing from a majority, it is told
- * what holds when it has taken the journal's new version (coordinator/learner-reply.ts).
+ * A replica that has forwarded work need not wait for the leaseholder's answer. Once only its vote is missing from a
+ * majority, it becomes a learner: it receives the reply in advance, and passes it to its client when it has accepted the
+ * entry itself (coordinator/learner-reply.ts).
  *
- * Invariant: a version that somebody was told of is the one that is chosen for the turn, or noted as one that is not.
+ * Invariant: a version that was announced to a learner is either chosen for this round or recorded in `notChosen`.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -18,17 +20,18 @@ import { TransactionBatch } from '../transactions/transaction-batch.ts';
 import type { TransactionOutcome, TransactionRun } from '../transactions/transaction-run.ts';
 import type { Writes } from '../register/row-writes.ts';
 
-/** `elsewhere`: nothing happened, and it cannot run in this journal. */
+/** `elsewhere` means that the transaction has had no effect and cannot run under this lease. */
 export type JournalOutcome = TransactionOutcome | 'elsewhere';
 
 export interface JournaledTransaction {
   readonly run: TransactionRun;
   readonly end: (outcome: JournalOutcome) => void;
   readonly fail: (thrown: unknown) => void;
-  /** It did not get on in company. */
+  /** The transaction could not finish in a batch, so it needs a round without other transactions. */
   isAlone: boolean;
+  /** How often it has started again after a read from disk. */
   loads: number;
-  /** How long it waits for locked rows; 0: it has met none. */
+  /** The time at which it stops waiting for locked rows; 0 if it has met none. */
   lockedUntilMs: number;
 }
 
@@ -36,61 +39,63 @@ export interface JournaledChange {
   readonly row: RowName;
   readonly task: RowTask;
   readonly deadlineMs: number;
-  /** Of the row, after the turn. */
+  /** The row's version after the round. */
   version: Version;
 }
 
-/** Why a transaction that ran by itself came to nothing. */
-interface Trouble {
+/** What kept the round's transactions from finishing. */
+interface Blockers {
+  /** A transaction needs a row outside the lease. */
   isElsewhere: boolean;
+  /** A transaction needs a row that another transaction has locked. */
   isLocked: boolean;
-  /** Rows of which this node's copy is not in memory. */
+  /** Rows that must be loaded from disk. */
   readonly rows: Set<RowName>;
 }
 
-interface TurnDeps {
-  /** The slot that has the journal. */
+interface RoundDeps {
+  /** The slot that stores the journal. */
   readonly home: number;
-  /** Versions that learners were told of, and that were not chosen. */
+  /** Records the versions that were announced to learners but were not chosen. */
   readonly notChosen: NotChosen;
   nowMs(): number;
   wallMs(): number;
 }
 
-interface TurnWriter {
-  readonly deps: TurnDeps;
-  run(turn: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined;
-  done(turn: JournalRound, outcome: ChangeOutcome<undefined>): void;
+interface RoundRunner {
+  readonly deps: RoundDeps;
+  run(round: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined;
+  done(round: JournalRound, outcome: ChangeOutcome<undefined>): void;
 }
 
 export const NO_WRITES: Writes = new Map();
 
-/** In a larger turn nobody is told early: their next requests would come one by one, and turns become smaller and more. */
-const MAX_TOLD = 4;
+/** A larger round has no learners. Early replies would spread out the next requests, and so make rounds smaller. */
+const MAX_WITH_LEARNERS = 4;
 
 export class JournalRound implements RowTask {
   readonly elements = 'here';
   readonly transactions: readonly JournaledTransaction[];
   readonly changes: readonly JournaledChange[];
   readonly batch: TransactionBatch | undefined;
-  readonly trouble: Trouble = { isElsewhere: false, isLocked: false, rows: new Set() };
-  private readonly writer: TurnWriter;
-  /** What the last run has found the journal to be. */
+  readonly blockers: Blockers = { isElsewhere: false, isLocked: false, rows: new Set() };
+  private readonly runner: RoundRunner;
+  /** What the round's last run found in the journal (see `LeaseCore.standingOf`). */
   standing: 'ours' | 'lost' | 'behind' = 'ours';
-  /** Of the entry that is to be in the rows when the turn is over; zero: none is. */
+  /** The version of the entry to apply when the round is chosen; zero if there is none. */
   version: Version = ZERO_VERSION;
   writes: Writes = NO_WRITES;
-  /** What the last run has done to each row, for the rows' lineages (lineage/link.ts). */
+  /** What the last run did to each row, for that row's lineage (lineage/link.ts). */
   rowRuns = new Map<RowName, ProposedRun>();
-  /** What a transaction that ran by itself wants to have loaded, or has thrown. */
+  /** For a transaction that ran alone: the data that it needs from disk, or the error that it threw. */
   load: (() => Promise<void>) | undefined = undefined;
   thrown: { readonly thrown: unknown } | undefined = undefined;
   isTooLarge = false;
-  /** The version that learners were told of. */
-  private told: Version | undefined = undefined;
+  /** The version that was announced to learners. */
+  private announced: Version | undefined = undefined;
 
-  constructor(writer: TurnWriter, transactions: readonly JournaledTransaction[], changes: readonly JournaledChange[]) {
-    this.writer = writer;
+  constructor(runner: RoundRunner, transactions: readonly JournaledTransaction[], changes: readonly JournaledChange[]) {
+    this.runner = runner;
     this.transactions = transactions;
     this.changes = changes;
     const [first] = transactions;
@@ -98,29 +103,29 @@ export class JournalRound implements RowTask {
     if (transactions.length > 0 && !isOne) {
       this.batch = new TransactionBatch(
         transactions.map(({ run }) => run),
-        writer.deps,
+        runner.deps,
       );
     }
   }
 
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-    this.takeBack();
-    return this.writer.run(this, state, ballot);
+    this.retractAnnouncement();
+    return this.runner.run(this, state, ballot);
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
-    if (outcome.kind !== 'done') this.takeBack();
-    this.writer.done(this, outcome);
+    if (outcome.kind !== 'done') this.retractAnnouncement();
+    this.runner.done(this, outcome);
   }
 
   // --- lineage -----------------------------------------------------------------------------------------------------
 
-  /** Transactions are found in the lineage of the journal's register. */
+  /** The outcome of a forwarded transaction is looked up in the lineage of the journal's register. */
   receipts(): readonly RunReceipt[] {
     const receipts: RunReceipt[] = [];
     if (!this.isProposed) return receipts;
     for (const { run } of this.transactions) {
-      const receipt = this.isMade(run) ? run.proposedIn?.(this.writer.deps.home, this.version) : undefined;
+      const receipt = this.isMade(run) ? run.proposedIn?.(this.runner.deps.home, this.version) : undefined;
       if (receipt !== undefined) receipts.push(receipt);
     }
     return receipts;
@@ -137,7 +142,7 @@ export class JournalRound implements RowTask {
   // --- learners ----------------------------------------------------------------------------------------------------
 
   get learners(): readonly MemberId[] {
-    if (this.transactions.length + this.changes.length > MAX_TOLD) return [];
+    if (this.transactions.length + this.changes.length > MAX_WITH_LEARNERS) return [];
     const learners = new Set<MemberId>();
     for (const { run } of this.transactions) if (run.learner !== undefined) learners.add(run.learner);
     for (const { task } of this.changes) for (const learner of learnersOf(task)) learners.add(learner);
@@ -146,8 +151,8 @@ export class JournalRound implements RowTask {
 
   tellLearner(version: Version, learner: MemberId): void {
     if (!this.isProposed) return;
-    const { home } = this.writer.deps;
-    this.told = version;
+    const { home } = this.runner.deps;
+    this.announced = version;
     for (const { run } of this.transactions) {
       if (run.learner === learner && this.isMade(run)) run.tellLearner?.(version, home, this.version);
     }
@@ -156,16 +161,16 @@ export class JournalRound implements RowTask {
     }
   }
 
-  /** Whether the transaction is committed if the turn's last run is. */
+  /** Whether the transaction commits if the round's last run is chosen. */
   private isMade(run: TransactionRun): boolean {
-    const { batch, trouble, thrown, load } = this;
+    const { batch, blockers, thrown, load } = this;
     if (batch !== undefined) return batch.isMade(run);
-    const isHindered = trouble.isElsewhere || trouble.isLocked || trouble.rows.size > 0;
-    return !isHindered && thrown === undefined && load === undefined;
+    const isBlocked = blockers.isElsewhere || blockers.isLocked || blockers.rows.size > 0;
+    return !isBlocked && thrown === undefined && load === undefined;
   }
 
-  private takeBack(): void {
-    if (this.told !== undefined) this.writer.deps.notChosen.add(this.told.stamp);
-    this.told = undefined;
+  private retractAnnouncement(): void {
+    if (this.announced !== undefined) this.runner.deps.notChosen.add(this.announced.stamp);
+    this.announced = undefined;
   }
 }

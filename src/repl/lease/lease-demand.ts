@@ -1,134 +1,138 @@
-/** Where transactions come often enough for a journal, and at which node: what leases.ts decides by. */
+/** Counts transactions for each span, to decide where a lease pays off and which node should hold it. */
 
 import type { MemberId } from '../../cluster/member.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { AWAITED_AGAIN_MS } from './chosen-notices.ts';
 import type { Span } from '../owner/span.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 
-/**
- * So many transactions, each less than a second after the one before it, are worth a journal. `lending`: the lead over all others at
- * which the node whose clients send them gets the journal of a slot, and how long it then stays where it is.
- */
-export const worth = { oneSlot: 4, wide: 32, lending: 16, lendingRestMs: 10_000 };
-export const RECENT_MS = 1_000;
+/** When leases start and move. Simulations change these values, so that both happen often. */
+export const worth = {
+  /** This many frequent transactions on one slot start a lease on it. */
+  oneSlot: 4,
+  /** This many frequent transactions across slots start a wide lease. */
+  wide: 32,
+  /** The lead over all other nodes at which a node is offered the lease of a slot. */
+  lending: 16,
+  /** How long a lease stays in place after a transfer, so that it does not bounce between nodes. */
+  lendingRestMs: 10_000,
+};
 
-/** A journal that nobody has used for so long is closed. */
-export const IDLE_MS = 5_000;
-
-/** A transaction of another node takes so much off the lead: only a node with over three quarters of all keeps it. */
+/** What a transaction of another node takes off the lead. Only a node with over three quarters of them gains ground. */
 const LEAD_LOST = 3;
 
-/** Spans whose transactions are counted. */
-const MAX_COUNTED = 4_096;
+/** The number of spans that are tracked. When it is reached, all counts start again. */
+const MAX_TRACKED = 4_096;
 
-/** How long a span rests after its journal had to be closed: doubled each time, up to the longest, unless it was open longer. */
-const REST_MS = 100;
-export const MAX_REST_MS = 10_000;
-
-/** Transactions on the rows of a span. */
-interface Count {
-  times: number;
+interface Demand {
+  /** The number of consecutive transactions without a long gap, and the time of the last one. */
+  count: number;
   lastMs: number;
-  dueUntilMs: number;
-  restUntilMs: number;
-  restMs: number;
-  /** The last journal that had to be closed. */
-  disturbed: Version;
-  /** The node that most of those in its journal have come from lately. */
-  leader: MemberId;
+  /** Until this time a single transaction is enough to start a lease. */
+  eagerUntilMs: number;
+  /** No lease is started before this time. */
+  backoffUntilMs: number;
+  backoffMs: number;
+  /** The id of the last journal that had to be closed for a waiting request. */
+  revoked: Version;
+  /** The node whose clients have lately sent most transactions, and its lead over the others. */
+  mainOrigin: MemberId;
   lead: number;
-  staysUntilMs: number;
-  /** When its writer was last told that a read waits. */
+  noTransferUntilMs: number;
+  /** When this node last sent AWAITED to the leaseholder. */
   awaitedMs: number;
 }
 
-type Counted = Pick<Span, 'home' | 'isWide'>;
+type SpanKey = Pick<Span, 'home' | 'isWide'>;
 
 export class LeaseDemand {
-  /** By home; wide ones by −1 − home. */
-  private readonly counts = new Map<number, Count>();
+  /** The key is the home slot, or −1 − home for a wide span. */
+  private readonly demands = new Map<number, Demand>();
 
-  /** A transaction has run without a journal. True: one is to be opened. */
-  note(span: Counted, nowMs: number): boolean {
-    const count = this.countOf(span, nowMs);
-    count.times = nowMs - count.lastMs > RECENT_MS ? 1 : count.times + 1;
-    count.lastMs = nowMs;
-    const isWorth = count.times >= (span.isWide ? worth.wide : worth.oneSlot) || nowMs < count.dueUntilMs;
-    if (!isWorth || nowMs < count.restUntilMs) return false;
-    // In case it cannot be opened.
-    count.restUntilMs = nowMs + count.restMs;
+  /** Counts a transaction that has run without a lease. Returns true if a lease should be acquired now. */
+  noteTransaction(span: SpanKey, nowMs: number): boolean {
+    const demand = this.demandOf(span, nowMs);
+    demand.count = nowMs - demand.lastMs > LEASE_LIMITS.maxGapMs ? 1 : demand.count + 1;
+    demand.lastMs = nowMs;
+    const isWanted = demand.count >= (span.isWide ? worth.wide : worth.oneSlot) || nowMs < demand.eagerUntilMs;
+    if (!isWanted || nowMs < demand.backoffUntilMs) return false;
+    // If this attempt fails, the next one has to wait.
+    demand.backoffUntilMs = nowMs + demand.backoffMs;
     return true;
   }
 
   /**
-   * A journal is over whose last transaction came at this time. Unless it was idle the next one is due at once: with locks
-   * transactions are too slow to show that soon.
+   * Records that a lease has ended, with the time of its last transaction. Unless it was idle, the next transaction starts
+   * a new one. Transactions with locks are too slow to prove the demand again quickly.
    */
-  used(span: Counted, lastMs: number): void {
-    this.countOf(span, lastMs).dueUntilMs = lastMs + IDLE_MS;
+  noteEnded(span: SpanKey, lastMs: number): void {
+    this.demandOf(span, lastMs).eagerUntilMs = lastMs + LEASE_LIMITS.idleMs;
   }
 
-  /** A transaction in the span's journal has come from this node. True: that one should write it. */
-  leads(span: Counted, from: MemberId, nowMs: number): boolean {
-    const count = this.countOf(span, nowMs);
-    count.lead += from === count.leader ? 1 : -LEAD_LOST;
-    if (count.lead <= 0) {
-      count.leader = from;
-      count.lead = 1;
+  /** Counts a leased transaction from a client of `origin`. Returns true if that node should hold the lease. */
+  noteOrigin(span: SpanKey, origin: MemberId, nowMs: number): boolean {
+    const demand = this.demandOf(span, nowMs);
+    demand.lead += origin === demand.mainOrigin ? 1 : -LEAD_LOST;
+    if (demand.lead <= 0) {
+      demand.mainOrigin = origin;
+      demand.lead = 1;
     }
-    count.lead = Math.min(count.lead, worth.lending);
-    return count.lead === worth.lending && nowMs >= count.staysUntilMs;
+    demand.lead = Math.min(demand.lead, worth.lending);
+    return demand.lead === worth.lending && nowMs >= demand.noTransferUntilMs;
   }
 
-  /** The journal has changed nodes, or was offered to one. */
-  lent(span: Counted, nowMs: number): void {
-    this.countOf(span, nowMs).staysUntilMs = nowMs + worth.lendingRestMs;
+  /** Records that this node has offered the lease, or has been offered it. */
+  noteTransfer(span: SpanKey, nowMs: number): void {
+    this.demandOf(span, nowMs).noTransferUntilMs = nowMs + worth.lendingRestMs;
   }
 
-  /** A read waits for an entry. True: the writer is to be told. */
-  isAwaitedAnew(span: Counted, nowMs: number): boolean {
-    const count = this.countOf(span, nowMs);
-    if (nowMs - count.awaitedMs < AWAITED_AGAIN_MS) return false;
-    count.awaitedMs = nowMs;
+  /** Records that a read waits for a commit notice. Returns true if AWAITED should be sent to the leaseholder. */
+  noteWaitingRead(span: SpanKey, nowMs: number): boolean {
+    const demand = this.demandOf(span, nowMs);
+    if (nowMs - demand.awaitedMs < LEASE_LIMITS.awaitedRepeatMs) return false;
+    demand.awaitedMs = nowMs;
     return true;
   }
 
-  /** The journal that was opened by this change has to be closed. That counts once, however many wait for it. */
-  disturbed(span: Counted, id: Version, wallMs: number, nowMs: number): void {
-    const count = this.countOf(span, nowMs);
-    const isBrief = wallMs - msOfStamp(id.stamp) < MAX_REST_MS;
-    const restMs = equalVersions(id, count.disturbed) ? count.restMs : 2 * count.restMs;
-    count.disturbed = id;
-    this.rest(span, isBrief ? Math.min(restMs, MAX_REST_MS) : REST_MS, nowMs);
+  /**
+   * Records that the journal `id` has to be closed for a waiting request. This doubles the backoff once for each journal,
+   * however many requests wait. A journal that has lasted long resets the backoff instead.
+   */
+  noteRevoked(span: SpanKey, id: Version, wallMs: number, nowMs: number): void {
+    const { minBackoffMs, maxBackoffMs } = LEASE_LIMITS;
+    const demand = this.demandOf(span, nowMs);
+    const wasBrief = wallMs - msOfStamp(id.stamp) < maxBackoffMs;
+    const backoffMs = equalVersions(id, demand.revoked) ? demand.backoffMs : 2 * demand.backoffMs;
+    demand.revoked = id;
+    this.backOff(span, wasBrief ? Math.min(backoffMs, maxBackoffMs) : minBackoffMs, nowMs);
   }
 
-  rest(span: Counted, restMs: number, nowMs: number): void {
-    const count = this.countOf(span, nowMs);
-    count.restMs = restMs;
-    count.restUntilMs = nowMs + restMs;
+  backOff(span: SpanKey, backoffMs: number, nowMs: number): void {
+    const demand = this.demandOf(span, nowMs);
+    demand.backoffMs = backoffMs;
+    demand.backoffUntilMs = nowMs + backoffMs;
   }
 
-  private countOf({ home, isWide }: Counted, nowMs: number): Count {
-    const { counts } = this;
+  private demandOf({ home, isWide }: SpanKey, nowMs: number): Demand {
+    const { demands } = this;
     const key = isWide ? -1 - home : home;
-    let count = counts.get(key);
-    if (count === undefined) {
-      if (counts.size >= MAX_COUNTED) counts.clear();
-      count = {
-        times: 0,
+    let demand = demands.get(key);
+    if (demand === undefined) {
+      if (demands.size >= MAX_TRACKED) demands.clear();
+      demand = {
+        count: 0,
         lastMs: nowMs,
-        dueUntilMs: 0,
-        restUntilMs: 0,
-        restMs: REST_MS,
-        disturbed: ZERO_VERSION,
-        leader: 0,
+        eagerUntilMs: 0,
+        backoffUntilMs: 0,
+        backoffMs: LEASE_LIMITS.minBackoffMs,
+        revoked: ZERO_VERSION,
+        mainOrigin: 0,
         lead: 0,
-        staysUntilMs: 0,
+        noTransferUntilMs: 0,
         awaitedMs: Number.NEGATIVE_INFINITY,
       };
-      counts.set(key, count);
+      demands.set(key, demand);
     }
-    return count;
+    return demand;
   }
 }

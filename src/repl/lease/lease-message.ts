@@ -1,17 +1,18 @@
 /**
- * Method JOURNAL of the bus: `u8 kind | u16 slot | u64 stamp | u32 actor`, where the slot is the home of the journal's span (span.ts).
+ * The messages of leases, sent by the bus method JOURNAL: `u8 kind | u16 slot | u64 stamp | u32 actor`. The slot is the
+ * home of the lease's span (owner/span.ts). The stamp and the actor form a version, which is zero where none is named.
  *
  * ```
- * 1 same     request; the journal opened by this change (zero: do you know journals?) is open here, and the rows of its slots have
- *            this digest: u8 1 | u64; else u8 0
- * 2 chosen   notice: the entry with this version is
- * 3 wanted   notice: somebody waits for rows of the journal
- * 4 hold     request; no change of rows with the owners of this slot is under way here, nor begins before `release`: u8 1 | u64 newest
- *            stamp; else u8 0
- * 5 release  notice: the journal is open, or will not be
- * 6 hold     as 4, for this slot alone
- * 7 offer    notice: the writer of the slot's journal, opened by this change, would leave it to the receiver
- * 8 awaited  notice: a read waits to hear that an entry is chosen
+ * 1 SAME       request: send the digest of the span's rows, if the journal with this id is open at your replica.
+ *              Answer: u8 1 | u64 digest, or u8 0. Earlier releases send version zero to probe for lease support.
+ * 2 CHOSEN     the entry with this version is chosen
+ * 3 WANTED     a request waits for rows of the journal with this id; please close it
+ * 4 HOLD       request: finish your writes to the wide span, and start no more until RELEASE.
+ *              Answer: u8 1 | u64 newest stamp of the replica's clock, or u8 0.
+ * 5 RELEASE    the hold is over: the journal is open, or the attempt has failed
+ * 6 HOLD_SLOT  request: the same as HOLD, for this slot only
+ * 7 OFFER      the holder of the journal with this id invites the receiver to take the slot's lease over
+ * 8 AWAITED    a read waits for CHOSEN; please send it without delay
  * ```
  */
 
@@ -32,11 +33,11 @@ export function encodeMessage({ kind: of, slot, version }: LeaseMessage): Uint8A
   return putVersion(new ByteWriter().u8(of).u16(slot), version).finish();
 }
 
-/** Throws `DamagedError`. */
+/** Throws `DamagedError` if the message is malformed. */
 export function decodeMessage(payload: Uint8Array): LeaseMessage {
   const reader = new ByteReader(payload);
   const message = { kind: reader.u8(), slot: reader.u16(), version: takeVersion(reader) };
   reader.finish();
-  if (message.slot >= SLOT_COUNT) throw new DamagedError('a journal of no slot');
+  if (message.slot >= SLOT_COUNT) throw new DamagedError('lease message with an invalid slot number');
   return message;
 }

@@ -1,33 +1,32 @@
-/** Closes journals that this node does not write, or no longer: those of dead nodes, and those that were left open. */
+/**
+ * Revokes a lease without its leaseholder's help, by closing its journal. Any replica may do that at any time: the ballots
+ * of the journal's register fence the old leaseholder out.
+ */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
-import { decodeJournal, encodeJournal, nearerToClosed } from '../owner/journal-state.ts';
+import { decodeJournal, encodeJournal, nextRevocationState } from '../owner/journal-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import type { JournalChange } from './lease-deps.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 
-/** How long a journal is left alone after it was closed, or was found to be closed: then doubled up to the longest. */
-const CALM_MS = 50;
-const MAX_CALM_MS = 1_000;
+/** The number of journals whose pause is remembered. When it is reached, all are forgotten. */
+const MAX_PAUSES = 4_096;
 
-/** Journals remembered for that. */
-const MAX_CALM = 4_096;
-
-/** Steps in which a journal is closed, with those that fail. */
+/** The most writes, failed ones included, that one revocation makes. */
 const MAX_STEPS = 12;
 
-/** Steps that fail one after another before every second one goes without this node's promise. */
+/** After this many failed writes in a row, every second attempt goes without this node's own vote. */
 const STEPS_WITH_SELF = 3;
-
-export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
 
 export interface RevokerDeps {
   readonly view: Pick<ClusterView, 'owners' | 'self' | 'isHealthy'>;
-  /** As `OwnerJournals.abstaining`. */
+  /** The home slots of journals for which this node's replica refuses every PREPARE. */
   readonly abstaining: Set<number>;
   nowMs(): number;
-  /** Whether this node writes the journal with this home, or is about to. */
+  /** Whether this node has a lease at this home slot, in any state. */
   isOwn(home: number): boolean;
-  /** Changes the journal's register. */
+  /** Makes one write to the journal's register. */
   change(home: number, change: JournalChange): Promise<ChangeOutcome<undefined>>;
 }
 
@@ -35,34 +34,35 @@ export class LeaseRevoker {
   private readonly deps: RevokerDeps;
   private readonly closing = new Set<number>();
   /**
-   * Journals that are left alone for a while: whoever changes the register disturbs the changes of all rows, and an owner that was
-   * restarted refuses everything for some time.
+   * Journals that are left alone for a while. Each write to a journal's register invalidates the ballots of all rows in its
+   * slot, and retrying at once is useless while a restarted replica refuses everything.
    */
-  private readonly calm = new Map<number, { readonly untilMs: number; readonly restMs: number }>();
+  private readonly pauses = new Map<number, { readonly untilMs: number; readonly pauseMs: number }>();
 
   constructor(deps: RevokerDeps) {
     this.deps = deps;
   }
 
-  close(home: number): void {
-    const { deps, calm } = this;
-    const before = calm.get(home);
-    const isCalm = before !== undefined && deps.nowMs() < before.untilMs;
-    if (this.closing.has(home) || deps.isOwn(home) || isCalm) return;
+  revoke(home: number): void {
+    const { deps, pauses } = this;
+    const before = pauses.get(home);
+    const isPaused = before !== undefined && deps.nowMs() < before.untilMs;
+    if (this.closing.has(home) || deps.isOwn(home) || isPaused) return;
     this.closing.add(home);
-    void this.closeFound(home).then((wasOpen) => {
+    void this.closeJournal(home).then((wasOpen) => {
       this.closing.delete(home);
-      const restMs = wasOpen ? CALM_MS : Math.min(2 * (before?.restMs ?? CALM_MS), MAX_CALM_MS);
-      if (calm.size >= MAX_CALM) calm.clear();
-      calm.set(home, { untilMs: deps.nowMs() + restMs, restMs });
+      const { minRevokePauseMs: minMs, maxRevokePauseMs: maxMs } = LEASE_LIMITS;
+      const pauseMs = wasOpen ? minMs : Math.min(2 * (before?.pauseMs ?? minMs), maxMs);
+      if (pauses.size >= MAX_PAUSES) pauses.clear();
+      pauses.set(home, { untilMs: deps.nowMs() + pauseMs, pauseMs });
     });
   }
 
   /**
-   * Proposes the last entry again, under a new version, so that it is chosen if it was not; then closes the journal. If it is
-   * closed, it is proposed as it is, for owners that have missed that; returns false then.
+   * Proposes the last entry again under a new version, so that it is certainly chosen, and then closes the journal. A journal
+   * that is closed already is proposed unchanged, for replicas that have missed that. Returns false in that case.
    */
-  private async closeFound(home: number): Promise<boolean> {
+  private async closeJournal(home: number): Promise<boolean> {
     let wasOpen = false;
     /** The entry that is known to be chosen. */
     let known: Version | undefined;
@@ -78,7 +78,7 @@ export class LeaseRevoker {
         isOver = journal?.isOpen !== true;
         if (journal === undefined || isOver) return state;
         wasOpen = true;
-        const next = nearerToClosed(journal, before, ballot);
+        const next = nextRevocationState(journal, before, ballot);
         if (next.isOpen) proposed = ballot;
         return encodeJournal(next, ballot);
       });
@@ -91,8 +91,9 @@ export class LeaseRevoker {
   }
 
   /**
-   * This node alone may have taken an entry again that the others refuse for good, since one of them has seen the journal closed and
-   * they have changed its rows (`EntryRows.canRepeat`). Its version is the highest, so only a majority without this node finds theirs.
+   * Leaves this node's replica out of the next attempt. It may be the only one that has accepted a repeated entry, which the
+   * others will always refuse because they have since written its rows (`EntryRows.canRepeat`). That state has the highest
+   * version, so only a majority without this node can find the closed journal.
    */
   private abstain(home: number): void {
     const { view, abstaining } = this.deps;

@@ -1,23 +1,19 @@
 /**
- * The writer of a journal: runs what changes the rows of its slots (span.ts) in *turns*, in memory on this node's own copies, and
- * proposes what a turn has changed as one entry (DESIGN.md, section 8).
+ * The leaseholder's queue and rounds. A round runs queued work in memory, on this node's own rows, and proposes all its
+ * writes as one entry of the journal. lease-core.ts decides when a round may start and when its clients may be answered.
  *
  * ```
- * arrivals ─▶ a turn: transactions one after another (transaction-batch.ts), then changes of single rows
- *          ─▶ one change of the journal's register ─▶ chosen ─▶ this node's rows have it ─▶ replies; the next turn
+ * queue ─▶ round: transactions one after another (transaction-batch.ts), then single-key writes
+ *       ─▶ one write to the journal's register ─▶ chosen ─▶ applied to this node's rows ─▶ next round, replies
  * ```
  *
- * What cannot run here ends `elsewhere`, having done nothing: it needs rows of other slots, or one that a transaction over
- * several slots has locked.
+ * A transaction ends with `elsewhere` if it needs keys outside the lease, or a key that stays locked by a two-phase
+ * commit. It has then had no effect, and the caller runs it with locks.
  *
- * Invariants:
- * - A turn runs only on rows that have all entries before it, and is proposed only on top of them: if the journal has one
- *   that is not known to be chosen, it is proposed again first.
- * - Nobody is answered before the entry is chosen.
- * - A transaction neither reads nor changes a row that another one has locked.
+ * Invariant: a transaction neither reads nor writes a row that another transaction has locked.
  */
 
-import { assert } from '../../util/assert.ts';
+import { assert, must } from '../../util/assert.ts';
 import { pushAll, unshiftAll } from '../../util/arrays.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
@@ -27,7 +23,7 @@ import type { ProposedRun } from '../lineage/link-recorder.ts';
 import { isDelta, isLockedState, modifiedOfState, modifiedState } from '../../keyspace/state/row-state.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome, Held } from '../register/register-deps.ts';
-import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Guess } from '../transactions/row-guesses.ts';
 import { hasMarks } from '../transactions/transaction-batch.ts';
@@ -41,68 +37,48 @@ import {
   JournalRound,
   NO_WRITES,
 } from './journal-round.ts';
-import {
-  decodeJournal,
-  encodeEntry,
-  encodeJournal,
-  isJournalOf,
-  MAX_PAST,
-  versionOfEntry,
-} from '../owner/journal-state.ts';
+import { decodeJournal, encodeEntry, encodeJournal, MAX_PAST, versionOfEntry } from '../owner/journal-state.ts';
+import type { LeaseCore, LeaseEvent } from './lease-core.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 
-/** Transactions and changes of single rows in one turn. */
+/** The most transactions, and the most single-key writes, in one round. */
 const MAX_TRANSACTIONS = 128;
 const MAX_CHANGES = 256;
 
-/** Bytes of an entry: more would not fit into a message together with the entry before it. */
+/** The largest entry in bytes. A larger one would not fit into a message together with the previous entry. */
 const MAX_BYTES = 8 << 20;
 
-/**
- * How long a transaction waits, in ms, for rows that one over several slots has locked, before it goes where the locks of dead
- * nodes are ended; that needs most of the time that it has.
- */
-const LOCKED_MS = 100;
-const LOCKED_SHARE = 0.2;
+/** The largest share of its remaining time that a transaction spends waiting for a locked key. */
+const LOCK_WAIT_SHARE = 0.2;
 
-/** How often it looks whether they are free, if no other change of the slot's rows shows it. */
-const LOOK_MS = 10;
-
-/** How often a transaction may begin again because it met data that had to be read from disk. */
+/** How often a transaction may start again because it needed data from disk. */
 const MAX_LOADS = 64;
 
-/** How long, in ms, a chosen entry waits for this node's own owner, which may have had to read its disk while the others took it. */
-const OWN_COPY_MS = 100;
-
 export interface LeaseholderDeps extends NoticeDeps {
-  /** The slot that has the journal. */
+  /** The slot that stores the journal. */
   readonly home: number;
-  /** As `Coordinator.notChosen`. */
+  /** The lease's state. Events must go through `step`, which also carries out their effects. */
+  readonly core: Omit<LeaseCore, 'step'>;
+  step(event: LeaseEvent): void;
+  /** Records the versions that were announced to learners but were not chosen. */
   readonly notChosen: NotChosen;
-  /** Whether the journal is for rows of this slot. */
+  /** Whether the lease covers this slot. */
   covers(slot: number): boolean;
-  /** Whether all owners are healthy. */
-  areAllThere(): boolean;
-  /** This node's copy; undefined: it must be loaded. */
+  /** Whether all replicas of the lease's slots are healthy. */
+  areAllHealthy(): boolean;
+  /** Returns this node's copy of the row, or undefined if it must be loaded from disk first. */
   held(row: RowName): Held<Uint8Array> | undefined;
   load(row: RowName): Promise<void>;
-  /** As `Whole`, for this row. */
+  /** Expands a delta of a large collection into the row's full state. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
-  /** Changes the journal's register. */
-  propose(task: RowTask, deadlineMs: number): void;
-  /** Writes the entry, which is chosen, to this node's rows: see `OwnerJournals.chosen`. */
-  apply(version: Version): boolean | Promise<boolean>;
+  /** Gives a write to the coordinator. */
+  submit(row: RowName, task: RowTask, deadlineMs: number): void;
   wallMs(): number;
   atTurnEnd(run: () => void): void;
-  /** As `RowInterest.watched`. */
+  /** Wraps a write so that blocked clients hear of it. */
   watched(row: RowName, task: RowTask): RowTask;
-  /** The row has this state now. */
+  /** Reports a row's new state to blocked clients. */
   changed(row: RowName, state: Uint8Array | undefined): void;
-  /** This writer cannot go on: the journal has to be closed. */
-  stuck(): void;
-  /** The journal is closed, or somebody else has it: nothing comes here any more. */
-  over(): void;
-  /** Runs the change of a row as a register. */
-  resubmit(row: RowName, task: RowTask, deadlineMs: number): void;
 }
 
 const NO_CHANGES: readonly JournaledChange[] = [];
@@ -111,131 +87,96 @@ const NO_TASKS: readonly RowTask[] = [];
 export class Leaseholder {
   readonly deps: LeaseholderDeps;
   readonly notices: ChosenNotices;
-  /** The ballot of the change that opened the journal; undefined: it is not open yet, and everything waits. */
-  private id: Version | undefined = undefined;
-  /** The last entry of the journal that this node knows to be chosen, and has in its rows; zero: there is none. */
-  private applied: Version = ZERO_VERSION;
+  private readonly journalRow: RowName;
   private transactions: JournaledTransaction[] = [];
-  /** Those that wait until rows are not locked any more. */
+  /** Transactions that wait for a lock to be released. */
   private locked: JournaledTransaction[] = [];
+  /** When the next of those stops waiting; Infinity if no timer is set. */
+  private lockTimerAtMs = Number.POSITIVE_INFINITY;
   private changes: JournaledChange[] = [];
-  private turn: JournalRound | undefined = undefined;
-  /** Entries that were proposed, and are not chosen. */
+  private round: JournalRound | undefined = undefined;
+  /** Entries that were proposed but not chosen. A replica that accepted one of them must not apply it. */
   private discarded: Version[] = [];
-  private haveAllFollowed = false;
+  /** Every replica has this journal, so none needs the record of earlier journals. */
+  private isAtAllReplicas = false;
   private isScheduled = false;
-  private isOver = false;
-  private whenIdle: (() => void) | undefined = undefined;
-  /** When the last transaction came. */
-  usedMs: number;
-  /** What has come since `takeCounts`. */
-  private came = { transactions: 0, changes: 0 };
 
   constructor(deps: LeaseholderDeps) {
     this.deps = deps;
     this.notices = new ChosenNotices(deps);
-    this.usedMs = deps.nowMs();
+    this.journalRow = journalRowOf(deps.home);
   }
 
-  /** Changes that are not answered yet. */
+  /** The number of queued writes and transactions, plus one for a round in flight. */
   get pending(): number {
-    return this.transactions.length + this.locked.length + this.changes.length + (this.turn === undefined ? 0 : 1);
-  }
-
-  /** How many transactions and changes of single rows have come since the last call. */
-  takeCounts(): { readonly transactions: number; readonly changes: number } {
-    const { came } = this;
-    this.came = { transactions: 0, changes: 0 };
-    return came;
+    return this.transactions.length + this.locked.length + this.changes.length + (this.round === undefined ? 0 : 1);
   }
 
   /**
-   * The journal is open, and this node's rows are the newest. `discarded`: of earlier journals; undefined: all owners have this
-   * one, and need to know nothing of the past.
+   * Starts running rounds. `discarded` lists the entries that earlier journals discarded. It is undefined if every replica
+   * has this journal, and therefore has no earlier entry left to resolve.
    */
-  begin(id: Version, discarded: readonly Version[] | undefined): void {
-    this.id = id;
+  begin(discarded: readonly Version[] | undefined): void {
     this.discarded = [...(discarded ?? [])];
-    this.haveAllFollowed = discarded === undefined;
-    this.next();
+    this.isAtAllReplicas = discarded === undefined;
+    this.startRound();
   }
 
   transact(run: TransactionRun): Promise<JournalOutcome> {
     return new Promise((end, fail) => {
-      this.usedMs = this.deps.nowMs();
-      this.came.transactions++;
+      this.deps.core.countTransaction(this.deps.nowMs());
       this.transactions.push({ run, end, fail, isAlone: false, loads: 0, lockedUntilMs: 0 });
       this.schedule();
     });
   }
 
   change(row: RowName, task: RowTask, deadlineMs: number): void {
-    // Repairs come in floods, and end by themselves.
-    if (task.looks !== true) this.came.changes++;
+    // The no-op writes of repair come in bursts that end by themselves, so they are no reason to close a wide lease.
+    if (task.looks !== true) this.deps.core.countWrite();
     this.changes.push({ row, task: this.deps.watched(row, task), deadlineMs, version: ZERO_VERSION });
     this.schedule();
   }
 
-  /** Settles when no turn is under way; none begins any more. */
-  stop(): Promise<void> {
-    this.id = undefined;
-    if (this.turn === undefined) return Promise.resolve();
-    return new Promise((resolve) => {
-      this.whenIdle = resolve;
-    });
-  }
-
-  /** Closes the journal's register if this writer still has it. To be called after `stop`, with the `id` of `begin`. */
-  closing(id: Version): (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined {
-    return (state, ballot) => {
-      const journal = decodeJournal(state);
-      if (!isJournalOf(journal, id) || !equalVersions(versionOfEntry(journal.last), this.applied)) return state;
-      const chosen = journal.last === undefined ? journal.chosen : this.applied;
-      return encodeJournal({ ...journal, isOpen: false, chosen, last: undefined }, ballot);
-    };
-  }
-
-  /** Sends everybody who waits elsewhere. */
+  /** Empties the queue when the lease has ended. Transactions continue with locks, and writes go to their registers. */
   end(): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    assert(this.round === undefined, 'a lease ends only when no round is in flight');
     const { changes, deps } = this;
     const transactions = [...this.transactions, ...this.locked];
     this.locked = [];
     this.transactions = [];
     this.changes = [];
-    deps.over();
-    this.whenIdle?.();
     for (const { end } of transactions) end('elsewhere');
-    for (const { row, task, deadlineMs } of changes) deps.resubmit(row, task, deadlineMs);
+    for (const { row, task, deadlineMs } of changes) deps.submit(row, task, deadlineMs);
   }
 
-  // --- turns -------------------------------------------------------------------------------------------------------
+  // --- running a round ---------------------------------------------------------------------------------------------
 
-  /** What arrives in one turn of the event loop runs together. */
+  /** Starts a round at the end of the tick, so that everything that arrives in this tick runs together. */
   private schedule(): void {
-    if (this.isScheduled || this.turn !== undefined || this.id === undefined) return;
+    if (this.isScheduled || !this.deps.core.mayStartRound) return;
     this.isScheduled = true;
     this.deps.atTurnEnd(() => {
       this.isScheduled = false;
-      this.next();
+      this.startRound();
     });
   }
 
-  /** Begins the next turn; false: there is nothing to do. */
-  private next(): boolean {
-    if (this.turn !== undefined || this.id === undefined || this.isOver) return false;
-    const nowMs = this.deps.nowMs();
+  /** Returns false if no round may start, or if there is nothing to do. */
+  private startRound(): boolean {
+    const { deps } = this;
+    if (!deps.core.mayStartRound) return false;
+    const nowMs = deps.nowMs();
     const transactions = this.takeTransactions(nowMs);
     const changes = this.takeChanges(nowMs);
     if (transactions.length === 0 && changes.length === 0) return false;
     let deadlineMs = Infinity;
     for (const { run } of transactions) deadlineMs = Math.min(deadlineMs, run.deadlineMs);
     for (const change of changes) deadlineMs = Math.min(deadlineMs, change.deadlineMs);
-    const turn = new JournalRound(this, transactions, changes);
-    this.turn = turn;
+    const round = new JournalRound(this, transactions, changes);
+    this.round = round;
+    deps.step({ kind: 'round-started' });
     this.notices.followed();
-    this.deps.propose(turn, deadlineMs);
+    deps.submit(this.journalRow, round, deadlineMs);
     return true;
   }
 
@@ -255,62 +196,56 @@ export class Leaseholder {
   private takeChanges(nowMs: number): readonly JournaledChange[] {
     if (this.changes.length === 0) return NO_CHANGES;
     const taken: JournaledChange[] = [];
-    const late: JournaledChange[] = [];
-    const taking = this.changes.splice(0, MAX_CHANGES);
-    for (const change of taking) (change.deadlineMs <= nowMs ? late : taken).push(change);
-    for (const { task } of late) task.done({ kind: 'no-quorum' });
+    for (const change of this.changes.splice(0, MAX_CHANGES)) {
+      if (change.deadlineMs > nowMs) taken.push(change);
+      // The callback could close the lease, which must not happen while a round is being put together.
+      else this.deps.atTurnEnd(() => change.task.done({ kind: 'no-quorum' }));
+    }
     return taken;
   }
 
-  /** The journal's state after the turn. Throws `Miss`: it is then run again. */
-  run(turn: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  /** Returns the journal's state after the round. Throws `Miss` if a row is not in memory; the round then runs again. */
+  run(round: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+    assert(round === this.round, 'only the current round runs');
     const journal = decodeJournal(state);
     const last = versionOfEntry(journal?.last);
-    // It runs again, so what it has proposed is not chosen.
-    const hasProposed = turn.standing === 'ours' && turn.version.stamp !== 0;
-    if (hasProposed && !equalVersions(turn.version, last)) this.discarded.push(turn.version);
-    turn.version = ZERO_VERSION;
-    turn.writes = NO_WRITES;
-    if (!isJournalOf(journal, this.id ?? ZERO_VERSION)) {
-      turn.standing = 'lost';
-      return state;
-    }
-    if (!equalVersions(last, this.applied)) {
-      turn.standing = 'behind';
-      turn.version = last;
-      return state;
-    }
-    turn.standing = 'ours';
-    const writes = this.collect(turn, ballot);
-    turn.writes = writes;
+    // The coordinator runs a round again only if its previous proposal can never be chosen.
+    const hasProposed = round.standing === 'ours' && round.version.stamp !== 0;
+    if (hasProposed && !equalVersions(round.version, last)) this.discarded.push(round.version);
+    round.writes = NO_WRITES;
+    round.standing = this.deps.core.standingOf(journal);
+    round.version = round.standing === 'behind' ? last : ZERO_VERSION;
+    if (journal === undefined || round.standing !== 'ours') return state;
+    const writes = this.collect(round, ballot);
+    round.writes = writes;
     const entry = writes.size === 0 ? undefined : encodeEntry({ version: ballot, was: [], writes });
-    turn.isTooLarge = (entry?.length ?? 0) > MAX_BYTES || this.discarded.length > MAX_PAST;
-    if (turn.isTooLarge) return state;
-    if (entry !== undefined) turn.version = ballot;
+    round.isTooLarge = (entry?.length ?? 0) > MAX_BYTES || this.discarded.length > MAX_PAST;
+    if (round.isTooLarge) return state;
+    if (entry !== undefined) round.version = ballot;
     const chosen = journal.last === undefined ? journal.chosen : last;
-    const past = this.haveAllFollowed ? [] : journal.past;
+    const past = this.isAtAllReplicas ? [] : journal.past;
     return encodeJournal({ ...journal, chosen, discarded: this.discarded, past, last: entry }, ballot);
   }
 
-  /** Runs the handlers, and returns the new states of all rows that they have changed. */
-  private collect(turn: JournalRound, ballot: Version): Writes {
+  /** Runs the round's handlers, and returns the new states of all rows that they have written. */
+  private collect(round: JournalRound, ballot: Version): Writes {
     const { deps } = this;
     const writes = new Map<RowName, Uint8Array | undefined>();
-    turn.rowRuns = new Map();
-    for (const [row, state] of this.transactAll(turn)) {
+    round.rowRuns = new Map();
+    for (const [row, state] of this.transactAll(round)) {
       const before = deps.held(row)?.value;
-      assert(!isLockedState(before), 'a transaction in a journal changes no row that another one has locked');
+      assert(!isLockedState(before), 'a leased transaction never writes a row that another transaction has locked');
       const after = state === undefined ? undefined : stamped(state, before, ballot);
       writes.set(row, after);
-      turn.rowRuns.set(row, { row, ballot, parent: modifiedOf(before), after, tasks: NO_TASKS });
+      round.rowRuns.set(row, { row, ballot, parent: modifiedOf(before), after, tasks: NO_TASKS });
     }
     const byRow = new Map<RowName, JournaledChange[]>();
-    for (const change of turn.changes) {
+    for (const change of round.changes) {
       const changes = byRow.get(change.row);
       if (changes === undefined) byRow.set(change.row, [change]);
       else changes.push(change);
     }
-    for (const [row, changes] of byRow) turn.rowRuns.set(row, this.changeRow(row, changes, writes, ballot));
+    for (const [row, changes] of byRow) round.rowRuns.set(row, this.changeRow(row, changes, writes, ballot));
     return writes;
   }
 
@@ -327,37 +262,37 @@ export class Leaseholder {
     const before = writes.has(row) ? writes.get(row) : held.value;
     const tasks = changes.map(({ task }) => task);
     const { value: after } = runTasks(tasks, before, ballot, whole);
-    // Whoever only looks has met owners with different versions: all get this one. An owner that has to copy a large collection first
-    // refuses the whole entry, so that is left while its vote is needed.
-    const isSettling = tasks.some((task) => task.looks === true) && (!isDelta(after) || deps.areAllThere());
-    if (after !== before || isSettling) writes.set(row, after);
+    // A no-op write means that the replicas disagree on the row, so the entry gives all of them this version. A replica
+    // that must first copy a large collection refuses the whole entry, so those are skipped while every vote is needed.
+    const isRepair = tasks.some((task) => task.looks === true) && (!isDelta(after) || deps.areAllHealthy());
+    if (after !== before || isRepair) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
     for (const change of changes) change.version = version;
     return { row, ballot, parent: modifiedOf(held.value), after, tasks };
   }
 
-  private transactAll(turn: JournalRound): Writes {
-    const { batch, trouble, transactions } = turn;
-    trouble.isElsewhere = false;
-    trouble.isLocked = false;
-    trouble.rows.clear();
-    turn.load = undefined;
-    turn.thrown = undefined;
-    if (batch !== undefined) return batch.run.body(this.marked(transactions), this.guessFor(trouble)) as Writes;
+  private transactAll(round: JournalRound): Writes {
+    const { batch, blockers, transactions } = round;
+    blockers.isElsewhere = false;
+    blockers.isLocked = false;
+    blockers.rows.clear();
+    round.load = undefined;
+    round.thrown = undefined;
+    if (batch !== undefined) return batch.run.body(this.marked(transactions), this.guessFor(blockers)) as Writes;
     const [one] = transactions;
     if (one === undefined) return NO_WRITES;
     try {
-      const ran = one.run.body(NO_WRITES, this.guessFor(trouble));
-      if ('load' in ran) turn.load = ran.load;
-      else if ('missed' in ran) trouble.isElsewhere ||= trouble.rows.size === 0 && !trouble.isLocked;
+      const ran = one.run.body(NO_WRITES, this.guessFor(blockers));
+      if ('load' in ran) round.load = ran.load;
+      else if ('missed' in ran) blockers.isElsewhere ||= blockers.rows.size === 0 && !blockers.isLocked;
       else return ran;
     } catch (thrown) {
-      turn.thrown = { thrown };
+      round.thrown = { thrown };
     }
     return NO_WRITES;
   }
 
-  /** The states of rows that somebody has a mark of. Throws `Miss`. */
+  /** Returns the states of the rows that the transactions WATCH. Throws `Miss`. */
   private marked(transactions: readonly JournaledTransaction[]): Writes {
     let states: Map<RowName, Uint8Array | undefined> | undefined;
     for (const { run } of transactions) {
@@ -372,47 +307,48 @@ export class Leaseholder {
     return states ?? NO_WRITES;
   }
 
-  private guessFor(trouble: JournalRound['trouble']): Guess {
+  private guessFor(blockers: JournalRound['blockers']): Guess {
     return (row) => {
       if (!this.deps.covers(slotOfRow(row))) {
-        trouble.isElsewhere = true;
+        blockers.isElsewhere = true;
         return undefined;
       }
       const held = this.deps.held(row);
-      if (held === undefined) trouble.rows.add(row);
-      else if (isLockedState(held.value)) trouble.isLocked = true;
+      if (held === undefined) blockers.rows.add(row);
+      else if (isLockedState(held.value)) blockers.isLocked = true;
       else return held;
       return undefined;
     };
   }
 
-  // --- outcomes ----------------------------------------------------------------------------------------------------
+  // --- ending a round ----------------------------------------------------------------------------------------------
 
-  done(turn: JournalRound, outcome: ChangeOutcome<undefined>): void {
+  /** Receives the coordinator's outcome for the round's write to the journal. */
+  done(round: JournalRound, outcome: ChangeOutcome<undefined>): void {
+    assert(round === this.round, 'only the current round ends');
     if (outcome.kind === 'done') {
-      this.chosen(turn);
+      this.onChosen(round);
       return;
     }
-    this.turn = undefined;
-    // The other owners may not be able to take what this node proposes.
-    if (outcome.kind === 'uncertain') this.deps.stuck();
+    this.round = undefined;
+    this.deps.step({ kind: 'round-failed', isUncertain: outcome.kind === 'uncertain' });
     const answers: (() => void)[] = [];
-    for (const each of turn.transactions) this.failed(turn, each, outcome.kind, answers);
-    for (const { task, ...change } of turn.changes) {
+    for (const each of round.transactions) this.failed(round, each, outcome.kind, answers);
+    for (const { task, ...change } of round.changes) {
       if (outcome.kind === 'no-quorum' && change.deadlineMs > this.deps.nowMs()) this.changes.push({ task, ...change });
       else answers.push(() => task.done(outcome));
     }
-    this.goOn(answers);
+    this.continueAfter(answers);
   }
 
   private failed(
-    turn: JournalRound,
+    round: JournalRound,
     transaction: JournaledTransaction,
     kind: 'no-quorum' | 'overloaded' | 'uncertain',
     answers: (() => void)[],
   ): void {
     const { run, end } = transaction;
-    const mayBeMade = kind === 'uncertain' && (turn.batch?.fateOf(run, 'uncertain') ?? 'uncertain') === 'uncertain';
+    const mayBeMade = kind === 'uncertain' && (round.batch?.fateOf(run, 'uncertain') ?? 'uncertain') === 'uncertain';
     const isLate = run.deadlineMs <= this.deps.nowMs();
     if (mayBeMade) answers.push(() => end('uncertain'));
     else if (kind === 'overloaded') answers.push(() => end('overloaded'));
@@ -420,54 +356,46 @@ export class Leaseholder {
     else this.transactions.push(transaction);
   }
 
-  private chosen(turn: JournalRound, mayApply = true, untilMs = this.deps.nowMs() + OWN_COPY_MS): void {
-    const { standing, version, isTooLarge } = turn;
-    if (standing === 'lost' || isTooLarge) {
-      this.sendElsewhere(turn);
-      return;
-    }
-    const applied = version.stamp === 0 || (mayApply && this.deps.apply(version));
-    if (typeof applied !== 'boolean') {
-      void applied.then((isLoaded) => this.chosen(turn, isLoaded, untilMs));
-      return;
-    }
-    if (!applied && this.isMissingHere(version) && this.deps.nowMs() < untilMs) {
-      this.deps.after(1, () => this.chosen(turn, mayApply, untilMs));
-      return;
-    }
-    if (!applied) {
-      // What is chosen is not in this node's rows, so nothing more can run on them.
-      this.id = undefined;
-      this.deps.stuck();
-    }
-    this.applied = version;
-    this.turn = undefined;
-    if (standing === 'behind') {
-      unshiftAll(this.transactions, turn.transactions);
-      unshiftAll(this.changes, turn.changes);
-      this.goOn([]);
+  private onChosen(round: JournalRound): void {
+    if (round.standing === 'lost' || round.isTooLarge) {
+      this.round = undefined;
+      this.requeue(round);
+      this.deps.step({ kind: 'round-abandoned' });
+    } else this.deps.step({ kind: 'round-chosen', entry: round.version });
+  }
+
+  private requeue(round: JournalRound): void {
+    unshiftAll(this.transactions, round.transactions);
+    unshiftAll(this.changes, round.changes);
+  }
+
+  /** Answers the clients of the current round, whose entry is chosen. */
+  answerRound(): void {
+    const round = must(this.round, 'a round is answered only once');
+    this.round = undefined;
+    if (round.standing === 'behind') {
+      this.requeue(round);
+      this.continueAfter([]);
       return;
     }
     const answers: (() => void)[] = [];
-    if (turn.changes.length > 0) this.tryLocked();
-    for (const row of turn.writes.keys()) turn.batch?.run.locked?.(row, version);
-    for (const each of turn.transactions) this.answer(turn, each, answers);
-    for (const { task, version: now } of turn.changes) {
-      answers.push(() => task.done({ kind: 'done', reply: undefined, version: now }));
+    // Under a lease, a lock is released by a single-key write in a round.
+    const mayHaveUnlocked = round.changes.length > 0;
+    if (mayHaveUnlocked) this.retryLocked();
+    for (const row of round.writes.keys()) round.batch?.run.locked?.(row, round.version);
+    for (const each of round.transactions) this.answer(round, each, answers);
+    // The transactions of this round ran before its writes, so a lock that they have met may be gone too.
+    if (mayHaveUnlocked) this.retryLocked();
+    for (const { task, version } of round.changes) {
+      answers.push(() => task.done({ kind: 'done', reply: undefined, version }));
     }
-    this.goOn(answers, turn);
+    this.continueAfter(answers, round);
   }
 
-  /** Whether this node's own owner has not taken the entry yet. */
-  private isMissingHere(entry: Version): boolean {
-    const held = this.deps.held(journalRowOf(this.deps.home));
-    return held === undefined || compareVersions(held.version, entry) < 0;
-  }
-
-  private answer(turn: JournalRound, transaction: JournaledTransaction, answers: (() => void)[]): void {
+  private answer(round: JournalRound, transaction: JournaledTransaction, answers: (() => void)[]): void {
     const { run, end } = transaction;
-    const { batch, thrown, load, trouble } = turn;
-    const isBlocked = trouble.isLocked && !trouble.isElsewhere && thrown === undefined && this.mayWait(transaction);
+    const { batch, thrown, load, blockers } = round;
+    const isBlocked = blockers.isLocked && !blockers.isElsewhere && thrown === undefined && this.mayWait(transaction);
     if (isBlocked && (batch === undefined || (batch.fateOf(run, 'committed') === 'alone' && !hasMarks(run)))) {
       this.locked.push(transaction);
     } else if (batch !== undefined) {
@@ -479,12 +407,12 @@ export class Leaseholder {
         this.transactions.push(transaction);
       }
     } else if (thrown !== undefined) answers.push(() => transaction.fail(thrown.thrown));
-    else if (trouble.isElsewhere || trouble.isLocked) answers.push(() => end('elsewhere'));
-    else if (load !== undefined || trouble.rows.size > 0) {
+    else if (blockers.isElsewhere || blockers.isLocked) answers.push(() => end('elsewhere'));
+    else if (load !== undefined || blockers.rows.size > 0) {
       if (++transaction.loads > MAX_LOADS) answers.push(() => end('elsewhere'));
-      else void this.loadFor(transaction, load, [...trouble.rows]);
+      else void this.loadFor(transaction, load, [...blockers.rows]);
     } else {
-      for (const row of turn.writes.keys()) run.locked?.(row, turn.version);
+      for (const row of round.writes.keys()) run.locked?.(row, round.version);
       answers.push(() => end('committed'));
     }
   }
@@ -492,17 +420,31 @@ export class Leaseholder {
   private mayWait(transaction: JournaledTransaction): boolean {
     const nowMs = this.deps.nowMs();
     if (transaction.lockedUntilMs === 0) {
-      transaction.lockedUntilMs = nowMs + Math.min(LOCKED_MS, LOCKED_SHARE * (transaction.run.deadlineMs - nowMs));
+      const shareMs = LOCK_WAIT_SHARE * (transaction.run.deadlineMs - nowMs);
+      transaction.lockedUntilMs = nowMs + Math.min(LEASE_LIMITS.lockWaitMs, shareMs);
     }
     return nowMs < transaction.lockedUntilMs;
   }
 
-  /** Those that wait for locks to go try again. */
-  private tryLocked(): void {
+  /** Moves the transactions that wait for locks back into the queue. */
+  private retryLocked(): void {
     if (this.locked.length === 0) return;
     pushAll(this.transactions, this.locked);
     this.locked = [];
     this.schedule();
+  }
+
+  /** Sets a timer for the first deadline among the transactions that wait for locks. */
+  private setLockTimer(): void {
+    let atMs = this.lockTimerAtMs;
+    for (const { lockedUntilMs } of this.locked) atMs = Math.min(atMs, lockedUntilMs);
+    if (atMs === this.lockTimerAtMs) return;
+    this.lockTimerAtMs = atMs;
+    this.deps.after(Math.max(0, Math.ceil(atMs - this.deps.nowMs())), () => {
+      if (this.lockTimerAtMs !== atMs) return;
+      this.lockTimerAtMs = Number.POSITIVE_INFINITY;
+      this.retryLocked();
+    });
   }
 
   private async loadFor(
@@ -514,11 +456,11 @@ export class Leaseholder {
       await load?.();
       for (const row of rows) await this.deps.load(row);
     } catch {
-      // Whoever runs it elsewhere will meet the damage, and say so.
+      // The transaction will meet the same disk error when it runs with locks, and will report it there.
       transaction.end('elsewhere');
       return;
     }
-    if (this.isOver) {
+    if (this.deps.core.state === 'closed') {
       transaction.end('elsewhere');
       return;
     }
@@ -527,33 +469,22 @@ export class Leaseholder {
   }
 
   /**
-   * The next turn begins, or the others are told, before anybody is answered: so whoever then asks another owner mostly
-   * finds the rows there.
+   * Starts the next round or sends the commit notice, and only then answers the clients. A client that next reads from
+   * another replica then usually finds the entry applied there.
    */
-  private goOn(answers: readonly (() => void)[], turn?: JournalRound): void {
+  private continueAfter(answers: readonly (() => void)[], round?: JournalRound): void {
     const { deps } = this;
-    if (!this.next() && turn !== undefined && turn.version.stamp !== 0)
-      this.notices.chosen(turn.version, turn.writes.size);
-    if (turn !== undefined) for (const [row, state] of turn.writes) deps.changed(row, state);
+    if (!this.startRound() && round !== undefined && round.version.stamp !== 0)
+      this.notices.chosen(round.version, round.writes.size);
+    if (round !== undefined) for (const [row, state] of round.writes) deps.changed(row, state);
     for (const answer of answers) answer();
-    if (this.locked.length > 0) this.deps.after(LOOK_MS, () => this.tryLocked());
-    if (this.turn === undefined) {
-      this.whenIdle?.();
-      this.whenIdle = undefined;
-    }
-  }
-
-  private sendElsewhere(turn: JournalRound): void {
-    this.turn = undefined;
-    unshiftAll(this.transactions, turn.transactions);
-    unshiftAll(this.changes, turn.changes);
-    this.end();
+    this.setLockTimer();
   }
 }
 
 /**
- * What a transaction has written, with the modification version that its entry gives it, unless it has kept the row's own: a
- * row that it has changed has no version yet.
+ * Gives a state that a transaction has written the entry's ballot as its modification version, which WATCH compares. A
+ * state that still has the row's previous modification version was not modified, and keeps it.
  */
 function stamped(state: Uint8Array, before: Uint8Array | undefined, ballot: Version): Uint8Array {
   const was = modifiedOf(before);

@@ -1,16 +1,16 @@
 /**
- * Requests that an owner cannot answer in this turn. Each is kept, with a copy of its state, and handled again from the
- * start when what it waits for has happened:
+ * Requests that a replica cannot answer in this tick. Each is kept with a copy of its payload, and is handled again from the
+ * start when its wait is over. A request can wait for:
  *
  * ```
- * the disk                            a row to be read, a write that the engine wants later
- * the topology document of its epoch  by which this node may own the slot
- * the slot's flush mark               its ballot must be above every promise of the slot (mark-queue.ts)
- * the slot's journal                  to be read, to move on, or to be closed
- * this node's own direct change       which it would outbid, or which hides its row (own-proposals.ts)
+ * the disk                 a row has to be read, or the engine is delaying writes
+ * a newer topology         the request has an epoch in which this node may be a replica of the slot
+ * the slot's flush marker  whose ballot must be above every promise in the slot (mark-queue.ts)
+ * the slot's journal       to be loaded, to have its pending entry resolved, or to be closed
+ * a fast-path write        of this node, which the request would outbid or which hides its row (own-proposals.ts)
  * ```
  *
- * Invariants: their number and bytes are bounded (waiting-room.ts); those that find no room are refused for now.
+ * Invariant: the number and size of waiting requests are bounded (waiting-room.ts). A request that does not fit is not kept.
  */
 
 import type { Store } from '../../engine/store.ts';
@@ -42,20 +42,20 @@ export interface DeferredRequestsOptions {
   readonly promises: PromiseTable;
   readonly proposals: OwnProposals;
   readonly limits: Partial<RoomLimits> | undefined;
-  /** Since the start. */
+  /** The replica's counters for INFO. */
   readonly counts: { refused: number; fetches: number };
   /** Handles a request from the start. */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void;
-  /** The answer for an error of the engine; rethrows what is a bug. */
+  /** Returns the answer for an error of the engine. Rethrows any other error, which is a bug. */
   unableFor(error: unknown): OwnerAnswer<Uint8Array>;
 }
 
 export class DeferredRequests {
-  /** Slots whose flush mark is promised, but not set. */
+  /** The queues of slots whose flush marker has been promised but not yet written. */
   readonly marks: MarkQueues;
   private readonly options: DeferredRequestsOptions;
   private readonly room: WaitingRoom;
-  /** Requests of epochs that are not known here yet. */
+  /** Requests with an epoch that this node does not know yet. */
   private early: { readonly epoch: number; readonly run: () => void }[] = [];
 
   constructor(options: DeferredRequestsOptions) {
@@ -72,14 +72,14 @@ export class DeferredRequests {
     return this.marks.isOn;
   }
 
-  /** Waiting requests are never answered. */
+  /** Stops the timers. Requests that are still waiting are never answered. */
   close(): void {
     this.marks.close();
   }
 
-  // --- what they wait for: each returns whether the request waits, or was refused --------------------------------------
+  // --- waiting: each `for…` method returns false if the caller must still handle the request ------------------------
 
-  /** The document of the request's epoch. */
+  /** Defers the request until this node has the topology of its epoch. */
   forEpoch(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
     if (kept === undefined) return false;
@@ -87,14 +87,14 @@ export class DeferredRequests {
     return true;
   }
 
-  /** The document of this epoch is known. */
+  /** Resumes the requests that waited for this epoch or an earlier one. */
   takeUpEpoch(epoch: number): void {
     const { early } = this;
     this.early = early.filter((each) => each.epoch > epoch);
     for (const each of early) if (each.epoch <= epoch) each.run();
   }
 
-  /** The flush mark of the row's slot, if one is on its way. */
+  /** Defers the request if a flush marker is about to be written to the row's slot. */
   forMark(request: PrepareRequest | AcceptRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const queue = this.marks.queueOf(slotOfRow(request.row));
     if (queue === undefined || isMarkRow(request.row)) return false;
@@ -104,7 +104,7 @@ export class DeferredRequests {
     return true;
   }
 
-  /** The open proposals of the row's slot, or that which hides the row from a read. */
+  /** Defers the request until this node's fast-path writes in the slot have ended, or the one that hides the row from a read. */
   forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
     if (kept !== undefined) this.options.proposals.wait(kept, () => this.takeUp(kept, epoch, answer));
@@ -113,7 +113,7 @@ export class DeferredRequests {
     return true;
   }
 
-  /** The slot's journal. With a `group` the request is not kept: its sender asks again. */
+  /** Defers the request if the slot's journal blocks it. A request in a `group` is not kept; the caller asks again without one. */
   forJournal(
     request: OwnerRequest<Uint8Array>,
     epoch: number,
@@ -130,10 +130,10 @@ export class DeferredRequests {
     }
     if (journals.isFree(slot)) return false;
     if (request.kind === 'read' && (request.skipsPending === true || !journals.isPending(slot, row))) return false;
-    // It will be refused in any case: whoever asks must not wait for that.
+    // The request will be refused anyway, so its coordinator should not have to wait for that.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
     if (group !== undefined) return true;
-    // A direct change is no reason to close the journal: it goes to its writer instead.
+    // A fast-path write is no reason to close the journal. It is refused, and then goes to the leaseholder.
     const kept = isDirect(request) ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);
@@ -149,18 +149,19 @@ export class DeferredRequests {
     return true;
   }
 
-  /** The row's records, from the disk. */
+  /** Defers the request until the row has been read from disk. */
   fetch(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
     this.options.counts.fetches++;
     this.until(request, epoch, answer, this.options.rows.fetch(request.row));
   }
 
-  /** The engine, which asks writers to slow down. */
+  /** Defers the request for as long as the engine asks writers to pause. */
   untilWritable(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered): void {
     const { timers, store } = this.options;
     this.until(request, epoch, answer, sleep(timers, store.writeDelayMs));
   }
 
+  /** Defers the request until `ready` resolves, or refuses it if too many are waiting. */
   until(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, ready: Promise<void>): void {
     const kept = this.room.enter(request);
     if (kept === undefined) {

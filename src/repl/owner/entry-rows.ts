@@ -1,4 +1,4 @@
-/** An owner writes the entries of journals to its rows. */
+/** Writes the entries of journals to a replica's rows, and checks in advance whether that is possible. */
 
 import { lookup } from '../../engine/store.ts';
 import type { BaseSource, OwnerRows } from './owner-rows.ts';
@@ -8,30 +8,33 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { Entry } from './journal-state.ts';
 
-/** Why an entry cannot be written to the rows now; a promise: it may be tried again once that is fulfilled. */
-export type Hindrance = 'lacking' | Promise<void>;
+/**
+ * Why an entry cannot be written now. `lacking` means that the replica must refuse it. A promise means that the caller
+ * should try again when it resolves.
+ */
+export type Blocker = 'lacking' | Promise<void>;
 
 export interface EntryRowsDeps {
   readonly rows: OwnerRows;
   readonly copies: RowCopies | undefined;
-  /** As `Owner.isThere`. */
+  /** Whether this replica stores the slot's rows. */
   isThere(slot: number): boolean;
 }
 
-/** All methods throw `EngineError`, `DamagedError`. */
+/** All methods may throw `EngineError` or `DamagedError`. Those that return a `Blocker` return undefined on success. */
 export class EntryRows {
-  private readonly parts: EntryRowsDeps;
+  private readonly deps: EntryRowsDeps;
 
-  constructor(parts: EntryRowsDeps) {
-    this.parts = parts;
+  constructor(deps: EntryRowsDeps) {
+    this.deps = deps;
   }
 
-  /** Writes an entry to the rows. What has a newer version stays, and what this node no longer owns. */
-  write(entry: Entry): Hindrance | undefined {
+  /** Writes an entry to the rows. It skips rows that have a newer version, and slots that this node no longer stores. */
+  write(entry: Entry): Blocker | undefined {
     for (const [row, state] of entry.writes) {
-      if (!this.parts.isThere(slotOfRow(row))) continue;
-      const hindrance = this.writeRow(row, entry, state);
-      if (hindrance !== undefined) return hindrance;
+      if (!this.deps.isThere(slotOfRow(row))) continue;
+      const blocker = this.writeRow(row, entry, state);
+      if (blocker !== undefined) return blocker;
     }
     return undefined;
   }
@@ -40,8 +43,8 @@ export class EntryRows {
     row: RowName,
     { version, was }: Pick<Entry, 'version' | 'was'>,
     value: Uint8Array | undefined,
-  ): Hindrance | undefined {
-    const { rows, copies } = this.parts;
+  ): Blocker | undefined {
+    const { rows, copies } = this.deps;
     if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
     if (compareVersions(rows.held, version) >= 0) return undefined;
     const state = value === undefined ? undefined : decodeRowState(value);
@@ -62,17 +65,17 @@ export class EntryRows {
     return undefined;
   }
 
-  /** How to get to the base of a delta that this owner does not hold; undefined: it lacks something, which it begins to copy. */
+  /** Finds a source for the base of a delta that this replica lacks. If there is none, starts a copy and returns undefined. */
   private wayTo(
     row: RowName,
     base: Version,
     version: Version,
     was: readonly Version[],
   ): BaseSource | Promise<void> | undefined {
-    const { rows, copies } = this.parts;
+    const { rows, copies } = this.deps;
     const held = rows.isInCells ? rows.held : undefined;
     let way = copies?.wayTo(row, held, base, version);
-    // Owners that have written the entry have its base no longer: what is copied from them has the entry's version of then.
+    // A replica that has applied the entry no longer has its base. A copy from there has one of the entry's earlier versions.
     for (const earlier of was) way ??= copies?.wayTo(row, undefined, base, earlier);
     if (way === undefined) {
       copies?.missed(row, held ?? ZERO_VERSION, base);
@@ -82,11 +85,12 @@ export class EntryRows {
   }
 
   /**
-   * Whether none of the rows has changed since the entry was first proposed. One may have, at an owner that has missed the whole
-   * journal, with the vote of the only one that has seen it closed: under its new version the entry would undo that change.
+   * Checks that none of the rows has changed since the entry was first proposed. A replica that missed the whole journal may
+   * have written one, together with the only replica that saw the journal closed. Repeating the entry under a new version
+   * would undo that write.
    */
-  canRepeat({ version, was, writes }: Entry): Hindrance | undefined {
-    const { rows } = this.parts;
+  canRepeat({ version, was, writes }: Entry): Blocker | undefined {
+    const { rows } = this.deps;
     const [first] = was;
     if (first === undefined) return undefined;
     for (const row of writes.keys()) {
@@ -96,28 +100,28 @@ export class EntryRows {
     return undefined;
   }
 
-  /** Keeps the deltas of an entry that is refused: without them a copy that is under way would never reach the base of a later one. */
+  /** Keeps the deltas of a refused entry. Without them, a copy in progress would never catch up with the base of a later entry. */
   keepRefused({ version, writes }: Entry): void {
-    for (const [row, state] of writes) if (isDelta(state)) this.parts.copies?.deltas.add(row, version, state);
+    for (const [row, state] of writes) if (isDelta(state)) this.deps.copies?.deltas.add(row, version, state);
   }
 
-  /** Whether the entry could be written after those before it: the bases of its deltas are here. All that are not begin to be copied. */
-  canWrite({ version, was, writes }: Entry): Hindrance | undefined {
-    const { rows, copies } = this.parts;
-    let hindrance: Hindrance | undefined;
+  /** Checks that this replica has the base of each of the entry's deltas, and starts to copy those that it lacks. */
+  canWrite({ version, was, writes }: Entry): Blocker | undefined {
+    const { rows, copies } = this.deps;
+    let blocker: Blocker | undefined;
     for (const [row, value] of writes) {
       const base = value === undefined ? undefined : decodeRowState(value).cells?.base;
       if (base === undefined) continue;
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
-      // It is written already: repair proposes the state of a journal again, as that of any row.
+      // The entry is applied already. Repair proposes a journal's state again, as it does for any row.
       if (equalVersions(version, rows.held) || isAmong(was, rows.held)) continue;
       if (equalVersions(base, rows.held) && rows.takesDelta()) continue;
       if (copies?.at(row, base) !== undefined) continue;
       const found = this.wayTo(row, base, base, was);
-      if (found === undefined) hindrance = 'lacking';
+      if (found === undefined) blocker = 'lacking';
       else if ('then' in found) return found;
     }
-    return hindrance;
+    return blocker;
   }
 }
 

@@ -1,22 +1,22 @@
 /**
- * How an owner that is recovering (recovery/slot-recovery.ts) gets a journal back. It cannot wait until the other owners have
- * written their pending entries to the rows: that takes a majority, and after a power failure a majority may be recovering.
- * So it reads the journal's register at the other owners, and ends up as if it had accepted what they hold:
+ * How a recovering replica (recovery/slot-recovery.ts) restores a journal. It cannot wait until the other replicas have
+ * applied their pending entries: that takes a majority, and after a power failure a majority may be recovering. So it reads
+ * the journal's register at the other replicas, and ends up as if it had accepted the states that they hold:
  *
  * ```
  * an entry that any of the states shows to be chosen    is written to the rows
  * the newest state                                      is stored, so that its entry is pending here too
  * ```
  *
- * Once a majority votes again, the journal is closed in the usual way (lease-revoker.ts).
+ * Once a majority votes again, the journal is closed in the usual way (lease/lease-revoker.ts).
  *
- * Why no chosen entry is lost: an owner that is asked has accepted it. If that owner has it in its rows, the rows are listed
- * afterwards. Otherwise it is pending there, and either it is the entry of the newest state, or a newer state says that it
- * was chosen.
+ * No chosen entry is lost, because one of the replicas that are asked has accepted it. If that replica has applied it, the
+ * recovery copies its rows afterwards. Otherwise the entry is pending there, and either it is the entry of the newest state,
+ * or a newer state says that it was chosen.
  *
- * A state is passed over if no owner could ever accept its entry again, since the journal could then never be closed:
- * - The entry changes a large collection whose previous version all owners have lost.
- * - It repeats an entry of a journal that another owner has closed, and a row has changed since (`EntryRows.canRepeat`).
+ * A state is skipped if no replica could ever accept its entry again, since the journal could then never be closed:
+ * - The entry changes a large collection whose previous version all replicas have lost.
+ * - It repeats an entry of a journal that another replica has closed, and a row has changed since (`EntryRows.canRepeat`).
  */
 
 import { lookup } from '../../engine/store.ts';
@@ -24,10 +24,10 @@ import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Acceptor } from '../register/acceptor.ts';
 import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { EntryRows, type EntryRowsDeps, type Hindrance } from './entry-rows.ts';
+import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal } from './journal-state.ts';
 
-/** A state of a journal's register, as one owner holds it. */
+/** One replica's state of a journal's register. */
 export interface JournalCopy {
   readonly version: Version;
   readonly value: Uint8Array | undefined;
@@ -35,13 +35,13 @@ export interface JournalCopy {
   readonly entry: Entry | undefined;
 }
 
-/** Throws `DamagedError`. */
+/** Decodes a state. Throws `DamagedError`. */
 export function journalCopy(version: Version, value: Uint8Array | undefined): JournalCopy {
   const journal = decodeJournal(value);
   return { version, value, journal, entry: journal?.last === undefined ? undefined : decodeEntry(journal.last) };
 }
 
-/** The rows that must have been fetched from the other owners before these states are judged. */
+/** Returns the rows that must be fetched from the other replicas before `writeChosen` and `newest` look at these states. */
 export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName> {
   const rows = new Set<RowName>();
   for (const { entry } of copies) {
@@ -54,23 +54,23 @@ export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName
 
 export interface JournalRecallDeps extends EntryRowsDeps {
   readonly acceptor: Acceptor;
-  /** Whether the owner writes nothing: the engine refuses, or it is closed. */
+  /** Whether the replica has stopped writing, because it is closed or the engine refuses writes. */
   isStopped(): boolean;
 }
 
-/** All methods reject with an `EngineError` or a `DamagedError`. */
+/** All methods may reject with an `EngineError` or a `DamagedError`. */
 export class JournalRecall {
-  private readonly parts: JournalRecallDeps;
+  private readonly deps: JournalRecallDeps;
   private readonly entries: EntryRows;
 
-  constructor(parts: JournalRecallDeps) {
-    this.parts = parts;
-    this.entries = new EntryRows(parts);
+  constructor(deps: JournalRecallDeps) {
+    this.deps = deps;
+    this.entries = new EntryRows(deps);
   }
 
-  /** Returns this owner's state of the journal. */
+  /** Returns this replica's state of the journal. */
   async own(home: number): Promise<JournalCopy> {
-    const { rows } = this.parts;
+    const { rows } = this.deps;
     const row = journalRowOf(home);
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readState()) await rows.fetch(row);
     return journalCopy(rows.held, rows.stateRead);
@@ -89,7 +89,7 @@ export class JournalRecall {
     return true;
   }
 
-  /** Returns the newest of these states that this owner should store. */
+  /** Returns the newest of these states that does not have to be skipped. */
   async newest(copies: readonly JournalCopy[]): Promise<JournalCopy | undefined> {
     for (const copy of copies.toSorted((a, b) => compareVersions(b.version, a.version))) {
       const { entry } = copy;
@@ -100,9 +100,9 @@ export class JournalRecall {
     return undefined;
   }
 
-  /** Whether the entry has a delta against a version that is newer than this owner's, which is the newest of all owners. */
+  /** Whether the entry has a delta whose base is lost. Requires: this replica has the newest surviving version of its rows. */
   private async hasLostBase({ writes }: Entry): Promise<boolean> {
-    const { rows } = this.parts;
+    const { rows } = this.deps;
     for (const [row, state] of writes) {
       const base = baseOf(state);
       if (base === undefined) continue;
@@ -112,18 +112,18 @@ export class JournalRecall {
     return false;
   }
 
-  /** No row may have a version above the clock's ceiling. Returns false if the entry is too far ahead for now. */
+  /** Advances the clock to the entry, since no row may be newer than the clock. Returns false if it is too far ahead for now. */
   private observe({ version, writes }: Entry): boolean {
     const [row] = writes.keys();
-    return row === undefined || this.parts.acceptor.prepare(row, version, ZERO_VERSION).kind !== 'unable';
+    return row === undefined || this.deps.acceptor.prepare(row, version, ZERO_VERSION).kind !== 'unable';
   }
 
-  /** Repeats the step while it waits for the disk. */
-  private async succeeds(step: () => Hindrance | undefined): Promise<boolean> {
-    while (!this.parts.isStopped()) {
-      const hindrance = step();
-      if (hindrance === undefined || hindrance === 'lacking') return hindrance === undefined;
-      await hindrance;
+  /** Runs the step, and again after each disk read that it needs. Returns false if it is refused or the replica stops. */
+  private async succeeds(step: () => Blocker | undefined): Promise<boolean> {
+    while (!this.deps.isStopped()) {
+      const blocker = step();
+      if (blocker === undefined || blocker === 'lacking') return blocker === undefined;
+      await blocker;
     }
     return false;
   }
@@ -143,7 +143,7 @@ function chosenEntryOf({ journal, entry }: JournalCopy, copies: readonly Journal
   return undefined;
 }
 
-/** Whether the entry is a repetition, and an owner has seen its journal closed since it was first proposed. */
+/** Whether the entry is a repetition, and a replica has seen the journal closed since the entry was first proposed. */
 function wasClosedSince({ was: [first] }: Entry, copies: readonly JournalCopy[]): boolean {
   if (first === undefined) return false;
   return copies.some(({ journal, version }) => journal?.isOpen === false && compareVersions(version, first) > 0);

@@ -1,21 +1,23 @@
 /**
- * A journal, as its register has it (DESIGN.md, section 8): the changes of rows that one node, the *writer*, proposes together,
- * and what became of those before. It is for the rows of its slot, or of all slots with the same owners (span.ts).
+ * The stored form of a journal, the register in which a leaseholder commits its entries (docs/design/lease.md). A state
+ * holds only the latest entry, and a record of which earlier entries were chosen. The journal covers its own slot, or all
+ * slots with the same replicas (span.ts).
  *
  * ```
  * row     database 255 of the slot, key `journal`; its value, big-endian:
- *         u8 format (1) | u8 0 closed, 1 open for its slot, 2 for all with its owners | version: of the change that opened it
- *         version: newest entry that is chosen, or zero
- *         u8 entries that were proposed and are not chosen, each: version
- *         u8 earlier journals of the slot, each: version that opened it | version: newest entry that was chosen
- *         the entry that this state proposes, to the end; empty: there is none
- * entry   version: of all its rows | u8 earlier versions of the same entry, each: version | writes, as in a decision
+ *         u8 format (1) | u8 0 closed, 1 open for its slot, 2 open and wide | version: id, the ballot that opened it
+ *         version: the newest chosen entry, or zero
+ *         u8 count of entries that were proposed but not chosen, each: version
+ *         u8 count of earlier journals of the slot, each: version: id | version: its newest chosen entry
+ *         the entry that this state proposes, up to the end; empty if there is none
+ * entry   version: given to all its rows | u8 count of its earlier versions, each: version | writes (register/row-writes.ts)
  * ```
  *
- * A version is u64 stamp, u32 actor. Anything else is a `DamagedError`. What is said of the past is for owners that have
- * missed something; it is dropped when all have followed.
+ * A version is u64 stamp, u32 actor. Anything else is a `DamagedError`. The record of earlier entries is for replicas that
+ * have missed states. It is dropped once a journal has been opened at all replicas.
  */
 
+import { assert } from '../../util/assert.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { decodeRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -29,16 +31,16 @@ const CLOSED = 0;
 const OPEN = 1;
 const OPEN_WIDE = 2;
 
-/** What is remembered of the past, at most: with more the slot gets no journal until all owners have followed. */
+/** The most earlier journals, and the most discarded entries, that a state records. Beyond that no lease is used. */
 export const MAX_PAST = 100;
 
 const NO_VERSIONS: readonly Version[] = [];
 
-/** Changes of several rows that are chosen together, or not at all. */
+/** Writes to several rows that are chosen together or not at all. */
 export interface Entry {
-  /** Of all its rows. */
+  /** The version that all its rows get. */
   readonly version: Version;
-  /** Under which it was proposed before: an owner that has it under one of these has the same rows. */
+  /** The versions under which it was proposed before. A replica that has applied one of them has the same values. */
   readonly was: readonly Version[];
   readonly writes: Writes;
 }
@@ -51,15 +53,16 @@ export interface PastJournal {
 
 export interface Journal {
   readonly isOpen: boolean;
-  /** It is for the rows of all slots with the same owners. */
+  /** The journal covers all slots with the same replicas. */
   readonly isWide: boolean;
-  /** The ballot of the change that opened it; its actor is the writer's. */
+  /** The ballot that opened the journal. Its actor identifies the leaseholder. */
   readonly id: Version;
-  /** The newest entry that is chosen; zero: none is. */
+  /** The newest entry that is known to be chosen; zero if there is none. */
   readonly chosen: Version;
+  /** Entries that were proposed but not chosen. */
   readonly discarded: readonly Version[];
   readonly past: readonly PastJournal[];
-  /** Encoded; undefined: there is none. */
+  /** The encoded entry that this state proposes, if any. */
   readonly last: Uint8Array | undefined;
 }
 
@@ -81,7 +84,7 @@ export function encodeEntry({ version, was, writes }: Entry): Uint8Array {
   return writer.written();
 }
 
-/** The states are views of the bytes. Throws `DamagedError`. */
+/** The returned row states are views of `bytes`. Throws `DamagedError`. */
 export function decodeEntry(bytes: Uint8Array): Entry {
   const reader = new ByteReader(bytes);
   const entry = { version: takeVersion(reader), was: readVersions(reader), writes: readWrites(reader) };
@@ -89,14 +92,15 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   return entry;
 }
 
-/** The version of an encoded entry; zero if there is none. */
+/** Returns the version of an encoded entry, or zero if there is no entry. */
 export function versionOfEntry(bytes: Uint8Array | undefined): Version {
   return bytes === undefined ? ZERO_VERSION : takeVersion(new ByteReader(bytes));
 }
 
-/** The state of the journal's row. */
+/** Encodes the journal as the state of its row. */
 export function encodeJournal(journal: Journal, modified: Version): Uint8Array {
   const { isOpen, isWide, id, chosen, discarded, past, last } = journal;
+  assert(isOpen || last === undefined, 'a closed journal has no pending entry');
   const writer = new ByteWriter().u8(FORMAT).u8(isOpen ? (isWide ? OPEN_WIDE : OPEN) : CLOSED);
   putVersion(writer, id);
   putVersion(writer, chosen);
@@ -110,15 +114,15 @@ export function encodeJournal(journal: Journal, modified: Version): Uint8Array {
   return encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value: writer.written() });
 }
 
-/** undefined: there never was one. The entry is a view of the bytes. Throws `DamagedError`. */
+/** Returns undefined if the slot has never had a journal. The entry is a view of `state`. Throws `DamagedError`. */
 export function decodeJournal(state: Uint8Array | undefined): Journal | undefined {
   if (state === undefined) return undefined;
   const { type, value } = decodeRowState(state);
   if (type !== rowType.STRING) return undefined;
   const reader = new ByteReader(value);
-  if (reader.u8() !== FORMAT) throw new DamagedError('a journal of no known format');
+  if (reader.u8() !== FORMAT) throw new DamagedError('journal has an unknown format');
   const how = reader.u8();
-  if (how > OPEN_WIDE) throw new DamagedError('a journal that is neither open nor closed');
+  if (how > OPEN_WIDE) throw new DamagedError('journal has an invalid open flag');
   const id = takeVersion(reader);
   const chosen = takeVersion(reader);
   const discarded = readVersions(reader);
@@ -128,39 +132,39 @@ export function decodeJournal(state: Uint8Array | undefined): Journal | undefine
   return { isOpen: how !== CLOSED, isWide: how === OPEN_WIDE, id, chosen, discarded, past, last };
 }
 
-/** Whether this is the open journal that was opened by the change with this ballot. */
+/** Whether the journal is open and has this id. */
 export function isJournalOf(journal: Journal | undefined, id: Version): journal is Journal {
   return journal?.isOpen === true && equalVersions(journal.id, id);
 }
 
-/** What a journal that follows this one says of the past: a journal without a chosen entry leaves nothing to know. */
+/** Returns the earlier journals that this journal's successor must record. One without a chosen entry is left out. */
 export function pastWith({ id, chosen, past }: Journal): readonly PastJournal[] {
   return chosen.stamp === 0 ? past : [...past, { id, chosen }];
 }
 
 /**
- * The next state on the way to a closed journal, for a node that is not its writer. The last entry may be chosen or not, so
- * it is proposed again, in a journal of its own: what the old writer has proposed besides is older than the new version, and
- * must not pass for chosen. `known`: an entry that is chosen.
+ * Returns the next state that a revoking node proposes. The last entry may or may not be chosen, so it is proposed again.
+ * That happens in a journal with a new id: the old leaseholder's other proposals are older than the new version, and would
+ * otherwise count as chosen. Once the entry is `known` to be chosen, the next state closes the journal.
  */
-export function nearerToClosed(journal: Journal, known: Version | undefined, ballot: Version): Journal {
+export function nextRevocationState(journal: Journal, known: Version | undefined, ballot: Version): Journal {
   const { last, discarded, isWide } = journal;
   if (last === undefined) return { ...journal, isOpen: false };
   const { version, was, writes } = decodeEntry(last);
   if (known !== undefined && equalVersions(known, version)) {
     return { ...journal, isOpen: false, chosen: version, last: undefined };
   }
-  // The first versions are the likeliest to stand in rows.
+  // The oldest versions are kept, because rows are most likely to have one of them.
   const kept = was.length < MAX_PAST ? was : was.toSpliced(MAX_PAST / 2, 1);
   const again = encodeEntry({ version: ballot, was: [...kept, version], writes });
   return { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past: pastWith(journal), last: again };
 }
 
 /**
- * What became of an entry that was accepted as a part of the journal `id`, by a later state. A journal that the state does
- * not know was never chosen itself: the past is forgotten only when all owners have followed.
+ * Returns the outcome of an entry of the journal `id`, according to a later state. If that state does not know the journal,
+ * none of its entries was chosen, because the record is dropped only when no replica needs it any more.
  */
-export function fateOf(
+export function outcomeOfEntry(
   entry: Version,
   id: Version,
   { id: now, chosen, discarded, past, last }: Journal,
@@ -173,15 +177,16 @@ export function fateOf(
 }
 
 /**
- * An entry that was accepted as a part of this journal, as it was chosen by a later state; undefined: it was not. One that was proposed again in vain
- * may still be chosen under an earlier version, with the vote of an owner that has it only under the new one now.
+ * Returns a pending entry with the version under which it was chosen, according to a later state, or undefined if it was
+ * not chosen. A repetition may have failed although an earlier version was chosen with this replica's vote, so all its
+ * versions are checked.
  */
 export function asChosen(entry: Entry, journalId: Version, journal: Journal): Entry | undefined {
-  if (fateOf(entry.version, journalId, journal) === 'chosen') return entry;
+  if (outcomeOfEntry(entry.version, journalId, journal) === 'chosen') return entry;
   const version = entry.was.findLast((each, i) => {
-    // Each repetition is a journal of its own; the first version is from the one that its node had opened last.
+    // Each repetition is a journal of its own. The first version belongs to the last journal that its proposer had opened.
     const id = i > 0 ? each : [...journal.past, journal].findLast(({ id }) => isOpenedFor(id, each))?.id;
-    return id !== undefined && fateOf(each, id, journal) === 'chosen';
+    return id !== undefined && outcomeOfEntry(each, id, journal) === 'chosen';
   });
   return version === undefined ? undefined : { ...entry, version };
 }

@@ -1,29 +1,30 @@
 /**
- * The journals of an owner's slots (DESIGN.md, section 8). While a journal is open, the rows of its slots (span.ts) change only by
- * what stands there:
+ * A replica's side of leases (docs/design/lease.md). While a journal is open, the rows of its slots (span.ts) change only
+ * through the journal's entries.
  *
  * ```
- * ACCEPT of the journal      its entry is *pending* from now on; the one before is written to the rows, if it was chosen
+ * ACCEPT of the journal      its entry becomes *pending*; the previous entry is written to the rows if it was chosen
  * `chosen`                   the pending entry is written to the rows
- * ACCEPT that closes it      as above; then the rows are registers again, each by itself
- * PREPARE, ACCEPT of a row   waits until the journal is closed, which is asked for
- * READ of a row              waits while the row is pending: a majority may have its new state already
- *                            (it is answered before the next entry is taken)
+ * ACCEPT that closes it      the pending entry is resolved in the same way; each row is a register of its own again
+ * PREPARE, ACCEPT of a row   waits until the journal is closed, and asks for that
+ * READ of a row              waits while the row is in the pending entry, which may be chosen already;
+ *                            it is answered before the next entry is accepted
  * ```
  *
- * Rows of the system's database are registers at all times, but for flush marks, and for the journals of single slots while a
- * wide one covers them.
+ * Rows of the system database remain ordinary registers. The exceptions are flush markers, and the journal of a single
+ * slot while a wide journal covers that slot.
  *
- * Invariants:
- * - Whoever accepts an entry has it, pending or in its rows, for good: it takes no state that does not say what became of the
- *   entry, under each version that it had. So a chosen one is at a majority, and every quorum for one of its rows meets it. An owner that has missed an
- *   entry never needs it: it gets the rows like any others that it lacks.
- * - Rows are written under versions at or above all that was promised for them. So an owner does not accept an entry that is
- *   older than a promise, but whoever proposes it again gives it a new version.
- * - An owner takes a journal that it does not have yet only if nobody has been promised a change of its rows since it was opened:
- *   else their coordinator has found a majority without the journal, and its writer does not know what was changed.
+ * Invariants, which `prepare` enforces by refusing a state:
+ * - A replica that has accepted an entry keeps it, pending or in its rows, until a later state says that it was not chosen
+ *   under any of its versions. So a majority has each chosen entry, and every quorum for one of its rows meets it. A
+ *   replica that has missed an entry never needs it: repair brings it the rows.
+ * - Rows are written under versions at or above all promises made for them. So a replica refuses an entry that is older
+ *   than a promise, and a node that proposes an entry again gives it a new version.
+ * - A replica accepts a new journal only if it has promised no higher ballot for any of the journal's rows. Otherwise a
+ *   coordinator may have written such a row with a majority that lacks the journal, unknown to the leaseholder.
  */
 
+import { must } from '../../util/assert.ts';
 import { type Bytes, latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -36,25 +37,25 @@ import type { PromiseTable } from '../register/promise-table.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import { EntryRows, type EntryRowsDeps, type Hindrance } from './entry-rows.ts';
+import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
 import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 
-/** Slots looked at in one turn of the event loop. */
-const LEARNED_A_TURN = 1_024;
+/** The most slots whose journal is looked up in one tick of the event loop. */
+const LOOKUPS_PER_TICK = 1_024;
 
 const slotState = { UNKNOWN: 0, FREE: 1, OPEN: 2 } as const;
 
 interface Open {
   readonly home: number;
   readonly id: Version;
-  /** Slots that it covers besides its home; it keeps them until it is closed. */
+  /** The slots of a wide journal, fixed until it is closed. Empty for the journal of a single slot. */
   readonly slots: readonly number[];
   pending: Entry | undefined;
-  /** What waits for the pending entry to be in its rows, and goes on before the next one is taken. */
+  /** Requests that wait for the pending entry to reach the rows. They run before the next entry is accepted. */
   readonly readers: WaitingLine;
-  /** What waits until the journal is closed. */
+  /** Requests that wait for the journal to be closed. */
   readonly others: WaitingLine;
 }
 
@@ -68,38 +69,46 @@ export interface OwnerJournalsDeps extends EntryRowsDeps {
 
 export class OwnerJournals implements RowListener {
   readonly isListening = true;
-  private readonly parts: OwnerJournalsDeps;
+  private readonly deps: OwnerJournalsDeps;
   private readonly entries: EntryRows;
   readonly spans: WideSpans;
   private readonly states = new Uint8Array(SLOT_COUNT);
-  /** Open journals by the slot that has their register. */
+  /** The open journals, by their home slot. */
   private readonly open = new Map<number, Open>();
-  /** 1 + home of the wide journal that covers a slot; 0: none does. */
+  /** For each slot, 1 + the home of the wide journal that covers it, or 0 if none does. */
   private readonly covers = new Uint8Array(SLOT_COUNT);
-  /** Slots below this one are known not to be the home of another wide journal. */
+  /** The journals of all slots below this one have been looked up, so any wide journal among them is known. */
   private homesKnown = 0;
   private isWriting = false;
-  /** Homes of journals for which this owner promises nothing at the moment, as if it were away (lease-revoker.ts). */
+  /** The home slots of journals for which this replica refuses every PREPARE at the moment (lease/lease-revoker.ts). */
   readonly abstaining = new Set<number>();
-  /** Somebody waits for rows of the slot, whose journal was opened by this change. Set by who can have it closed. */
-  wanted: (slot: number, id: Version) => void = () => undefined;
-  /** Somebody waits for the pending entry of the journal with this home. Set by the same. */
-  awaited: (home: number) => void = () => undefined;
-  /** A wide journal of these slots is over. Set by the same. */
-  ended: (home: number, slots: readonly number[]) => void = () => undefined;
 
-  constructor(parts: OwnerJournalsDeps) {
-    this.parts = parts;
-    this.entries = new EntryRows(parts);
-    this.spans = new WideSpans(parts.view);
+  // lease/leases.ts sets these four callbacks.
+
+  /** A request needs the journal `id` to be closed. */
+  onCloseWanted: (home: number, id: Version) => void = () => undefined;
+  /** A request waits to learn that the journal's pending entry is chosen. */
+  onEntryAwaited: (home: number) => void = () => undefined;
+  /** This replica's state of the journal has changed. The callback must not use the replica's rows. */
+  onUpdated: (home: number) => void = () => undefined;
+  /** The wide journal of these slots has been closed or replaced. */
+  onWideClosed: (home: number, slots: readonly number[]) => void = () => undefined;
+
+  constructor(deps: OwnerJournalsDeps) {
+    this.deps = deps;
+    this.entries = new EntryRows(deps);
+    this.spans = new WideSpans(deps.view);
   }
 
-  /** Whether it is known that the slot's rows are registers, each by itself. */
+  /** Whether the slot is known to have no open journal. */
   isFree(slot: number): boolean {
     return this.states[slot] === slotState.FREE;
   }
 
-  /** Finds out whether a journal of the slot is open. False: await `load`, and ask again. Throws `EngineError`. */
+  /**
+   * Looks up whether an open journal covers the slot. Returns false if that needs the disk: await `load` and call again.
+   * Throws `EngineError`.
+   */
   learn(slot: number): boolean {
     if (this.states[slot] !== slotState.UNKNOWN) return true;
     if (!this.learnHomes()) return false;
@@ -115,8 +124,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Has all wide journals closed; true: there is none. Moves wait for that: an entry can be proposed again only while all its slots
-   * have the same owners. Throws `EngineError`.
+   * Asks for all wide journals to be closed, and returns true if there is none. Slot moves wait for that, because an entry
+   * can be proposed again only while all its slots have the same replicas. Throws `EngineError`.
    */
   endWide(): boolean {
     if (!this.learnHomes()) {
@@ -124,17 +133,17 @@ export class OwnerJournals implements RowListener {
       return false;
     }
     const wide = [...this.open.values()].filter(({ slots }) => slots !== NO_SLOTS);
-    for (const { home, id } of wide) this.wanted(home, id);
+    for (const { home, id } of wide) this.onCloseWanted(home, id);
     return wide.length === 0;
   }
 
   private learnOwn(slot: number): boolean {
-    // Only its state was forgotten, with those of all slots.
+    // `forget` resets the states of all slots, but the other open journals remain valid.
     if (this.open.has(slot)) {
       this.states[slot] = slotState.OPEN;
       return true;
     }
-    const { rows } = this.parts;
+    const { rows } = this.deps;
     const row = journalRowOf(slot);
     if (rows.lookUpWhole(row) === lookup.MISS || !rows.readState()) return false;
     this.follow(slot, decodeJournal(rows.stateRead));
@@ -142,22 +151,22 @@ export class OwnerJournals implements RowListener {
   }
 
   load(slot: number): Promise<void> {
-    return this.parts.rows.fetch(journalRowOf(this.homesKnown < HOMES ? this.homesKnown : slot));
+    return this.deps.rows.fetch(journalRowOf(this.homesKnown < HOMES ? this.homesKnown : slot));
   }
 
-  /** The open journal that covers the slot. */
+  /** Returns the open journal that covers the slot, if there is one. */
   private openFor(slot: number): Open | undefined {
     const cover = this.covers[slot] as number;
     return this.open.get(cover === 0 ? slot : cover - 1);
   }
 
-  /** Whether this node has an open journal with this home, opened by this change. Requires: `learn`. */
+  /** Whether the journal `id` is open at this replica. Requires: `learn` has succeeded for its home. */
   has(home: number, id: Version): boolean {
     const open = this.open.get(home);
     return open !== undefined && equalVersions(open.id, id);
   }
 
-  /** Whether the journal that covers the slot is that of another one: the slot has none of its own meanwhile. */
+  /** Whether a wide journal with another home covers the slot. The slot cannot have its own journal meanwhile. */
   isCovered(slot: number): boolean {
     const cover = this.covers[slot] as number;
     return cover !== 0 && cover - 1 !== slot;
@@ -168,12 +177,12 @@ export class OwnerJournals implements RowListener {
     return this.covers[slot] !== 0;
   }
 
-  /** The actor of the node that writes the journal which covers the slot; undefined: none does. */
+  /** Returns the leaseholder's actor number, or undefined if no open journal covers the slot. */
   leaseholderOf(slot: number): number | undefined {
     return this.isFree(slot) ? undefined : this.openFor(slot)?.id.actor;
   }
 
-  /** Open journals, with the changes that opened them. */
+  /** The journals that are open at this replica. */
   get opened(): readonly { readonly home: number; readonly id: Version }[] {
     return [...this.open.values()];
   }
@@ -183,8 +192,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Settles when no row of these slots is pending, but in entries first proposed after the stamp `upTo`; false: that takes too long.
-   * Rejects with an `EngineError`.
+   * Resolves when no row of these slots is in a pending entry. Entries first proposed after the stamp `upTo` are ignored.
+   * Returns false on timeout. Rejects with an `EngineError`.
    */
   async stillness(slots: readonly SlotRange[], upTo = Number.POSITIVE_INFINITY): Promise<boolean> {
     let learned = 0;
@@ -194,7 +203,7 @@ export class OwnerJournals implements RowListener {
           slot++;
           continue;
         }
-        if (++learned % LEARNED_A_TURN === 0) await turnEnd(this.parts.timers);
+        if (++learned % LOOKUPS_PER_TICK === 0) await turnEnd(this.deps.timers);
         if (!this.learn(slot)) await this.load(slot);
         else if (!isPendingUpTo(this.openFor(slot), upTo)) slot++;
         else if (!(await this.whenRowsWritten(slot))) return false;
@@ -204,8 +213,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * From now on no entry up to this version writes rows of these slots; false: one may still. A wide journal's ballots are those of its
-   * home, whatever was promised for the other slots. Rejects with an `EngineError`.
+   * Makes sure that no entry at or below `floor` will write rows of these slots any more. Returns false if one still may.
+   * The promises of the other slots do not bind a wide journal, so that of its home is raised. Rejects with an `EngineError`.
    */
   async fence(slots: readonly SlotRange[], floor: Version): Promise<boolean> {
     if (!(await this.stillness(slots, floor.stamp))) return false;
@@ -213,7 +222,7 @@ export class OwnerJournals implements RowListener {
       for (let slot = from; slot < end; slot++) {
         const open = this.openFor(slot);
         if (this.states[slot] === slotState.UNKNOWN || isPendingUpTo(open, floor.stamp)) return false;
-        if (open !== undefined) this.parts.promises.raiseSlot(open.home, floor);
+        if (open !== undefined) this.deps.promises.raiseSlot(open.home, floor);
       }
     }
     return true;
@@ -227,12 +236,12 @@ export class OwnerJournals implements RowListener {
 
   /** Waits until the pending entry is in its rows. Requires: the slot's journal is open. */
   waitForRows(slot: number, waiter: Waiter): void {
-    const { home, readers } = this.openFor(slot) as Open;
+    const { home, readers } = this.mustBeOpen(slot);
     readers.add(waiter);
-    this.awaited(home);
+    this.onEntryAwaited(home);
   }
 
-  /** Waits until the row is not pending any more; false: it is not. */
+  /** If the row is in a pending entry, queues the waiter until that is resolved. Returns false if it is not. */
   waitForRow(row: RowName, waiter: Waiter): boolean {
     const slot = slotOfRow(row);
     const isPending = this.isPending(slot, row);
@@ -240,25 +249,33 @@ export class OwnerJournals implements RowListener {
     return isPending;
   }
 
-  /** Waits until the journal is closed. `isPatient`: that usually comes by itself. Requires: it is open. */
+  /**
+   * Waits until the journal is closed, and asks for that. With `isPatient` it asks only after a timeout, because the journal
+   * is probably being closed already. Requires: the slot's journal is open.
+   */
   waitForEnd(slot: number, waiter: Waiter, isPatient: boolean): void {
-    (this.openFor(slot) as Open).others.add(waiter);
+    this.mustBeOpen(slot).others.add(waiter);
     if (!isPatient) this.end(slot);
   }
 
-  /** Has the slot's journal closed. Requires: it is open. */
+  /** Asks for the slot's journal to be closed. Requires: it is open. */
   end(slot: number): void {
-    const { home, id } = this.openFor(slot) as Open;
-    this.wanted(home, id);
+    const { home, id } = this.mustBeOpen(slot);
+    this.onCloseWanted(home, id);
+  }
+
+  private mustBeOpen(slot: number): Open {
+    return must(this.openFor(slot), 'the slot has an open journal');
   }
 
   // --- ACCEPT ------------------------------------------------------------------------------------------------------
 
   /**
-   * Makes ready for this state of the journal of `slot`, which is about to be taken: what became of the pending entry is seen to,
-   * and the new one can be written. `speaksFor`: whether this node votes on a slot now. Throws `EngineError`, `DamagedError`.
+   * Prepares to accept a new state of the slot's journal: resolves the pending entry, and checks that the new entry could be
+   * written. Returns undefined if the state may be accepted. `votesOn` says whether this replica votes on a slot now.
+   * Throws `EngineError` or `DamagedError`.
    */
-  prepare(slot: number, journal: Journal | undefined, speaksFor: (slot: number) => boolean): Hindrance | undefined {
+  prepare(slot: number, journal: Journal | undefined, votesOn: (slot: number) => boolean): Blocker | undefined {
     const open = this.open.get(slot);
     const pending = open?.pending;
     let isHeld = false;
@@ -266,53 +283,54 @@ export class OwnerJournals implements RowListener {
       if (journal === undefined) return 'lacking';
       isHeld = equalVersions(pending.version, versionOfEntry(journal.last));
       const chosen = isHeld ? undefined : asChosen(pending, open.id, journal);
-      const hindrance = chosen === undefined ? undefined : this.entries.write(chosen);
-      if (hindrance !== undefined) return hindrance;
+      const blocker = chosen === undefined ? undefined : this.entries.write(chosen);
+      if (blocker !== undefined) return blocker;
       if (chosen !== undefined) open.pending = undefined;
     }
-    // Who waits for the last entry's rows sees them first: the next entry may have the same ones, and so may the one after it.
+    // Waiting reads go first. Otherwise a row that is in every entry could never be read.
     const served = open?.pending === undefined ? open?.readers.served() : undefined;
     if (served !== undefined) return served;
     if (journal?.isOpen !== true) return undefined;
     const isNew = open === undefined || !equalVersions(open.id, journal.id);
     const entry = journal.last === undefined ? undefined : decodeEntry(journal.last);
     const span = this.spanOf(slot, journal, entry);
-    const hindrance = isNew ? this.canOpen(slot, journal.id, span?.slots) : undefined;
-    if (hindrance !== undefined || entry === undefined || isHeld) return hindrance;
+    const blocker = isNew ? this.canOpen(slot, journal.id, span?.slots) : undefined;
+    if (blocker !== undefined || entry === undefined || isHeld) return blocker;
     for (const row of entry.writes.keys()) {
       const each = slotOfRow(row);
       const isCovered = span?.has(each) === true && (isNew || this.openFor(each) === open);
-      if (!isCovered || !speaksFor(each)) return 'lacking';
-      if (compareVersions(entry.version, this.parts.promises.highestOfRows(each)) < 0) return 'lacking';
+      if (!isCovered || !votesOn(each)) return 'lacking';
+      if (compareVersions(entry.version, this.deps.promises.highestOfRows(each)) < 0) return 'lacking';
     }
     return this.entries.canRepeat(entry) ?? this.entries.canWrite(entry);
   }
 
   /**
-   * This state of the journal of `slot` is refused. `isFound`: a move or a repair proposes it as it has found it, until it is taken;
-   * but who has missed the opening may never take it. Throws `DamagedError`.
+   * Reports that a state of the slot's journal was refused. `isFound` means that a move or a repair proposed the state
+   * unchanged, and will keep doing so. A replica that missed the opening may never accept it, so the journal has to be
+   * closed. Throws `DamagedError`.
    */
   refused(slot: number, { isOpen, id, last }: Journal, isFound: boolean): void {
     if (last !== undefined) this.entries.keepRefused(decodeEntry(last));
-    if (isFound && isOpen && !this.has(slot, id)) this.wanted(slot, id);
+    if (isFound && isOpen && !this.has(slot, id)) this.onCloseWanted(slot, id);
   }
 
-  /** A journal that only proposes an entry again covers the slots of that entry, though they may have begun to move. */
+  /** Returns the journal's span. A journal that repeats an entry covers that entry's slots, even if they are moving. */
   private spanOf(home: number, { isWide }: Journal, entry: Entry | undefined): Span | undefined {
     if (!isWide) return spanOfSlot(home);
     if (entry === undefined || entry.was.length === 0) return this.spans.at(home);
     return this.spans.including(home, [...entry.writes.keys()].map(slotOfRow));
   }
 
-  /** Whether a journal that this node does not have yet can be taken. */
-  private canOpen(home: number, id: Version, slots: readonly number[] | undefined): Hindrance | undefined {
-    const { promises } = this.parts;
+  /** Checks whether this replica can accept a journal that is new to it. Returns undefined if so. */
+  private canOpen(home: number, id: Version, slots: readonly number[] | undefined): Blocker | undefined {
+    const { promises } = this.deps;
     if (slots === undefined) return 'lacking';
     for (const slot of slots) {
       if (compareVersions(id, promises.highestOfRows(slot)) < 0) return 'lacking';
       if (slot === home) continue;
       if (!this.learn(slot)) return this.load(slot);
-      // Its own journal has to be closed first.
+      // The slot's own journal has to be closed first.
       if (!this.isFree(slot) && this.openFor(slot)?.home !== home) {
         return new Promise((resolve) => this.waitForEnd(slot, { again: resolve, giveUp: resolve }, false));
       }
@@ -320,7 +338,7 @@ export class OwnerJournals implements RowListener {
     return undefined;
   }
 
-  /** The state was written. Its bytes must be a copy. */
+  /** Records the state of the slot's journal that was just stored. The entry is kept, so its bytes must be a copy. */
   follow(slot: number, journal: Journal | undefined): void {
     const before = this.open.get(slot);
     if (journal?.isOpen !== true) {
@@ -335,7 +353,7 @@ export class OwnerJournals implements RowListener {
       else {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
-        const line = (): WaitingLine => new WaitingLine(this.parts.timers, () => this.wanted(slot, id));
+        const line = (): WaitingLine => new WaitingLine(this.deps.timers, () => this.onCloseWanted(slot, id));
         this.open.set(slot, { home: slot, id, slots, pending, readers: line(), others: line() });
         for (const each of slots) {
           this.covers[each] = slot + 1;
@@ -344,19 +362,20 @@ export class OwnerJournals implements RowListener {
         this.states[slot] = slotState.OPEN;
       }
     }
+    this.onUpdated(slot);
     if (before === undefined) return;
-    if (before.slots !== NO_SLOTS && this.open.get(slot) !== before) this.ended(slot, before.slots);
+    if (before.slots !== NO_SLOTS && this.open.get(slot) !== before) this.onWideClosed(slot, before.slots);
     takeUp(before);
   }
 
-  /** The slots that a wide journal covers, with those of its entry: they may have other owners by now. */
+  /** Returns the slots of a wide journal, including those of its entry, which may have other replicas by now. */
   private slotsFor(home: number, entry: Entry | undefined): readonly number[] {
     const slots = new Set(this.spans.at(home)?.slots);
     for (const row of entry?.writes.keys() ?? []) slots.add(slotOfRow(row));
     return [...slots];
   }
 
-  /** `state`: of the slots that it has covered. */
+  /** Forgets the open journal at this home, and gives `state` to the slots that it covered. */
   private drop(slot: number, state: number): Open | undefined {
     const open = this.open.get(slot);
     if (open === undefined) return undefined;
@@ -371,17 +390,18 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * The pending entry with this version is chosen. True: it is in the rows. False: it cannot be, as on a full disk, and stays pending;
-   * whoever needs its rows has the journal closed. A promise says whether it is worth trying again.
+   * Writes the pending entry to the rows, now that it is known to be chosen. Returns false if this version is not pending or
+   * cannot be written, as on a full disk; a request that needs its rows then gets the journal closed. Returns a promise if
+   * a row must be read from disk first; it resolves to true if the call should be repeated.
    */
   chosen(slot: number, version: Version): boolean | Promise<boolean> {
     const open = this.open.get(slot);
     const pending = open?.pending;
     if (open === undefined || pending === undefined || !equalVersions(pending.version, version)) return false;
     try {
-      const hindrance = this.entries.write(pending);
-      if (hindrance === 'lacking') return false;
-      if (hindrance !== undefined) return hindrance.then(() => true, failedOnDisk);
+      const blocker = this.entries.write(pending);
+      if (blocker === 'lacking') return false;
+      if (blocker !== undefined) return blocker.then(() => true, failedOnDisk);
     } catch (thrown) {
       return failedOnDisk(thrown);
     }
@@ -392,7 +412,7 @@ export class OwnerJournals implements RowListener {
 
   // --- rows written in other ways ----------------------------------------------------------------------------------
 
-  /** Runs what writes a journal's row, and says itself what it has become. */
+  /** Runs a write to a journal's row without invalidating what is known of it. The caller then calls `follow`. */
   writing<T>(write: () => T): T {
     this.isWriting = true;
     try {
@@ -416,12 +436,14 @@ export class OwnerJournals implements RowListener {
     const open = this.drop(slot, slotState.UNKNOWN);
     this.states[slot] = slotState.UNKNOWN;
     if (slot < HOMES) {
-      // It may cover any slot now.
+      // This slot may be the home of a wide journal now, which could cover any other slot.
       this.homesKnown = Math.min(this.homesKnown, slot);
       this.states.fill(slotState.UNKNOWN);
     }
-    // Others have yet to hear of the write that this is told of, and what waits would use its memory for other rows.
-    if (open !== undefined) this.parts.timers.atTurnEnd(() => takeUp(open));
+    // Waiting requests resume at the end of the tick. They would reuse the buffers of the write that is being reported,
+    // which other listeners have yet to see.
+    if (open !== undefined) this.deps.timers.atTurnEnd(() => takeUp(open));
+    this.onUpdated(slot);
   }
 
   close(): void {
@@ -435,7 +457,7 @@ function isPendingUpTo(open: Open | undefined, stamp: number): boolean {
   return pending !== undefined && (pending.was[0] ?? pending.version).stamp <= stamp;
 }
 
-/** Rethrows what is a bug. */
+/** Returns false for an error of the disk or the engine, and rethrows any other error, which is a bug. */
 function failedOnDisk(thrown: unknown): false {
   if (thrown instanceof EngineError || thrown instanceof DiskError) return false;
   throw thrown;

@@ -1,9 +1,9 @@
 /**
- * The slots whose rows change by the entries of one journal: a single slot, or all slots with the same owners (*wide*). The journal's
- * register is that of the span's *home*, one of the slots.
+ * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide* span).
+ * The lease's journal is stored in the span's lowest slot, which is called its *home* or anchor slot.
  *
- * Only the first slots can be the home of a wide span, so a node that starts has to look at these alone to know of them. Owners that
- * have none of these slots together have no wide span.
+ * Only the first few slots can be the home of a wide span, so a starting node finds all wide journals by reading those. A
+ * replica set that has none of these slots has no wide span.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -12,13 +12,13 @@ import { sameMembers } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
 
-/** Slots from 0 that may be the home of a wide span. */
+/** Only slots below this number can be the home of a wide span. */
 export const HOMES = 64;
 
 export interface Span {
   readonly home: number;
   readonly isWide: boolean;
-  /** In ascending order. */
+  /** The slots in ascending order. */
   readonly slots: readonly number[];
   has(slot: number): boolean;
 }
@@ -33,7 +33,7 @@ function wideSpan(home: number, slots: readonly number[]): Span {
   return { home, isWide: true, slots, has: (slot) => members[slot] === 1 };
 }
 
-/** The wide spans of the topology in force. */
+/** The wide spans of the current topology. Slots that are moving belong to none. */
 export class WideSpans {
   private readonly view: Pick<ClusterView, 'topology'>;
   private topology: Topology | undefined = undefined;
@@ -43,12 +43,12 @@ export class WideSpans {
     this.view = view;
   }
 
-  /** The span with this home. */
+  /** Returns the wide span with this home, if there is one. */
   at(home: number): Span | undefined {
     return this.all().find((span) => span.home === home);
   }
 
-  /** The span that all these slots are in. */
+  /** Returns the wide span that contains all these slots, if there is one. */
   of(slots: Iterable<number>): Span | undefined {
     let found: Span | undefined;
     for (const slot of slots) {
@@ -58,7 +58,7 @@ export class WideSpans {
     return found;
   }
 
-  /** The span with this home, as far as there is one, and these slots, moving or not; undefined: they have other owners by now. */
+  /** Returns the span at `home` extended by these slots, even if they are moving; undefined if their replicas differ. */
   including(home: number, slots: readonly number[]): Span | undefined {
     const ownersOf = (slot: number): readonly MemberId[] => this.view.topology?.slots[slot]?.owners.current ?? [];
     if (!slots.every((slot) => sameMembers(ownersOf(slot), ownersOf(home)))) return undefined;
@@ -69,7 +69,7 @@ export class WideSpans {
     );
   }
 
-  /** Whether the span is still what it was. */
+  /** Whether the span has the same slots in the current topology. */
   isInForce({ home, isWide, slots }: Span): boolean {
     if (!isWide) return true;
     const now = this.at(home)?.slots;

@@ -1,17 +1,17 @@
-/** Requests that wait for a journal to go on or to be closed. */
+/** A queue of requests that wait for a journal's pending entry to be resolved, or for the journal to be closed. */
 
 import type { Timer, Timers } from '../../env/env.ts';
 
 /**
- * How long, in ms, they wait before the journal has to be closed. The writer tells what became of an entry at once, but a
- * machine may be busy.
+ * How long requests wait before the replica asks for the journal to be closed. The leaseholder reports the outcome of an
+ * entry promptly, but its machine may be busy. The replica asks again each time the total wait has doubled.
  */
-const PATIENCE_MS = 150;
+const CLOSE_AFTER_MS = 150;
 
-/** How long, in ms, they wait at most: their coordinators have given up by then. */
-const MAX_MS = 1_000;
+/** Requests that have waited this long are refused at the next timeout, because their coordinators have given up. */
+const MAX_WAIT_MS = 1_000;
 
-/** One of the two is called, once. */
+/** Exactly one of the two methods is called, once. */
 export interface Waiter {
   /** Handles the request again from the start. */
   again(): void;
@@ -20,31 +20,30 @@ export interface Waiter {
 
 export class WaitingLine {
   private readonly timers: Pick<Timers, 'after'>;
-  private readonly insist: () => void;
+  private readonly requestClose: () => void;
   private waiting: Waiter[] = [];
   private timer: Timer | undefined = undefined;
   private serving: Promise<void> | undefined = undefined;
 
-  /** `insist` has the journal closed. */
-  constructor(timers: Pick<Timers, 'after'>, insist: () => void) {
+  constructor(timers: Pick<Timers, 'after'>, requestClose: () => void) {
     this.timers = timers;
-    this.insist = insist;
+    this.requestClose = requestClose;
   }
 
   add(waiter: Waiter): void {
     this.waiting.push(waiter);
-    this.timer ??= this.timers.after(PATIENCE_MS, () => this.lookAfter(PATIENCE_MS));
+    this.timer ??= this.timers.after(CLOSE_AFTER_MS, () => this.onTimeout(CLOSE_AFTER_MS));
   }
 
-  private lookAfter(waitedMs: number): void {
+  private onTimeout(waitedMs: number): void {
     this.timer = undefined;
     if (this.waiting.length === 0) return;
-    if (waitedMs >= MAX_MS) {
+    if (waitedMs >= MAX_WAIT_MS) {
       for (const waiter of this.take()) waiter.giveUp();
       return;
     }
-    this.insist();
-    this.timer = this.timers.after(waitedMs, () => this.lookAfter(2 * waitedMs));
+    this.requestClose();
+    this.timer = this.timers.after(waitedMs, () => this.onTimeout(2 * waitedMs));
   }
 
   private take(): readonly Waiter[] {
@@ -53,12 +52,12 @@ export class WaitingLine {
     return waiting;
   }
 
-  /** All run again; those that have to wait on come back. */
+  /** Runs all requests again. Those that still have to wait add themselves anew. */
   takeUp(): void {
     if (this.waiting.length > 0) for (const waiter of this.take()) waiter.again();
   }
 
-  /** Takes all up in the next microtask. undefined: nobody waits. */
+  /** Runs all requests again in the next microtask, and resolves after that. Returns undefined if none is waiting. */
   served(): Promise<void> | undefined {
     if (this.waiting.length === 0) return undefined;
     this.serving ??= Promise.resolve().then(() => {
@@ -69,7 +68,7 @@ export class WaitingLine {
     return this.serving;
   }
 
-  /** Those that come from now on wait as long as the first did. */
+  /** Cancels the timeout, so that the next request to be added gets the full waiting time. */
   stopTimer(): void {
     this.timer?.cancel();
     this.timer = undefined;

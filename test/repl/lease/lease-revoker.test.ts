@@ -26,7 +26,7 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
       change(encodeJournal({ ...JOURNAL, isOpen, last: isOpen ? last : undefined }, ID), version);
       return Promise.resolve(isOpen ? { kind: 'uncertain' } : { kind: 'done', reply: undefined, version });
     },
-  }).close(0);
+  }).revoke(0);
   await turn();
   assert.equal(abstaining.size, 0);
   return made;

@@ -6,9 +6,9 @@ import {
   decodeJournal,
   encodeEntry,
   encodeJournal,
-  fateOf,
+  outcomeOfEntry,
   type Journal,
-  nearerToClosed,
+  nextRevocationState,
   versionOfEntry,
 } from '../../../src/repl/owner/journal-state.ts';
 import type { Version } from '../../../src/keyspace/versions/version.ts';
@@ -41,31 +41,31 @@ test('a journal is read as it was written', () => {
 });
 
 test('an entry is chosen up to the newest one of its journal, unless it was given up', () => {
-  const fates = [12, 15, 20, 25, 30].map((stamp) => fateOf(at(stamp), opened.id, opened));
+  const fates = [12, 15, 20, 25, 30].map((stamp) => outcomeOfEntry(at(stamp), opened.id, opened));
   assert.deepEqual(fates, ['chosen', 'discarded', 'chosen', 'discarded', 'pending']);
   assert.deepEqual(
-    [4, 6].map((stamp) => fateOf(at(stamp), at(1), opened)),
+    [4, 6].map((stamp) => outcomeOfEntry(at(stamp), at(1), opened)),
     ['chosen', 'discarded'],
   );
-  assert.equal(fateOf(at(4), at(2), opened), 'discarded', 'of a journal that was never chosen');
+  assert.equal(outcomeOfEntry(at(4), at(2), opened), 'discarded', 'of a journal that was never chosen');
 });
 
 test('what a dead writer has proposed to one owner only does not pass for chosen when another node closes the journal', () => {
   // The writer has gone on to 40, which only one owner has; whoever closes the journal finds 30.
-  const settling = nearerToClosed(opened, undefined, at(50, CLOSER));
+  const settling = nextRevocationState(opened, undefined, at(50, CLOSER));
   assert.ok(settling.isOpen);
   assert.deepEqual(versionOfEntry(settling.last), at(50, CLOSER));
-  const closed = nearerToClosed(settling, at(50, CLOSER), at(60, CLOSER));
+  const closed = nextRevocationState(settling, at(50, CLOSER), at(60, CLOSER));
   assert.deepEqual([closed.isOpen, closed.chosen, closed.last], [false, at(50, CLOSER), undefined]);
   for (const state of [settling, closed]) {
-    assert.equal(fateOf(at(40), opened.id, state), 'discarded');
-    assert.equal(fateOf(at(20), opened.id, state), 'chosen');
+    assert.equal(outcomeOfEntry(at(40), opened.id, state), 'discarded');
+    assert.equal(outcomeOfEntry(at(20), opened.id, state), 'chosen');
   }
-  assert.equal(fateOf(at(50, CLOSER), settling.id, closed), 'chosen');
+  assert.equal(outcomeOfEntry(at(50, CLOSER), settling.id, closed), 'chosen');
 });
 
 test('a journal without an open entry is closed at once', () => {
-  const closed = nearerToClosed({ ...opened, last: undefined }, undefined, at(50, CLOSER));
+  const closed = nextRevocationState({ ...opened, last: undefined }, undefined, at(50, CLOSER));
   assert.deepEqual([closed.isOpen, closed.id, closed.chosen], [false, opened.id, opened.chosen]);
   assert.equal(closed.past.length, 1);
 });

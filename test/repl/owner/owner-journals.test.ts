@@ -12,7 +12,7 @@ import {
   type Entry,
   type Journal,
   MAX_PAST,
-  nearerToClosed,
+  nextRevocationState,
 } from '../../../src/repl/owner/journal-state.ts';
 import { Owner } from '../../../src/repl/owner/owner.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
@@ -64,7 +64,7 @@ for (const [when, written, answer] of [
   void test(`an entry that is proposed again, at an owner whose row was written ${when} it: ${answer}`, async () => {
     const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
     assert.equal(accept(owner, ROW, stringState('other', written), written), 'accepted');
-    assert.equal(acceptJournal(owner, nearerToClosed(OPEN, undefined, ballot(9)), ballot(9)), answer);
+    assert.equal(acceptJournal(owner, nextRevocationState(OPEN, undefined, ballot(9)), ballot(9)), answer);
     await owner.close();
   });
 }
@@ -76,7 +76,7 @@ for (const [who, modified, closings] of [
   void test(`an owner that cannot take an open journal from ${who} asks ${closings.length} times to close it`, async () => {
     const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
     const wanted: [number, Version][] = [];
-    owner.journals.wanted = (home, id) => void wanted.push([home, id]);
+    owner.journals.onCloseWanted = (home, id) => void wanted.push([home, id]);
     assert.equal(accept(owner, ROW, stringState('later', ballot(3)), ballot(3)), 'accepted');
     const state = encodeJournal({ ...OPEN, last: undefined }, modified);
     assert.equal(accept(owner, journalRowOf(SLOT), state, ballot(9)), 'need');
@@ -87,19 +87,20 @@ for (const [who, modified, closings] of [
 
 void test('an entry keeps its first version, however often it is proposed again', () => {
   let journal = OPEN;
-  for (let count = 10; count < 10 + 3 * MAX_PAST; count++) journal = nearerToClosed(journal, undefined, ballot(count));
+  for (let count = 10; count < 10 + 3 * MAX_PAST; count++)
+    journal = nextRevocationState(journal, undefined, ballot(count));
   const { was } = decodeEntry(must(journal.last, 'an entry'));
   assert.deepEqual([was.length, was[0]], [MAX_PAST, ENTRY.version]);
 });
 
 const OTHER_NODE = ballot(1).actor + 1;
-const REPEATED = nearerToClosed(OPEN, undefined, { ...ballot(5), actor: OTHER_NODE });
+const REPEATED = nextRevocationState(OPEN, undefined, { ...ballot(5), actor: OTHER_NODE });
 const CLOSED: Journal = { ...OPEN, isOpen: false, last: undefined };
 
 for (const [what, closed, held] of [
   ['its writer went on', { ...CLOSED, chosen: ballot(3) }, ENTRY.version],
   ['another journal followed', { ...CLOSED, id: ballot(8), past: [{ id: OPEN.id, chosen: ballot(2) }] }, ENTRY.version],
-  ['an earlier repetition was chosen', nearerToClosed(REPEATED, REPEATED.id, ballot(9)), REPEATED.id],
+  ['an earlier repetition was chosen', nextRevocationState(REPEATED, REPEATED.id, ballot(9)), REPEATED.id],
   ['its writer gave it up', { ...CLOSED, chosen: ballot(3), discarded: [ENTRY.version] }, ZERO_VERSION],
   ['nothing was chosen', CLOSED, ZERO_VERSION],
 ] as const) {
@@ -107,7 +108,7 @@ for (const [what, closed, held] of [
     const owner = benchOwner(new MemoryStore(), new BenchView(threeMembers()));
     assert.equal(acceptJournal(owner, OPEN, ENTRY.version), 'accepted');
     assert.equal(acceptJournal(owner, REPEATED, REPEATED.id), 'accepted');
-    assert.equal(acceptJournal(owner, nearerToClosed(REPEATED, undefined, ballot(7)), ballot(7)), 'accepted');
+    assert.equal(acceptJournal(owner, nextRevocationState(REPEATED, undefined, ballot(7)), ballot(7)), 'accepted');
     assert.equal(acceptJournal(owner, closed, ballot(9)), 'accepted');
     assert.deepEqual(owner.held(ROW)?.version, held);
     await owner.close();

@@ -335,7 +335,7 @@ export const mutants = {
   purgesPastJournals: {
     why: 'the journal of many slots goes on under a ballot from before a purge',
     file: 'repl/owner/owner-journals.js',
-    find: 'this.parts.promises.raiseSlot(open.home, floor);',
+    find: 'this.deps.promises.raiseSlot(open.home, floor);',
     replace: ';',
     nodes: 3,
     swarm: {},
@@ -504,8 +504,8 @@ export const mutants = {
   forgetsAcceptedEntries: {
     why: 'an owner that has missed what became of an entry gives it up, though its vote has counted',
     file: 'repl/owner/owner-journals.js',
-    find: 'const hindrance = chosen === undefined ? undefined : this.entries.write(chosen);',
-    replace: 'const hindrance = undefined;',
+    find: 'const blocker = chosen === undefined ? undefined : this.entries.write(chosen);',
+    replace: 'const blocker = undefined;',
     nodes: 3,
     swarm: journaled,
     seed: 22,
@@ -560,9 +560,9 @@ export const mutants = {
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',
-    file: 'repl/lease/leases.js',
-    find: 'const isNewest = this.same.isKnown(span) && (await this.same.areSame(kept, id, followers));',
-    replace: 'const isNewest = true;',
+    file: 'repl/lease/lease-core.js',
+    find: 'const hasNewestRows = tally.isQuorum(same);',
+    replace: 'const hasNewestRows = true;',
     nodes: 3,
     swarm: {},
     schedule: 'journalOfOldRows',

@@ -1,0 +1,513 @@
+/**
+ * The life of one lease at one node, as a pure state machine: `step` takes an event and returns effects, which lease.ts
+ * carries out. The protocol is described in docs/design/lease.md.
+ *
+ * ```
+ * holding ◀──▶ closed ──▶ acquiring ──▶ opening ──▶ comparing ──▶ open ──▶ stopping ──▶ closing ──▶ closed
+ * ```
+ *
+ * `TRANSITIONS` has the remaining arrows, which are those of failures. In every state but `closed`, writes to the
+ * lease's slots queue at this node (leaseholder.ts). They leave the queue in rounds while the lease is open, or return
+ * to the coordinator when it ends.
+ *
+ * Invariants, which are asserted here and checked with random events in test/repl/lease/lease-core.test.ts:
+ * - The journal is opened only after this node's writes in flight have ended.
+ * - Rounds run only after a majority of the replicas, including this node, was found to have the same rows.
+ * - At most one round is in flight, and it starts only when this node's rows contain all earlier entries.
+ * - The clients of a round are answered only after its entry is chosen.
+ * - The journal is closed, and the lease ends, only when no round is in flight.
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import type { Owners } from '../../cluster/owners.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { assert, must, unreachable } from '../../util/assert.ts';
+import { isJournalOf, type Journal, versionOfEntry } from '../owner/journal-state.ts';
+import { type Tally, tallyOf } from '../register/quorum.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
+
+export type LeaseState =
+  /** There is no lease. This is the first state and the last; a core is used once. */
+  | 'closed'
+  /** Another node is acquiring the lease, and this node holds its own writes back meanwhile. */
+  | 'holding'
+  /** This node waits for its writes in flight to end, and for the other replicas to hold theirs back. */
+  | 'acquiring'
+  /** The write that opens the journal is in flight. */
+  | 'opening'
+  /** The journal is open. The replicas compare their rows, to prove that this node has the newest. */
+  | 'comparing'
+  /** This node is the leaseholder and runs rounds. */
+  | 'open'
+  /** The lease has to end. The last round is still in flight. */
+  | 'stopping'
+  /** The write that closes the journal is in flight. */
+  | 'closing';
+
+const TRANSITIONS: Readonly<Record<LeaseState, readonly LeaseState[]>> = {
+  closed: ['acquiring', 'holding'],
+  holding: ['closed'],
+  acquiring: ['opening', 'closed'],
+  opening: ['comparing', 'closed'],
+  comparing: ['open', 'closing'],
+  open: ['stopping', 'closed'],
+  stopping: ['closing', 'closed'],
+  closing: ['closed'],
+};
+
+/** Where the current round is. After `proposed` its entry is chosen, and has yet to reach this node's rows. */
+type RoundState = 'none' | 'proposed' | 'applying' | 'awaiting-replica';
+
+/** The answer of a replica that has the journal open. */
+export interface Comparison {
+  readonly member: MemberId;
+  readonly hasSameRows: boolean;
+}
+
+export type LeaseEvent =
+  /** The first event: this node wants the lease, or another node has sent HOLD. */
+  | { readonly kind: 'acquire' | 'hold' }
+  /** The node that sent HOLD has sent RELEASE. */
+  | { readonly kind: 'release' }
+  /** The lease has to end. */
+  | { readonly kind: 'close' }
+  /** The periodic check that the lease is still useful. `isAllowed` reflects `cluster-journals`. */
+  | { readonly kind: 'review'; readonly isAllowed: boolean }
+  /** The time `wakeAtMs` has come. */
+  | { readonly kind: 'wake' }
+  | { readonly kind: 'drained' }
+  | { readonly kind: 'holds-answered'; readonly areAllHolding: boolean }
+  /** `id` is the ballot that opened the journal. It is undefined if the write failed or the journal was open already. */
+  | { readonly kind: 'journal-opened'; readonly id: Version | undefined }
+  | { readonly kind: 'compared'; readonly answers: readonly Comparison[] }
+  | { readonly kind: 'round-started' }
+  /** `entry` is the version of the entry in the chosen state, or zero if the round wrote nothing. */
+  | { readonly kind: 'round-chosen'; readonly entry: Version }
+  | { readonly kind: 'round-failed'; readonly isUncertain: boolean }
+  /** The round proposed nothing, because another node has taken the journal over or the entry was too large. */
+  | { readonly kind: 'round-abandoned' }
+  /** `missing` means that this node's replica has not accepted the entry yet. */
+  | { readonly kind: 'applied'; readonly outcome: 'written' | 'missing' | 'failed' }
+  /** This node's replica has accepted a new state of the journal. */
+  | { readonly kind: 'replica-updated' }
+  /** The closing write has ended. `isClosedHere` says whether this node's replica has the journal closed. */
+  | { readonly kind: 'journal-closed'; readonly isClosedHere: boolean };
+
+export type LeaseEffect =
+  /** Report `drained` once this node has no write to the slots in flight. */
+  | { readonly kind: 'drain' }
+  /** Send HOLD to the other replicas, and report `holds-answered`. */
+  | { readonly kind: 'request-holds' }
+  | { readonly kind: 'answer-hold'; readonly isHolding: boolean }
+  /** Send RELEASE to the other replicas. */
+  | { readonly kind: 'release-holds' }
+  /** Open the journal, and report `journal-opened`. */
+  | { readonly kind: 'open-journal' }
+  /** Send SAME to the other replicas, and report `compared`. */
+  | { readonly kind: 'compare'; readonly id: Version }
+  /** Have anti-entropy repair the slot at this replica. */
+  | { readonly kind: 'repair'; readonly member: MemberId }
+  /** Start running rounds. If every replica has the journal, its record of earlier journals can be dropped. */
+  | { readonly kind: 'serve'; readonly isAtAllReplicas: boolean }
+  /** Write the chosen entry to this node's rows, and report `applied`. */
+  | { readonly kind: 'apply'; readonly entry: Version }
+  /** Answer the clients of the round. */
+  | { readonly kind: 'answer-round' }
+  /** Close the journal with `closedJournal`, and report `journal-closed`. */
+  | { readonly kind: 'close-journal' }
+  /** Do not try to acquire this lease again soon. */
+  | { readonly kind: 'back-off' }
+  /** Forget the lease, and return the queued writes to the coordinator. */
+  | { readonly kind: 'end' }
+  /** Close the journal as any other node would (lease-revoker.ts). */
+  | { readonly kind: 'revoke' };
+
+export interface LeaseCoreLimits {
+  readonly drainMs: number;
+  readonly holdMs: number;
+  readonly ownReplicaMs: number;
+  readonly minAgeMs: number;
+  readonly idleMs: number;
+  /** A wide lease is closed when it gets more plain writes per transaction. Without it all replicas share that work. */
+  readonly maxWritesPerTransaction: number;
+}
+
+const DEFAULT_LIMITS: LeaseCoreLimits = { ...LEASE_LIMITS, maxWritesPerTransaction: 50 };
+
+export interface LeaseCoreOptions {
+  readonly self: MemberId;
+  readonly owners: Owners;
+  /** The lease covers all slots with these replicas, and not just one. */
+  readonly isWide: boolean;
+  /** The previous leaseholder of the slot has offered the lease to this node. */
+  readonly isTransfer: boolean;
+  /** Whether this node may open a journal for the slots now. Must have no side effects. */
+  mayOpen(): boolean;
+  /** Whether the topology still gives the lease the same slots and replicas. Must have no side effects. */
+  isTopologyUnchanged(): boolean;
+  readonly limits?: Partial<LeaseCoreLimits>;
+}
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+export class LeaseCore {
+  private readonly options: LeaseCoreOptions;
+  private readonly limits: LeaseCoreLimits;
+  private readonly tally: Tally;
+  private current: LeaseState = 'closed';
+  private round: RoundState = 'none';
+  private startedMs: number | undefined = undefined;
+  private deadlineMs = NEVER;
+  private drain: 'waiting' | 'done' | 'timed-out' = 'waiting';
+  private holds: 'waiting' | 'granted' | 'refused' = 'waiting';
+  /** `close` came before the journal was open. The journal is then closed as soon as the comparison has ended. */
+  private isCancelled = false;
+  private journalId: Version | undefined = undefined;
+  /** The entry in the last chosen state of the journal, once it is in this node's rows; zero if that state has none. */
+  private applied: Version = ZERO_VERSION;
+  /** The entry of the current round, once it is chosen. */
+  private chosen: Version = ZERO_VERSION;
+  private chosenMs = 0;
+  private lastTransactionMs = 0;
+  /** Transactions and plain writes since the last review. */
+  private transactions = 0;
+  private writes = 0;
+  private effects: LeaseEffect[] = [];
+
+  constructor(options: LeaseCoreOptions) {
+    this.options = options;
+    this.limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.tally = tallyOf(options.owners);
+  }
+
+  // --- queries -----------------------------------------------------------------------------------------------------
+
+  get state(): LeaseState {
+    return this.current;
+  }
+
+  /** When the shell must report `wake`; Infinity if no deadline is running. */
+  get wakeAtMs(): number {
+    return this.deadlineMs;
+  }
+
+  /** The ballot that opened the journal; undefined until then. */
+  get id(): Version | undefined {
+    return this.journalId;
+  }
+
+  /** When the last transaction arrived, or else when the lease began. */
+  get usedMs(): number {
+    return this.lastTransactionMs;
+  }
+
+  /** Whether new transactions may join the queue, because the lease is open or is expected to open. */
+  get acceptsTransactions(): boolean {
+    const { current } = this;
+    if (current === 'open') return true;
+    return !this.isCancelled && (current === 'acquiring' || current === 'opening' || current === 'comparing');
+  }
+
+  get mayStartRound(): boolean {
+    return this.current === 'open' && this.round === 'none';
+  }
+
+  get awaitsDrain(): boolean {
+    return this.drain === 'waiting' && (this.current === 'acquiring' || this.current === 'holding');
+  }
+
+  get awaitsReplica(): boolean {
+    return this.round === 'awaiting-replica';
+  }
+
+  /**
+   * Decides what the current round may do with the journal that its PREPARE found.
+   * - `ours`: append an entry.
+   * - `behind`: the last entry is not the one that this node has applied. The round only makes sure that it is chosen.
+   * - `lost`: nothing. The journal is closed or has another leaseholder, or this lease is ending.
+   */
+  standingOf(journal: Journal | undefined): 'ours' | 'behind' | 'lost' {
+    if (this.current !== 'open' || !isJournalOf(journal, must(this.journalId, 'an open lease has a journal'))) {
+      return 'lost';
+    }
+    return equalVersions(versionOfEntry(journal.last), this.applied) ? 'ours' : 'behind';
+  }
+
+  /**
+   * Returns the state that closes the journal. Returns undefined if the journal is no longer this lease's, or if its last
+   * entry is not known to be chosen: only the revoker can close it then.
+   */
+  closedJournal(journal: Journal | undefined): Journal | undefined {
+    assert(this.round === 'none', 'a journal is closed only when no round is in flight');
+    const id = must(this.journalId, 'only a journal that was opened is closed');
+    if (!isJournalOf(journal, id) || !equalVersions(versionOfEntry(journal.last), this.applied)) return undefined;
+    const chosen = journal.last === undefined ? journal.chosen : this.applied;
+    return { ...journal, isOpen: false, chosen, last: undefined };
+  }
+
+  // --- events ------------------------------------------------------------------------------------------------------
+
+  /** Counts a transaction for the next review. This is not an event, so that it allocates nothing. */
+  countTransaction(nowMs: number): void {
+    this.lastTransactionMs = nowMs;
+    this.transactions++;
+  }
+
+  /** Counts a plain write for the next review. */
+  countWrite(): void {
+    this.writes++;
+  }
+
+  step(event: LeaseEvent, nowMs: number): readonly LeaseEffect[] {
+    this.effects = [];
+    switch (event.kind) {
+      case 'acquire':
+      case 'hold':
+        this.start(event.kind === 'acquire' ? 'acquiring' : 'holding', nowMs);
+        break;
+      case 'release':
+        if (this.current === 'holding') this.endHold();
+        break;
+      case 'close':
+        this.close();
+        break;
+      case 'review':
+        this.review(event.isAllowed, nowMs);
+        break;
+      case 'wake':
+        if (nowMs >= this.deadlineMs) this.onDeadline();
+        break;
+      case 'drained':
+        if (this.awaitsDrain) this.onDrained(nowMs);
+        break;
+      case 'holds-answered':
+        this.holds = event.areAllHolding ? 'granted' : 'refused';
+        if (this.current === 'acquiring' && this.drain !== 'waiting') this.openOrGiveUp();
+        break;
+      case 'journal-opened':
+        this.onOpened(event.id);
+        break;
+      case 'compared':
+        this.onCompared(event.answers);
+        break;
+      case 'round-started':
+        assert(this.mayStartRound, 'a round starts only in an open lease, after the previous round has ended');
+        this.round = 'proposed';
+        break;
+      case 'round-chosen':
+        this.onChosen(event.entry, nowMs);
+        break;
+      case 'round-failed':
+        assert(this.round === 'proposed', 'only a proposed round can fail');
+        // After an uncertain round this node no longer knows which entry is the last, so the lease cannot go on.
+        this.endRound(event.isUncertain);
+        break;
+      case 'round-abandoned':
+        assert(this.round === 'proposed', 'only a proposed round can be abandoned');
+        this.round = 'none';
+        this.end();
+        break;
+      case 'applied':
+        this.onApplied(event.outcome, nowMs);
+        break;
+      case 'replica-updated':
+        if (this.awaitsReplica) this.apply();
+        break;
+      case 'journal-closed':
+        assert(this.current === 'closing', 'only a closing lease writes the closed journal');
+        this.end();
+        if (!event.isClosedHere) this.effects.push({ kind: 'revoke' });
+        break;
+      default:
+        unreachable(event);
+    }
+    return this.effects;
+  }
+
+  private enter(state: LeaseState): void {
+    assert(TRANSITIONS[this.current].includes(state), `a lease cannot go from ${this.current} to ${state}`);
+    assert(state === 'stopping' || this.round === 'none', `a lease cannot become ${state} while a round is in flight`);
+    this.current = state;
+    // The round in flight keeps its deadline while the lease is stopping.
+    if (state !== 'stopping') this.deadlineMs = NEVER;
+  }
+
+  private onDeadline(): void {
+    this.deadlineMs = NEVER;
+    if (this.awaitsReplica) this.apply();
+    else if (this.current === 'holding') this.endHold();
+    else {
+      assert(this.current === 'acquiring', `a lease that is ${this.current} has no deadline`);
+      if (this.drain === 'waiting') this.drain = 'timed-out';
+      if (this.holds !== 'waiting' || !this.needsHolds) this.openOrGiveUp();
+    }
+  }
+
+  // --- opening -----------------------------------------------------------------------------------------------------
+
+  /**
+   * Whether the other replicas must hold their writes back. They coordinate keys of a wide lease, and one of them
+   * coordinated the slot before a transfer. Otherwise they make only fast-path writes. If one of those slips through,
+   * the comparison fails and the lease is tried again later.
+   */
+  private get needsHolds(): boolean {
+    return this.options.isWide || this.options.isTransfer;
+  }
+
+  private start(state: 'acquiring' | 'holding', nowMs: number): void {
+    assert(this.startedMs === undefined, 'a lease is started only once');
+    this.enter(state);
+    this.startedMs = nowMs;
+    this.lastTransactionMs = nowMs;
+    this.deadlineMs = nowMs + this.limits.drainMs;
+    if (state === 'acquiring') this.effects.push({ kind: 'request-holds' });
+    this.effects.push({ kind: 'drain' });
+  }
+
+  private onDrained(nowMs: number): void {
+    this.drain = 'done';
+    if (this.current === 'holding') {
+      this.deadlineMs = must(this.startedMs, 'a hold has a start') + this.limits.holdMs;
+      this.effects.push({ kind: 'answer-hold', isHolding: true });
+    } else if (this.holds !== 'waiting') this.openOrGiveUp();
+    // HOLD requests have a timeout of their own. Holds that are optional are awaited for a shorter time.
+    else this.deadlineMs = this.needsHolds ? NEVER : nowMs + this.limits.drainMs;
+  }
+
+  private endHold(): void {
+    this.end();
+    if (this.drain !== 'done') this.effects.push({ kind: 'answer-hold', isHolding: false });
+  }
+
+  private openOrGiveUp(): void {
+    const isQuiet = this.drain === 'done' && (this.holds === 'granted' || !this.needsHolds);
+    if (isQuiet && this.options.mayOpen()) {
+      this.enter('opening');
+      this.effects.push({ kind: 'open-journal' });
+    } else {
+      this.effects.push({ kind: 'release-holds' });
+      this.end();
+    }
+  }
+
+  private onOpened(id: Version | undefined): void {
+    assert(
+      this.current === 'opening' && this.drain === 'done',
+      'a journal is opened only after the writes have drained',
+    );
+    this.effects.push({ kind: 'release-holds' });
+    if (id === undefined) {
+      this.end();
+      return;
+    }
+    this.journalId = id;
+    this.enter('comparing');
+    this.effects.push({ kind: 'compare', id });
+  }
+
+  /**
+   * No older write can be chosen once the journal is open, and every write that was chosen is at a majority. So if a
+   * majority has the same rows as this node, this node has all chosen writes.
+   */
+  private onCompared(answers: readonly Comparison[]): void {
+    assert(this.journalId !== undefined, 'rows are compared only after the journal is open');
+    const { tally, options } = this;
+    let same = tally.bitOf(options.self);
+    let following = same;
+    for (const { member, hasSameRows } of answers) {
+      following |= tally.bitOf(member);
+      if (hasSameRows) same |= tally.bitOf(member);
+      // The replicas of a wide lease are compared anyway when its journal is closed.
+      else if (!options.isWide) this.effects.push({ kind: 'repair', member });
+    }
+    if (this.current !== 'comparing') return;
+    const hasNewestRows = tally.isQuorum(same);
+    if (hasNewestRows && !this.isCancelled && options.isTopologyUnchanged()) {
+      this.enter('open');
+      this.effects.push({ kind: 'serve', isAtAllReplicas: tally.isAll(following) });
+    } else this.closeJournal();
+  }
+
+  // --- rounds ------------------------------------------------------------------------------------------------------
+
+  private onChosen(entry: Version, nowMs: number): void {
+    assert(this.round === 'proposed', 'only a proposed round can be chosen');
+    this.chosen = entry;
+    this.chosenMs = nowMs;
+    if (entry.stamp === 0) this.answerRound(true);
+    else this.apply();
+  }
+
+  private apply(): void {
+    this.round = 'applying';
+    this.deadlineMs = NEVER;
+    this.effects.push({ kind: 'apply', entry: this.chosen });
+  }
+
+  private onApplied(outcome: 'written' | 'missing' | 'failed', nowMs: number): void {
+    assert(this.round === 'applying', 'only a chosen entry is written to the rows');
+    const deadlineMs = this.chosenMs + this.limits.ownReplicaMs;
+    if (outcome === 'missing' && nowMs < deadlineMs) {
+      this.round = 'awaiting-replica';
+      this.deadlineMs = deadlineMs;
+    } else this.answerRound(outcome === 'written');
+  }
+
+  /** A chosen entry is committed even if it is not in this node's rows, but no further round can run on those rows. */
+  private answerRound(isInRows: boolean): void {
+    this.applied = this.chosen;
+    this.effects.push({ kind: 'answer-round' });
+    this.endRound(!isInRows);
+  }
+
+  private endRound(mustClose: boolean): void {
+    this.round = 'none';
+    if (this.current === 'stopping') this.closeJournal();
+    else if (mustClose) this.close();
+  }
+
+  // --- closing -----------------------------------------------------------------------------------------------------
+
+  private review(isAllowed: boolean, nowMs: number): void {
+    const { limits, transactions, writes } = this;
+    if (this.current !== 'open' || nowMs - must(this.startedMs, 'an open lease has a start') < limits.minAgeMs) return;
+    this.transactions = 0;
+    this.writes = 0;
+    const isBottleneck = this.options.isWide && writes > limits.maxWritesPerTransaction * Math.max(transactions, 1);
+    if (isBottleneck) this.effects.push({ kind: 'back-off' });
+    if (isBottleneck || nowMs - this.lastTransactionMs > limits.idleMs || !isAllowed) this.close();
+  }
+
+  private close(): void {
+    switch (this.current) {
+      case 'holding':
+        this.endHold();
+        break;
+      case 'acquiring':
+      case 'opening':
+        this.isCancelled = true;
+        break;
+      case 'comparing':
+        this.closeJournal();
+        break;
+      case 'open':
+        this.enter('stopping');
+        if (this.round === 'none') this.closeJournal();
+        break;
+      case 'stopping':
+      case 'closing':
+      case 'closed':
+        break;
+    }
+  }
+
+  private closeJournal(): void {
+    this.enter('closing');
+    this.effects.push({ kind: 'close-journal' });
+  }
+
+  private end(): void {
+    this.enter('closed');
+    this.effects.push({ kind: 'end' });
+  }
+}

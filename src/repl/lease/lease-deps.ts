@@ -1,0 +1,73 @@
+/** What leases need from the rest of the node, and the calls through which they reach other replicas and the journal. */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
+import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { Coordinator } from '../coordinator/coordinator.ts';
+import type { RowTask } from '../coordinator/row-tasks.ts';
+import type { HashTrees } from '../owner/hash-trees.ts';
+import type { Owner } from '../owner/owner.ts';
+import type { Span } from '../owner/span.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
+import { encodeMessage, type LeaseMessage } from './lease-message.ts';
+
+export interface LeaseDeps {
+  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly view: ClusterView;
+  readonly coordinator: Coordinator;
+  readonly owner: Owner;
+  readonly trees: HashTrees;
+  /** Whether `cluster-journals` allows a lease on this span. */
+  isAllowed(span: Span): boolean;
+  /** Computes the slot's Merkle hashes if they are unknown. Also resolves if that fails. */
+  know(slot: number): Promise<void>;
+  /** Whether this node is the slot's coordinator. */
+  coordinates(slot: number): boolean;
+  /** Sends a request. The answer is undefined after a timeout or a failure, and is valid only during the callback. */
+  ask(to: MemberId, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void, timeoutMs: number): void;
+  /** Sends a message that has no answer. */
+  tell(to: MemberId, payload: Uint8Array): void;
+  /** Reports to anti-entropy that the member may lack rows of these slots. */
+  suspect(member: MemberId, slots: readonly number[]): void;
+  /** Wraps a write so that blocked clients hear of it (feeds/row-interest.ts). */
+  watched(row: RowName, task: RowTask): RowTask;
+  /** Reports a row's new state to blocked clients. */
+  changed(row: RowName, state: Uint8Array | undefined): void;
+}
+
+/** Computes the next state of a journal's register. It runs again for each attempt, with that attempt's ballot. */
+export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
+
+/** Makes one write to the register of the journal at `home`. */
+export async function writeJournal(
+  { env, coordinator }: LeaseDeps,
+  home: number,
+  change: JournalChange,
+): Promise<ChangeOutcome<undefined>> {
+  // The caller may be in the middle of a request at this node's replica, which the write would enter again.
+  await Promise.resolve();
+  return await new Promise((done) => {
+    const task = { elements: 'here', nextState: change, done } as const;
+    coordinator.submit(journalRowOf(home), task, monotonicMs(env.clock) + LEASE_LIMITS.journalWriteMs);
+  });
+}
+
+export function otherReplicas({ view }: LeaseDeps, owners: Owners): readonly MemberId[] {
+  return distinctOwners(owners).filter((member) => member !== view.self);
+}
+
+/** Resolves with the replica's answer, or with undefined if there is none. */
+export function askReplica(deps: LeaseDeps, to: MemberId, message: LeaseMessage): Promise<Uint8Array | undefined> {
+  return new Promise((resolve) => {
+    deps.ask(to, encodeMessage(message), (answer) => resolve(answer?.slice()), LEASE_LIMITS.requestTimeoutMs);
+  });
+}
+
+export function notifyReplicas(deps: LeaseDeps, owners: Owners, message: LeaseMessage): void {
+  const payload = encodeMessage(message);
+  for (const member of otherReplicas(deps, owners)) deps.tell(member, payload);
+}
