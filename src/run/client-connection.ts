@@ -8,7 +8,7 @@ export type ReplyMode = 'on' | 'off' | 'skip';
 /** What kind of port a connection came by. */
 export interface PortKind {
   readonly isTls: boolean;
-  /** Here the node is one shard of a Redis Cluster: see run/cluster/shard.ts. */
+  /** Here the node is one shard of a Redis Cluster: see run/cluster/layout/shard.ts. */
   readonly isShard: boolean;
 }
 

@@ -27,7 +27,7 @@ export interface FollowingMember {
   readonly isPartial: boolean;
 }
 
-/** Records for the whole cluster which member follows (cluster/shared-following.ts). All reject without a quorum. */
+/** Records for the whole cluster which member follows (cluster/system/shared-following.ts). All reject without a quorum. */
 export interface FollowClaims {
   /**
    * Registers this node as the follower. Rejects if another reachable member follows or, with `needsAll`, if some

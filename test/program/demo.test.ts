@@ -61,7 +61,7 @@ test('what it says', () => {
   const text = readyText(nodes, 1.25, false);
   assert.match(text, /^3 nodes are one cluster after 1\.[23] s; each key is stored 3 times:/);
   assert.match(text, /kill -9 2 /);
-  assert.match(readyText(nodes.slice(0, 1), 1, true), /^one node is one cluster .* kept once/);
+  assert.match(readyText(nodes.slice(0, 1), 1, true), /^one node is one cluster .* stored once/);
   assert.match(goneText(nodes[1] as (typeof nodes)[1], 'SIGKILL', 'node main.js'), /node 2 has exited \(SIGKILL\)/);
 });
 

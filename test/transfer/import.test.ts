@@ -90,7 +90,10 @@ before(async () => {
 
 test('an RDB file comes into a directory, and a server there has all of it', withRedis, async () => {
   const directory = join(root, 'new');
-  assert.match(await succeeds('import', rdb, '--dir', directory), /^11 keys written to .*\n(?:.*\n)*1 libraries/);
+  assert.match(
+    await succeeds('import', rdb, '--dir', directory),
+    /^11 keys written to .*\n(?:.*\n)*1 function libraries/,
+  );
   const server = await start(startKvorum({ directory }));
   assert.match(await succeeds('compare', `:${redis.port}`, `:${server.port}`), /\n11 keys compared, 0 differ\n$/);
   const client = await RawClient.connect({ port: server.port });

@@ -1,6 +1,6 @@
 /**
- * DUMP and RESTORE (rdb.ts) of large collections in slices: lists, sets, sorted sets, and hashes without field
- * deadlines. The payload is the same as that of rdb-value.ts.
+ * DUMP and RESTORE (key-dump.ts) of large collections in slices: lists, sets, sorted sets, and hashes without field
+ * deadlines. The payload is the same as that of rdb/payload.ts.
  */
 
 import { EMPTY } from '../../util/bytes.ts';

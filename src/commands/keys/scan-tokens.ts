@@ -4,7 +4,7 @@
  * A SCAN cursor is `slot × 2^38 + token`, below 2^52, so that clients can handle it (as a double or a u64). Token 0
  * is the start of the slot, so cursor 0 is the start of the keyspace. Tokens count up from a random number, so that
  * one from before a restart is hardly ever mistaken for another. The nodes of a cluster learn one another's
- * tokens on demand (run/cluster/scan-cursors.ts). A token that no node knows starts its slot again: keys may be returned
+ * tokens on demand (run/cluster/scans/scan-cursors.ts). A token that no node knows starts its slot again: keys may be returned
  * twice, but none is missed.
  *
  * Invariant: at most `capacity` tokens are kept; the least recently used is forgotten first.

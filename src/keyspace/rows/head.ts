@@ -18,6 +18,8 @@
  * BORN and DIED are not part of the state: they say what this write did to the number of live rows (+1, -1), so that
  * replaying a WAL restores the counts without reading old values. A head is valid if its format is 1, its type is
  * known and its fixed fields fit; anything else is corruption.
+ *
+ * All eight flag bits are in use. docs/design/capabilities.md says how the format can grow.
  */
 
 import { assert } from '../../util/assert.ts';

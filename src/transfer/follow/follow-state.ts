@@ -23,7 +23,7 @@ export interface FollowState {
   readonly isPartial?: boolean;
   /** The data is a whole copy of the source, though perhaps an old one. */
   readonly isComplete?: boolean;
-  /** The cluster of this node has recorded that this node follows (run/cluster/shared-following.ts). */
+  /** The cluster of this node has recorded that this node follows (run/cluster/system/shared-following.ts). */
   readonly isClaimed?: boolean;
   /** Not named `places`: earlier releases would resume from those without knowing the database and the slots. */
   readonly streams?: readonly SavedPlace[];
