@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { worth } from '../../src/repl/lease/lease-demand.ts';
+import { thresholds } from '../../src/repl/lease/lease-demand.ts';
 import { must } from '../../src/util/assert.ts';
 import { machineName } from '../sim/node/setting.ts';
 import { Stage } from '../sim/node/stage.ts';
@@ -39,10 +39,10 @@ async function measure(stage: Stage, node: number, clients: number, transactions
 }
 
 for (const [name, lead] of [
-  ['with transfer', worth.lending],
+  ['with transfer', thresholds.transferLead],
   ['without', Infinity],
 ] as const) {
-  worth.lending = lead;
+  thresholds.transferLead = lead;
   const stage = await Stage.open({ nodes: 3, seed: 1, appendfsync: 'everysec' });
   for (const from of stage.machines.keys()) {
     for (const to of stage.machines.keys()) stage.network.lag(machineName(from), machineName(to), LAG_US);

@@ -2,8 +2,9 @@
  * Decides when the leaseholder sends a commit notice (CHOSEN), which tells the other replicas that an entry is chosen.
  *
  * The next entry implies the same, and a notice costs each replica a wake-up and a log write, as much as a small entry
- * does. So the notice of a small entry is delayed briefly, in the hope that another entry follows. A read of the entry's
- * rows at another replica has to wait just as long. That replica then sends AWAITED, and the delay is off for a while.
+ * does. So the notice of a small entry is delayed briefly, in the hope that another entry follows. A read of the
+ * entry's rows at another replica has to wait just as long. That replica then sends AWAITED, and the delay is off for a
+ * while.
  */
 
 import type { Version } from '../../keyspace/versions/version.ts';

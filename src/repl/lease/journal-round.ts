@@ -1,10 +1,10 @@
 /**
- * One round of a leaseholder (leaseholder.ts): the work that runs together, and its results. To the coordinator, a round
- * is a single write to the journal's register.
+ * One round of a leaseholder (leaseholder.ts): the work that runs together, and its results. To the coordinator, a
+ * round is a single write to the journal's register.
  *
  * A replica that has forwarded work need not wait for the leaseholder's answer. Once only its vote is missing from a
- * majority, it becomes a learner: it receives the reply in advance, and passes it to its client when it has accepted the
- * entry itself (coordinator/learner-reply.ts).
+ * majority, it becomes a learner: it receives the reply in advance, and passes it to its client when it has accepted
+ * the entry itself (coordinator/learner-reply.ts).
  *
  * Invariant: a version that was announced to a learner is either chosen for this round or recorded in `notChosen`.
  */

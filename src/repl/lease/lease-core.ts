@@ -77,7 +77,7 @@ export type LeaseEvent =
   | { readonly kind: 'wake' }
   | { readonly kind: 'drained' }
   | { readonly kind: 'holds-answered'; readonly areAllHolding: boolean }
-  /** `id` is the ballot that opened the journal. It is undefined if the write failed or the journal was open already. */
+  /** `id` is the ballot that opened the journal; undefined if the write failed or the journal was open already. */
   | { readonly kind: 'journal-opened'; readonly id: Version | undefined }
   | { readonly kind: 'compared'; readonly answers: readonly Comparison[] }
   | { readonly kind: 'round-started' }
@@ -234,8 +234,8 @@ export class LeaseCore {
   }
 
   /**
-   * Returns the state that closes the journal. Returns undefined if the journal is no longer this lease's, or if its last
-   * entry is not known to be chosen: only the revoker can close it then.
+   * Returns the state that closes the journal. Returns undefined if the journal is no longer this lease's, or if its
+   * last entry is not known to be chosen: only the revoker can close it then.
    */
   closedJournal(journal: Journal | undefined): Journal | undefined {
     assert(this.round === 'none', 'a journal is closed only when no round is in flight');

@@ -7,15 +7,15 @@ import type { Span } from '../owner/span.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
 /** When leases start and move. Simulations change these values, so that both happen often. */
-export const worth = {
+export const thresholds = {
   /** This many frequent transactions on one slot start a lease on it. */
   oneSlot: 4,
   /** This many frequent transactions across slots start a wide lease. */
   wide: 32,
   /** The lead over all other nodes at which a node is offered the lease of a slot. */
-  lending: 16,
+  transferLead: 16,
   /** How long a lease stays in place after a transfer, so that it does not bounce between nodes. */
-  lendingRestMs: 10_000,
+  transferCooldownMs: 10_000,
 };
 
 /** What a transaction of another node takes off the lead. Only a node with over three quarters of them gains ground. */
@@ -54,7 +54,8 @@ export class LeaseDemand {
     const demand = this.demandOf(span, nowMs);
     demand.count = nowMs - demand.lastMs > LEASE_LIMITS.maxGapMs ? 1 : demand.count + 1;
     demand.lastMs = nowMs;
-    const isWanted = demand.count >= (span.isWide ? worth.wide : worth.oneSlot) || nowMs < demand.eagerUntilMs;
+    const isWanted =
+      demand.count >= (span.isWide ? thresholds.wide : thresholds.oneSlot) || nowMs < demand.eagerUntilMs;
     if (!isWanted || nowMs < demand.backoffUntilMs) return false;
     // If this attempt fails, the next one has to wait.
     demand.backoffUntilMs = nowMs + demand.backoffMs;
@@ -62,8 +63,8 @@ export class LeaseDemand {
   }
 
   /**
-   * Records that a lease has ended, with the time of its last transaction. Unless it was idle, the next transaction starts
-   * a new one. Transactions with locks are too slow to prove the demand again quickly.
+   * Records that a lease has ended, with the time of its last transaction. Unless it was idle, the next transaction
+   * starts a new one. Transactions with locks are too slow to prove the demand again quickly.
    */
   noteEnded(span: SpanKey, lastMs: number): void {
     this.demandOf(span, lastMs).eagerUntilMs = lastMs + LEASE_LIMITS.idleMs;
@@ -77,13 +78,13 @@ export class LeaseDemand {
       demand.mainOrigin = origin;
       demand.lead = 1;
     }
-    demand.lead = Math.min(demand.lead, worth.lending);
-    return demand.lead === worth.lending && nowMs >= demand.noTransferUntilMs;
+    demand.lead = Math.min(demand.lead, thresholds.transferLead);
+    return demand.lead === thresholds.transferLead && nowMs >= demand.noTransferUntilMs;
   }
 
   /** Records that this node has offered the lease, or has been offered it. */
   noteTransfer(span: SpanKey, nowMs: number): void {
-    this.demandOf(span, nowMs).noTransferUntilMs = nowMs + worth.lendingRestMs;
+    this.demandOf(span, nowMs).noTransferUntilMs = nowMs + thresholds.transferCooldownMs;
   }
 
   /** Records that a read waits for a commit notice. Returns true if AWAITED should be sent to the leaseholder. */
@@ -95,8 +96,8 @@ export class LeaseDemand {
   }
 
   /**
-   * Records that the journal `id` has to be closed for a waiting request. This doubles the backoff once for each journal,
-   * however many requests wait. A journal that has lasted long resets the backoff instead.
+   * Records that the journal `id` has to be closed for a waiting request. This doubles the backoff once for each
+   * journal, however many requests wait. A journal that has lasted long resets the backoff instead.
    */
   noteRevoked(span: SpanKey, id: Version, wallMs: number, nowMs: number): void {
     const { minBackoffMs, maxBackoffMs } = LEASE_LIMITS;

@@ -1,4 +1,6 @@
-/** What leases need from the rest of the node, and the calls through which they reach other replicas and the journal. */
+/**
+ * What leases need from the rest of the node, and the calls through which they reach other replicas and the journal.
+ */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';

@@ -2,7 +2,8 @@
  * The time limits of leases, in milliseconds, each with its reason. None of them matters for safety, which rests on
  * ballots (docs/design/lease.md). A wrong value costs speed, or delays the recovery from a failure.
  *
- * How long a request waits for a journal at a replica is decided one layer below, in owner/waiting-line.ts.
+ * How long a request waits for a journal at a replica is decided one layer below, in owner/waiting-line.ts. The
+ * cooldown after a transfer is among the `thresholds` of lease-demand.ts, because simulations change it.
  */
 
 export const LEASE_LIMITS = {
@@ -46,7 +47,9 @@ export const LEASE_LIMITS = {
    * remove the locks of a dead node and needs most of the transaction's time for that.
    */
   lockWaitMs: 100,
-  /** The pause before a forwarded write is passed on to the leaseholder. Two nodes may disagree briefly on who that is. */
+  /**
+   * The pause before a forwarded write is passed on to the leaseholder. Two nodes may disagree briefly on who that is.
+   */
   passOnMs: 1,
 
   // --- commit notices (chosen-notices.ts) ---

@@ -1,6 +1,6 @@
 /**
- * Revokes a lease without its leaseholder's help, by closing its journal. Any replica may do that at any time: the ballots
- * of the journal's register fence the old leaseholder out.
+ * Revokes a lease without its leaseholder's help, by closing its journal. Any replica may do that at any time: the
+ * ballots of the journal's register fence the old leaseholder out.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -34,8 +34,8 @@ export class LeaseRevoker {
   private readonly deps: RevokerDeps;
   private readonly closing = new Set<number>();
   /**
-   * Journals that are left alone for a while. Each write to a journal's register invalidates the ballots of all rows in its
-   * slot, and retrying at once is useless while a restarted replica refuses everything.
+   * Journals that are left alone for a while. Each write to a journal's register invalidates the ballots of all rows in
+   * its slot, and retrying at once is useless while a restarted replica refuses everything.
    */
   private readonly pauses = new Map<number, { readonly untilMs: number; readonly pauseMs: number }>();
 
@@ -59,8 +59,9 @@ export class LeaseRevoker {
   }
 
   /**
-   * Proposes the last entry again under a new version, so that it is certainly chosen, and then closes the journal. A journal
-   * that is closed already is proposed unchanged, for replicas that have missed that. Returns false in that case.
+   * Proposes the last entry again under a new version, so that it is certainly chosen, and then closes the journal. A
+   * journal that is closed already is proposed unchanged, for replicas that have missed that. Returns false in that
+   * case.
    */
   private async closeJournal(home: number): Promise<boolean> {
     let wasOpen = false;
@@ -91,9 +92,9 @@ export class LeaseRevoker {
   }
 
   /**
-   * Leaves this node's replica out of the next attempt. It may be the only one that has accepted a repeated entry, which the
-   * others will always refuse because they have since written its rows (`EntryRows.canRepeat`). That state has the highest
-   * version, so only a majority without this node can find the closed journal.
+   * Leaves this node's replica out of the next attempt. It may be the only one that has accepted a repeated entry,
+   * which the others will always refuse because they have since written its rows (`EntryRows.canRepeat`). That state
+   * has the highest version, so only a majority without this node can find the closed journal.
    */
   private abstain(home: number): void {
     const { view, abstaining } = this.deps;

@@ -1,6 +1,7 @@
 /**
  * The leaseholder's queue and rounds. A round runs queued work in memory, on this node's own rows, and proposes all its
- * writes as one entry of the journal. lease-core.ts decides when a round may start and when its clients may be answered.
+ * writes as one entry of the journal. lease-core.ts decides when a round may start and when its clients may be
+ * answered.
  *
  * ```
  * queue ─▶ round: transactions one after another (transaction-batch.ts), then single-key writes
@@ -113,8 +114,8 @@ export class Leaseholder {
   }
 
   /**
-   * Starts running rounds. `discarded` lists the entries that earlier journals discarded. It is undefined if every replica
-   * has this journal, and therefore has no earlier entry left to resolve.
+   * Starts running rounds. `discarded` lists the entries that earlier journals discarded. It is undefined if every
+   * replica has this journal, and therefore has no earlier entry left to resolve.
    */
   begin(discarded: readonly Version[] | undefined): void {
     this.discarded = [...(discarded ?? [])];
@@ -204,7 +205,9 @@ export class Leaseholder {
     return taken;
   }
 
-  /** Returns the journal's state after the round. Throws `Miss` if a row is not in memory; the round then runs again. */
+  /**
+   * Returns the journal's state after the round. Throws `Miss` if a row is not in memory; the round then runs again.
+   */
   run(round: JournalRound, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     assert(round === this.round, 'only the current round runs');
     const journal = decodeJournal(state);
@@ -249,6 +252,7 @@ export class Leaseholder {
     return writes;
   }
 
+  /** Runs the single-key writes of one row on top of the round's transactions, and adds the result to `writes`. */
   private changeRow(
     row: RowName,
     changes: readonly JournaledChange[],
@@ -271,6 +275,7 @@ export class Leaseholder {
     return { row, ballot, parent: modifiedOf(held.value), after, tasks };
   }
 
+  /** Runs the round's transactions, as a batch or one alone, and returns their writes. */
   private transactAll(round: JournalRound): Writes {
     const { batch, blockers, transactions } = round;
     blockers.isElsewhere = false;
@@ -307,6 +312,7 @@ export class Leaseholder {
     return states ?? NO_WRITES;
   }
 
+  /** Returns the function through which transactions read rows. It records why a row is unavailable. */
   private guessFor(blockers: JournalRound['blockers']): Guess {
     return (row) => {
       if (!this.deps.covers(slotOfRow(row))) {
@@ -341,6 +347,7 @@ export class Leaseholder {
     this.continueAfter(answers);
   }
 
+  /** Answers a transaction of a failed round, or queues it again if it certainly had no effect and has time left. */
   private failed(
     round: JournalRound,
     transaction: JournaledTransaction,
@@ -392,6 +399,7 @@ export class Leaseholder {
     this.continueAfter(answers, round);
   }
 
+  /** Answers a transaction of a chosen round. One that could not finish waits for a lock, the disk or another round. */
   private answer(round: JournalRound, transaction: JournaledTransaction, answers: (() => void)[]): void {
     const { run, end } = transaction;
     const { batch, thrown, load, blockers } = round;

@@ -99,8 +99,9 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Prepares a shutdown. This node closes its own journals, so that other nodes need not revoke them. It also asks other
-   * leaseholders to close theirs, because it may restart with an earlier release that cannot resolve a pending entry.
+   * Prepares a shutdown. This node closes its own journals, so that other nodes need not revoke them. It also asks
+   * other leaseholders to close theirs, because it may restart with an earlier release that cannot resolve a pending
+   * entry.
    */
   async finish(): Promise<void> {
     const { owner, env } = this.deps;
@@ -130,8 +131,8 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Reports that a member has become healthy or unhealthy. A returning replica may have missed the opening of a journal,
-   * so its leases are closed. It takes part in the next ones.
+   * Reports that a member has become healthy or unhealthy. A returning replica may have missed the opening of a
+   * journal, so its leases are closed. It takes part in the next ones.
    */
   met(name: string, isHealthy: boolean): void {
     if (this.isClosed || !isHealthy) return;
@@ -223,8 +224,8 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Offers the lease of one slot to the replica whose clients send most of its transactions, which saves forwarding them.
-   * This requires every member to be a replica of the slot, because only replicas learn who the leaseholder is.
+   * Offers the lease of one slot to the replica whose clients send most of its transactions, which saves forwarding
+   * them. This requires every member to be a replica of the slot, because only replicas learn who the leaseholder is.
    */
   private offerTransfer({ span, owners, core: { id } }: Lease, origin: MemberId): void {
     const { view } = this.deps;
@@ -273,7 +274,9 @@ export class Leases implements RowLeases {
     await Promise.all(inside.map((lease) => lease.close()));
   }
 
-  /** Adds a lease, which makes writes to its slots queue. Returns undefined if it may not open or would overlap another. */
+  /**
+   * Adds a lease, which makes writes to its slots queue. Returns undefined if it may not open or would overlap another.
+   */
   private add(terms: LeaseTerms): Lease | undefined {
     const { span, owners } = terms;
     if (!this.mayOpen(span, owners)) return undefined;
@@ -301,7 +304,8 @@ export class Leases implements RowLeases {
       lease.step({ kind: 'drained' });
       return;
     }
-    // Many writes can end in one tick, and `isAtWork` walks over all that remain. So it runs once, at the end of the tick.
+    // Many writes can end in one tick, and `isAtWork` walks over all that remain. So it runs once, at the end of the
+    // tick.
     coordinator.onChangeEnded = () => {
       coordinator.onChangeEnded = undefined;
       env.timers.atTurnEnd(() => {
@@ -316,7 +320,9 @@ export class Leases implements RowLeases {
     for (const lease of this.leases.values()) if (isWanted(lease)) lease.step({ kind: 'close' });
   }
 
-  /** Gets the journal `id` closed because a request waits for its rows: by its leaseholder if possible, else by force. */
+  /**
+   * Gets the journal `id` closed because a request waits for its rows: by its leaseholder if possible, else by force.
+   */
   private requestClose(home: number, id: Version): void {
     const { view, env, owner } = this.deps;
     const lease = this.leases.get(home);

@@ -1,6 +1,6 @@
 /**
- * Requests that a replica cannot answer in this tick. Each is kept with a copy of its payload, and is handled again from the
- * start when its wait is over. A request can wait for:
+ * Requests that a replica cannot answer in this tick. Each is kept with a copy of its payload, and is handled again
+ * from the start when its wait is over. A request can wait for:
  *
  * ```
  * the disk                 a row has to be read, or the engine is delaying writes
@@ -10,7 +10,8 @@
  * a fast-path write        of this node, which the request would outbid or which hides its row (own-proposals.ts)
  * ```
  *
- * Invariant: the number and size of waiting requests are bounded (waiting-room.ts). A request that does not fit is not kept.
+ * Invariant: the number and size of waiting requests are bounded (waiting-room.ts). A request that does not fit is not
+ * kept.
  */
 
 import type { Store } from '../../engine/store.ts';
@@ -77,7 +78,7 @@ export class DeferredRequests {
     this.marks.close();
   }
 
-  // --- waiting: each `for…` method returns false if the caller must still handle the request ------------------------
+  // --- waiting: each `for…` method returns false if the caller must still handle the request ---------------------
 
   /** Defers the request until this node has the topology of its epoch. */
   forEpoch(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
@@ -104,7 +105,10 @@ export class DeferredRequests {
     return true;
   }
 
-  /** Defers the request until this node's fast-path writes in the slot have ended, or the one that hides the row from a read. */
+  /**
+   * Defers the request until this node's fast-path writes in the slot have ended, or the one that hides the row from a
+   * read.
+   */
   forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
     if (kept !== undefined) this.options.proposals.wait(kept, () => this.takeUp(kept, epoch, answer));
@@ -113,7 +117,10 @@ export class DeferredRequests {
     return true;
   }
 
-  /** Defers the request if the slot's journal blocks it. A request in a `group` is not kept; the caller asks again without one. */
+  /**
+   * Defers the request if the slot's journal blocks it. A request in a `group` is not kept; the caller asks again
+   * without one.
+   */
   forJournal(
     request: OwnerRequest<Uint8Array>,
     epoch: number,

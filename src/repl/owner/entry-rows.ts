@@ -29,7 +29,9 @@ export class EntryRows {
     this.deps = deps;
   }
 
-  /** Writes an entry to the rows. It skips rows that have a newer version, and slots that this node no longer stores. */
+  /**
+   * Writes an entry to the rows. It skips rows that have a newer version, and slots that this node no longer stores.
+   */
   write(entry: Entry): Blocker | undefined {
     for (const [row, state] of entry.writes) {
       if (!this.deps.isThere(slotOfRow(row))) continue;
@@ -65,7 +67,10 @@ export class EntryRows {
     return undefined;
   }
 
-  /** Finds a source for the base of a delta that this replica lacks. If there is none, starts a copy and returns undefined. */
+  /**
+   * Finds a source for the base of a delta that this replica lacks. If there is none, starts a copy and returns
+   * undefined.
+   */
   private wayTo(
     row: RowName,
     base: Version,
@@ -75,7 +80,8 @@ export class EntryRows {
     const { rows, copies } = this.deps;
     const held = rows.isInCells ? rows.held : undefined;
     let way = copies?.wayTo(row, held, base, version);
-    // A replica that has applied the entry no longer has its base. A copy from there has one of the entry's earlier versions.
+    // A replica that has applied the entry no longer has its base. A copy from there has one of the entry's earlier
+    // versions.
     for (const earlier of was) way ??= copies?.wayTo(row, undefined, base, earlier);
     if (way === undefined) {
       copies?.missed(row, held ?? ZERO_VERSION, base);
@@ -85,9 +91,9 @@ export class EntryRows {
   }
 
   /**
-   * Checks that none of the rows has changed since the entry was first proposed. A replica that missed the whole journal may
-   * have written one, together with the only replica that saw the journal closed. Repeating the entry under a new version
-   * would undo that write.
+   * Checks that none of the rows has changed since the entry was first proposed. A replica that missed the whole
+   * journal may have written one, together with the only replica that saw the journal closed. Repeating the entry under
+   * a new version would undo that write.
    */
   canRepeat({ version, was, writes }: Entry): Blocker | undefined {
     const { rows } = this.deps;
@@ -100,7 +106,10 @@ export class EntryRows {
     return undefined;
   }
 
-  /** Keeps the deltas of a refused entry. Without them, a copy in progress would never catch up with the base of a later entry. */
+  /**
+   * Keeps the deltas of a refused entry. Without them, a copy in progress would never catch up with the base of a later
+   * entry.
+   */
   keepRefused({ version, writes }: Entry): void {
     for (const [row, state] of writes) if (isDelta(state)) this.deps.copies?.deltas.add(row, version, state);
   }

@@ -1,7 +1,7 @@
 /**
  * How a recovering replica (recovery/slot-recovery.ts) restores a journal. It cannot wait until the other replicas have
- * applied their pending entries: that takes a majority, and after a power failure a majority may be recovering. So it reads
- * the journal's register at the other replicas, and ends up as if it had accepted the states that they hold:
+ * applied their pending entries: that takes a majority, and after a power failure a majority may be recovering. So it
+ * reads the journal's register at the other replicas, and ends up as if it had accepted the states that they hold:
  *
  * ```
  * an entry that any of the states shows to be chosen    is written to the rows
@@ -10,13 +10,14 @@
  *
  * Once a majority votes again, the journal is closed in the usual way (lease/lease-revoker.ts).
  *
- * No chosen entry is lost, because one of the replicas that are asked has accepted it. If that replica has applied it, the
- * recovery copies its rows afterwards. Otherwise the entry is pending there, and either it is the entry of the newest state,
- * or a newer state says that it was chosen.
+ * No chosen entry is lost, because one of the replicas that are asked has accepted it. If that replica has applied it,
+ * the recovery copies its rows afterwards. Otherwise the entry is pending there, and either it is the entry of the
+ * newest state, or a newer state says that it was chosen.
  *
  * A state is skipped if no replica could ever accept its entry again, since the journal could then never be closed:
  * - The entry changes a large collection whose previous version all replicas have lost.
- * - It repeats an entry of a journal that another replica has closed, and a row has changed since (`EntryRows.canRepeat`).
+ * - It repeats an entry of a journal that another replica has closed, and a row has changed since
+ *   (`EntryRows.canRepeat`).
  */
 
 import { lookup } from '../../engine/store.ts';
@@ -41,7 +42,9 @@ export function journalCopy(version: Version, value: Uint8Array | undefined): Jo
   return { version, value, journal, entry: journal?.last === undefined ? undefined : decodeEntry(journal.last) };
 }
 
-/** Returns the rows that must be fetched from the other replicas before `writeChosen` and `newest` look at these states. */
+/**
+ * Returns the rows that must be fetched from the other replicas before `writeChosen` and `newest` look at these states.
+ */
 export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName> {
   const rows = new Set<RowName>();
   for (const { entry } of copies) {
@@ -77,8 +80,8 @@ export class JournalRecall {
   }
 
   /**
-   * Writes to the rows each entry that one of these states shows to be chosen, and the entry `known`, if there is one. Returns
-   * false if that has to be tried again later.
+   * Writes to the rows each entry that one of these states shows to be chosen, and the entry `known`, if there is one.
+   * Returns false if that has to be tried again later.
    */
   async writeChosen(copies: readonly JournalCopy[], known: Entry | undefined): Promise<boolean> {
     const chosen = copies.flatMap((copy) => chosenEntryOf(copy, copies) ?? []).concat(known ?? []);
@@ -100,7 +103,10 @@ export class JournalRecall {
     return undefined;
   }
 
-  /** Whether the entry has a delta whose base is lost. Requires: this replica has the newest surviving version of its rows. */
+  /**
+   * Whether the entry has a delta whose base is lost. Requires: this replica has the newest surviving version of its
+   * rows.
+   */
   private async hasLostBase({ writes }: Entry): Promise<boolean> {
     const { rows } = this.deps;
     for (const [row, state] of writes) {
@@ -112,13 +118,18 @@ export class JournalRecall {
     return false;
   }
 
-  /** Advances the clock to the entry, since no row may be newer than the clock. Returns false if it is too far ahead for now. */
+  /**
+   * Advances the clock to the entry, since no row may be newer than the clock. Returns false if it is too far ahead for
+   * now.
+   */
   private observe({ version, writes }: Entry): boolean {
     const [row] = writes.keys();
     return row === undefined || this.deps.acceptor.prepare(row, version, ZERO_VERSION).kind !== 'unable';
   }
 
-  /** Runs the step, and again after each disk read that it needs. Returns false if it is refused or the replica stops. */
+  /**
+   * Runs the step, and again after each disk read that it needs. Returns false if it is refused or the replica stops.
+   */
   private async succeeds(step: () => Blocker | undefined): Promise<boolean> {
     while (!this.deps.isStopped()) {
       const blocker = step();

@@ -1,7 +1,7 @@
 /**
  * The stored form of a journal, the register in which a leaseholder commits its entries (docs/design/lease.md). A state
- * holds only the latest entry, and a record of which earlier entries were chosen. The journal covers its own slot, or all
- * slots with the same replicas (span.ts).
+ * holds only the latest entry, and a record of which earlier entries were chosen. The journal covers its own slot, or
+ * all slots with the same replicas (span.ts).
  *
  * ```
  * row     database 255 of the slot, key `journal`; its value, big-endian:
@@ -10,11 +10,12 @@
  *         u8 count of entries that were proposed but not chosen, each: version
  *         u8 count of earlier journals of the slot, each: version: id | version: its newest chosen entry
  *         the entry that this state proposes, up to the end; empty if there is none
- * entry   version: given to all its rows | u8 count of its earlier versions, each: version | writes (register/row-writes.ts)
+ * entry   version: given to all its rows | u8 count of its earlier versions, each: version
+ *         its writes (register/row-writes.ts)
  * ```
  *
- * A version is u64 stamp, u32 actor. Anything else is a `DamagedError`. The record of earlier entries is for replicas that
- * have missed states. It is dropped once a journal has been opened at all replicas.
+ * A version is u64 stamp, u32 actor. Anything else is a `DamagedError`. The record of earlier entries is for replicas
+ * that have missed states. It is dropped once a journal has been opened at all replicas.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -143,9 +144,9 @@ export function pastWith({ id, chosen, past }: Journal): readonly PastJournal[] 
 }
 
 /**
- * Returns the next state that a revoking node proposes. The last entry may or may not be chosen, so it is proposed again.
- * That happens in a journal with a new id: the old leaseholder's other proposals are older than the new version, and would
- * otherwise count as chosen. Once the entry is `known` to be chosen, the next state closes the journal.
+ * Returns the next state that a revoking node proposes. The last entry may or may not be chosen, so it is proposed
+ * again. That happens in a journal with a new id: the old leaseholder's other proposals are older than the new version,
+ * and would otherwise count as chosen. Once the entry is `known` to be chosen, the next state closes the journal.
  */
 export function nextRevocationState(journal: Journal, known: Version | undefined, ballot: Version): Journal {
   const { last, discarded, isWide } = journal;
@@ -161,8 +162,8 @@ export function nextRevocationState(journal: Journal, known: Version | undefined
 }
 
 /**
- * Returns the outcome of an entry of the journal `id`, according to a later state. If that state does not know the journal,
- * none of its entries was chosen, because the record is dropped only when no replica needs it any more.
+ * Returns the outcome of an entry of the journal `id`, according to a later state. If that state does not know the
+ * journal, none of its entries was chosen, because the record is dropped only when no replica needs it any more.
  */
 export function outcomeOfEntry(
   entry: Version,
@@ -177,14 +178,15 @@ export function outcomeOfEntry(
 }
 
 /**
- * Returns a pending entry with the version under which it was chosen, according to a later state, or undefined if it was
- * not chosen. A repetition may have failed although an earlier version was chosen with this replica's vote, so all its
- * versions are checked.
+ * Returns a pending entry with the version under which it was chosen, according to a later state, or undefined if it
+ * was not chosen. A repetition may have failed although an earlier version was chosen with this replica's vote, so all
+ * its versions are checked.
  */
 export function asChosen(entry: Entry, journalId: Version, journal: Journal): Entry | undefined {
   if (outcomeOfEntry(entry.version, journalId, journal) === 'chosen') return entry;
   const version = entry.was.findLast((each, i) => {
-    // Each repetition is a journal of its own. The first version belongs to the last journal that its proposer had opened.
+    // Each repetition is a journal of its own. The first version belongs to the last journal that its proposer had
+    // opened.
     const id = i > 0 ? each : [...journal.past, journal].findLast(({ id }) => isOpenedFor(id, each))?.id;
     return id !== undefined && outcomeOfEntry(each, id, journal) === 'chosen';
   });

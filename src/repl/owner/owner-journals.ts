@@ -1,6 +1,6 @@
 /**
- * A replica's side of leases (docs/design/lease.md). While a journal is open, the rows of its slots (span.ts) change only
- * through the journal's entries.
+ * A replica's side of leases (docs/design/lease.md). While a journal is open, the rows of its slots (span.ts) change
+ * only through the journal's entries.
  *
  * ```
  * ACCEPT of the journal      its entry becomes *pending*; the previous entry is written to the rows if it was chosen
@@ -15,9 +15,9 @@
  * slot while a wide journal covers that slot.
  *
  * Invariants, which `prepare` enforces by refusing a state:
- * - A replica that has accepted an entry keeps it, pending or in its rows, until a later state says that it was not chosen
- *   under any of its versions. So a majority has each chosen entry, and every quorum for one of its rows meets it. A
- *   replica that has missed an entry never needs it: repair brings it the rows.
+ * - A replica that has accepted an entry keeps it, pending or in its rows, until a later state says that it was not
+ *   chosen under any of its versions. So a majority has each chosen entry, and every quorum for one of its rows meets
+ *   it. A replica that has missed an entry never needs it: repair brings it the rows.
  * - Rows are written under versions at or above all promises made for them. So a replica refuses an entry that is older
  *   than a promise, and a node that proposes an entry again gives it a new version.
  * - A replica accepts a new journal only if it has promised no higher ballot for any of the journal's rows. Otherwise a
@@ -106,8 +106,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Looks up whether an open journal covers the slot. Returns false if that needs the disk: await `load` and call again.
-   * Throws `EngineError`.
+   * Looks up whether an open journal covers the slot. Returns false if that needs the disk: await `load` and call
+   * again. Throws `EngineError`.
    */
   learn(slot: number): boolean {
     if (this.states[slot] !== slotState.UNKNOWN) return true;
@@ -124,8 +124,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Asks for all wide journals to be closed, and returns true if there is none. Slot moves wait for that, because an entry
-   * can be proposed again only while all its slots have the same replicas. Throws `EngineError`.
+   * Asks for all wide journals to be closed, and returns true if there is none. Slot moves wait for that, because an
+   * entry can be proposed again only while all its slots have the same replicas. Throws `EngineError`.
    */
   endWide(): boolean {
     if (!this.learnHomes()) {
@@ -192,8 +192,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Resolves when no row of these slots is in a pending entry. Entries first proposed after the stamp `upTo` are ignored.
-   * Returns false on timeout. Rejects with an `EngineError`.
+   * Resolves when no row of these slots is in a pending entry. Entries first proposed after the stamp `upTo` are
+   * ignored. Returns false on timeout. Rejects with an `EngineError`.
    */
   async stillness(slots: readonly SlotRange[], upTo = Number.POSITIVE_INFINITY): Promise<boolean> {
     let learned = 0;
@@ -213,8 +213,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Makes sure that no entry at or below `floor` will write rows of these slots any more. Returns false if one still may.
-   * The promises of the other slots do not bind a wide journal, so that of its home is raised. Rejects with an `EngineError`.
+   * Makes sure that no entry at or below `floor` will write rows of these slots any more. Returns false if one still
+   * may. The promises of the other slots do not bind a wide journal, so that of its home is raised. Rejects with an
+   * `EngineError`.
    */
   async fence(slots: readonly SlotRange[], floor: Version): Promise<boolean> {
     if (!(await this.stillness(slots, floor.stamp))) return false;
@@ -250,8 +251,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Waits until the journal is closed, and asks for that. With `isPatient` it asks only after a timeout, because the journal
-   * is probably being closed already. Requires: the slot's journal is open.
+   * Waits until the journal is closed, and asks for that. With `isPatient` it asks only after a timeout, because the
+   * journal is probably being closed already. Requires: the slot's journal is open.
    */
   waitForEnd(slot: number, waiter: Waiter, isPatient: boolean): void {
     this.mustBeOpen(slot).others.add(waiter);
@@ -271,9 +272,9 @@ export class OwnerJournals implements RowListener {
   // --- ACCEPT ------------------------------------------------------------------------------------------------------
 
   /**
-   * Prepares to accept a new state of the slot's journal: resolves the pending entry, and checks that the new entry could be
-   * written. Returns undefined if the state may be accepted. `votesOn` says whether this replica votes on a slot now.
-   * Throws `EngineError` or `DamagedError`.
+   * Prepares to accept a new state of the slot's journal: resolves the pending entry, and checks that the new entry
+   * could be written. Returns undefined if the state may be accepted. `votesOn` says whether this replica votes on a
+   * slot now. Throws `EngineError` or `DamagedError`.
    */
   prepare(slot: number, journal: Journal | undefined, votesOn: (slot: number) => boolean): Blocker | undefined {
     const open = this.open.get(slot);
@@ -390,9 +391,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Writes the pending entry to the rows, now that it is known to be chosen. Returns false if this version is not pending or
-   * cannot be written, as on a full disk; a request that needs its rows then gets the journal closed. Returns a promise if
-   * a row must be read from disk first; it resolves to true if the call should be repeated.
+   * Writes the pending entry to the rows, now that it is known to be chosen. Returns false if this version is not
+   * pending or cannot be written, as on a full disk; a request that needs its rows then gets the journal closed.
+   * Returns a promise if a row must be read from disk first; it resolves to true if the call should be repeated.
    */
   chosen(slot: number, version: Version): boolean | Promise<boolean> {
     const open = this.open.get(slot);

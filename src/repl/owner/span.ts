@@ -1,9 +1,9 @@
 /**
- * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide* span).
- * The lease's journal is stored in the span's lowest slot, which is called its *home* or anchor slot.
+ * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide*
+ * span). The lease's journal is stored in the span's lowest slot, which is called its *home* or anchor slot.
  *
- * Only the first few slots can be the home of a wide span, so a starting node finds all wide journals by reading those. A
- * replica set that has none of these slots has no wide span.
+ * Only the first few slots can be the home of a wide span, so a starting node finds all wide journals by reading those.
+ * A replica set that has none of these slots has no wide span.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -58,7 +58,9 @@ export class WideSpans {
     return found;
   }
 
-  /** Returns the span at `home` extended by these slots, even if they are moving; undefined if their replicas differ. */
+  /**
+   * Returns the span at `home` extended by these slots, even if they are moving; undefined if their replicas differ.
+   */
   including(home: number, slots: readonly number[]): Span | undefined {
     const ownersOf = (slot: number): readonly MemberId[] => this.view.topology?.slots[slot]?.owners.current ?? [];
     if (!slots.every((slot) => sameMembers(ownersOf(slot), ownersOf(home)))) return undefined;

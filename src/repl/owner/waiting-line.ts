@@ -3,8 +3,8 @@
 import type { Timer, Timers } from '../../env/env.ts';
 
 /**
- * How long requests wait before the replica asks for the journal to be closed. The leaseholder reports the outcome of an
- * entry promptly, but its machine may be busy. The replica asks again each time the total wait has doubled.
+ * How long requests wait before the replica asks for the journal to be closed. The leaseholder reports the outcome of
+ * an entry promptly, but its machine may be busy. The replica asks again each time the total wait has doubled.
  */
 const CLOSE_AFTER_MS = 150;
 

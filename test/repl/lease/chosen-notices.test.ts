@@ -3,7 +3,10 @@ import { test } from 'node:test';
 import { ChosenNotices } from '../../../src/repl/lease/chosen-notices.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 
-/** Of a hundred entries, those of which the others were told within 5 ms of the last. A read waits for the entry `awaited`. */
+/**
+ * Of a hundred entries, those of which the others were told within 5 ms of the last. A read waits for the entry
+ * `awaited`.
+ */
 async function told({ gapMs, rows, awaited }: { gapMs: number; rows: number; awaited?: number }): Promise<number[]> {
   const loop = new EventLoop();
   const timers = loop.life();

@@ -2,16 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LeaseDemand, worth } from '../../../src/repl/lease/lease-demand.ts';
+import { LeaseDemand, thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { LEASE_LIMITS } from '../../../src/repl/lease/lease-limits.ts';
 import { spanOfSlot } from '../../../src/repl/owner/span.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 
 const SPAN = spanOfSlot(7);
 
-/** Has the journal that was opened at `openedMs` closed at `nowMs`, by many who wait; returns the time until the next one is due. */
+/**
+ * Has the journal that was opened at `openedMs` closed at `nowMs`, by many who wait; returns the time until the next
+ * one is due.
+ */
 function backoffAfter(demand: LeaseDemand, openedMs: number, nowMs: number): number {
-  for (let i = 0; i < worth.oneSlot; i++) demand.noteTransaction(SPAN, nowMs);
+  for (let i = 0; i < thresholds.oneSlot; i++) demand.noteTransaction(SPAN, nowMs);
   for (let i = 0; i < 20; i++) demand.noteRevoked(SPAN, { stamp: openedMs * STAMPS_PER_MS, actor: 1 }, nowMs, nowMs);
   let backoffMs = 0;
   while (!demand.noteTransaction(SPAN, nowMs + backoffMs)) backoffMs++;

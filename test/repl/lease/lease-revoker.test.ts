@@ -10,7 +10,10 @@ import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 const ID = { stamp: 5, actor: 1 };
 const JOURNAL = { isWide: true, id: ID, chosen: ZERO_VERSION, discarded: [], past: [] };
 
-/** For each step whether it went without this node's promise. Its own state is open, and refused; that of the others is closed. */
+/**
+ * For each step whether it went without this node's promise. Its own state is open, and refused; that of the others is
+ * closed.
+ */
 async function steps(healthy: readonly number[]): Promise<boolean[]> {
   const abstaining = new Set<number>();
   const made: boolean[] = [];

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
-import { worth } from '../../../src/repl/lease/lease-demand.ts';
+import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';
@@ -132,11 +132,11 @@ void test('the journal goes to the node whose clients send its transactions, and
   const opened = await withJournal(stage);
   let { moved } = opened;
   for (const client of [(opened.writer + 1) % 3, opened.writer]) {
-    for (let i = 0; i < 2 * worth.lending; i++) assert.equal(await move(stage, client), `:${++moved}`);
+    for (let i = 0; i < 2 * thresholds.transferLead; i++) assert.equal(await move(stage, client), `:${++moved}`);
     assert.equal(await infoOf(stage, client, 'journals_borrowed'), 1);
     const forwarded = await infoOf(stage, client, 'forwarded');
     // The others send their changes there, and it stays for a while, wherever they come from.
-    for (let i = 0; i <= worth.lendingRestMs / 500; i++) {
+    for (let i = 0; i <= thresholds.transferCooldownMs / 500; i++) {
       assert.equal(await move(stage, client), `:${++moved}`);
       if (i % 5 === 0) assert.equal(await move(stage, (client + 1) % 3), `:${++moved}`);
       await stage.loop.advance(500);
@@ -150,7 +150,7 @@ void test('the journal goes to the node whose clients send its transactions, and
 void test('a key that expires in a journal that was lent does not close it', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 45 });
   const client = ((await withJournal(stage)).writer + 1) % 3;
-  for (let i = 0; i < 2 * worth.lending; i++) await move(stage, client);
+  for (let i = 0; i < 2 * thresholds.transferLead; i++) await move(stage, client);
   assert.equal(await stage.ask(client, 'SET', '{slot}lock', 'x', 'PX', '100'), '+OK');
   await stage.loop.advance(2_000);
   const fields = ['journals_borrowed', 'journals', 'expired_keys'];
@@ -160,7 +160,8 @@ void test('a key that expires in a journal that was lent does not close it', asy
 void test('it stays with the coordinator while transactions come from all nodes', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 46 });
   const { moved } = await withJournal(stage);
-  for (let more = 1; more <= 6 * worth.lending; more++) assert.equal(await move(stage, more % 3), `:${moved + more}`);
+  for (let more = 1; more <= 6 * thresholds.transferLead; more++)
+    assert.equal(await move(stage, more % 3), `:${moved + more}`);
   for (const index of [0, 1, 2]) assert.equal(await infoOf(stage, index, 'journals_borrowed'), 0);
 });
 

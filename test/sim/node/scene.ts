@@ -12,7 +12,7 @@ import { must } from '../../../src/util/assert.ts';
 import { EventLoop, type Life } from '../event-loop.ts';
 import { Prng } from '../prng.ts';
 import { keyName, readingOf, SimClient } from './client.ts';
-import { worth } from '../../../src/repl/lease/lease-demand.ts';
+import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { formationOf, type Formation } from './formation.ts';
 import { HintWriter } from './hint-writer.ts';
 import { History, type Outcome } from './history.ts';
@@ -122,10 +122,10 @@ export async function runScene(options: SceneOptions): Promise<SceneResult> {
   const { nodes, replicas, joins } = swarm;
   const formation = nodes === 1 ? undefined : await formationOf({ nodes: joins ? nodes - 1 : nodes, replicas });
   const scene = new Scene(options, swarm, formation);
-  worth.wide = swarm.hasWideJournals ? 2 : Infinity;
+  thresholds.wide = swarm.hasWideJournals ? 2 : Infinity;
   // So that journals change nodes while faults happen.
-  worth.lending = 2;
-  worth.lendingRestMs = 300;
+  thresholds.transferLead = 2;
+  thresholds.transferCooldownMs = 300;
   const unhandled = (reason: unknown): void => scene.threw(reason);
   process.on('unhandledRejection', unhandled);
   try {
