@@ -14,7 +14,7 @@ type Release = (typeof RELEASES)[number];
 
 /** Each capability, with the first release that has it. The names are sent to peers, so they never change. */
 const FIRST_RELEASE = {
-  /** Accepts fast-path writes: repl/coordinator/turns.ts. */
+  /** Accepts fast-path writes: repl/coordinator/fast-path.ts. */
   'fast-path': 'f7e18b6',
   /** Takes part in leases, and does not mistake a journal for an ordinary row: repl/lease/. */
   leases: 'f7e18b6',
