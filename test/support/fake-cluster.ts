@@ -297,8 +297,9 @@ export class FakeView implements ClusterView {
     return id === this.self || !this.cluster.unhealthy.has(id);
   }
 
-  supports(): boolean {
-    return true;
+  /** The fake owners answer only the plain LIST and COUNT. */
+  supports(_id: MemberId, capability: Parameters<ClusterView['supports']>[1]): boolean {
+    return capability !== 'client-lists';
   }
 
   rttMs(): number {
@@ -372,7 +373,7 @@ export class FakeCluster {
   }
 
   askMember(to: MemberId, request: AskRequest, answered: (payload: Uint8Array | undefined) => void): void {
-    const isGone = this.unreachable.has(to) || this.silent.has(to);
+    const isGone = this.unreachable.has(to) || this.silent.has(to) || request.method === busMethod.CLIENT_LIST;
     const waitMs = isGone ? 10 : 2 * this.delayMs;
     this.loop.post(waitMs * 1000, () => {
       const payload = isGone
