@@ -55,11 +55,6 @@ export class Args {
     return args;
   }
 
-  /** Number of arguments that there is room for. */
-  get capacity(): number {
-    return this.starts.length;
-  }
-
   /** Adds the argument bytes[start, end). */
   push(start: number, end: number): void {
     if (this.count === this.starts.length) this.grow();

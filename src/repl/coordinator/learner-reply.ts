@@ -165,10 +165,4 @@ export class LearnerReply {
     if (this.told === undefined) this.answer(payload);
     else this.otherwise.add(this.told.stamp);
   }
-
-  /** Resets the object for the next request. */
-  clear(): void {
-    this.answer = NO_ANSWER;
-    this.told = undefined;
-  }
 }
