@@ -556,7 +556,7 @@ export const mutants = {
     also: { file: 'repl/lease/leaseholder.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
     nodes: 3,
     swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
-    seed: 7,
+    seed: 27,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',
