@@ -1,7 +1,6 @@
 /** Tables in which bits have rotted heal from the other owners, while clients are served. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { NO_QUORUM } from '../../../src/commands/errors-cluster.ts';
 import { SLICED_FROM } from '../../../src/commands/collections/collection-row.ts';
@@ -11,6 +10,7 @@ import { localKey } from '../../../src/keyspace/rows/row-key.ts';
 import { differingRows } from './equality.ts';
 import { engineOf, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `key${i}`);
@@ -78,8 +78,8 @@ for (const [part, text] of [
   ['elements of a collection', 'field33'],
   ['the index by deadline', '\x40\x00\x00\x00'],
 ] as const) {
-  void test(`a damaged table heals from the other owners: ${part}`, async () => {
-    const stage = await Stage.open({ nodes: 3, seed: 31 });
+  scenario(`a damaged table heals from the other owners: ${part}`, async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;
     const machine = must(machines[1], 'a machine');
     await fill(stage);
@@ -104,8 +104,8 @@ for (const [part, text] of [
   });
 }
 
-void test('what a table has lost is got back after a crash in the middle, too', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 32 });
+scenario('what a table has lost is got back after a crash in the middle, too', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = must(machines[1], 'a machine');
   await fill(stage);
@@ -125,8 +125,8 @@ void test('what a table has lost is got back after a crash in the middle, too', 
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a damaged table stays where it is while an owner of its rows is away', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 33 });
+scenario('a damaged table stays where it is while an owner of its rows is away', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = must(machines[1], 'a machine');
   await fill(stage);
@@ -144,8 +144,8 @@ void test('a damaged table stays where it is while an owner of its rows is away'
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a node starts although a table is damaged that it needs for that', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 34 });
+scenario('a node starts although a table is damaged that it needs for that', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = must(machines[1], 'a machine');
   await fill(stage);
@@ -201,8 +201,8 @@ for (const [name, commands, whole, look] of CHANGES) {
     ['waits until it has healed', 5_000, whole, '$1'],
     ['changes nothing if its time is up before', 200, `-${NO_QUORUM}`, 'nil'],
   ] as const) {
-    void test(`${name} that meets a damaged table ${fate}`, async () => {
-      const { stage, at } = await withDamagedField(35);
+    scenario(`${name} that meets a damaged table ${fate}`, async (seed) => {
+      const { stage, at } = await withDamagedField(seed);
       assert.equal(await stage.ask(at, 'CONFIG', 'SET', 'request-timeout', String(timeoutMs)), '+OK');
       assert.equal(await stage.askAll(at, commands), reply);
       await healed(stage, must(stage.machines[at], 'a machine'), 1);
@@ -218,8 +218,8 @@ for (const [name, words, part, fields] of [
   ['a read in slices', ['HGETALL', 'large'], `$field133 $${VALUE}`, SLICED_FROM + 100],
   ['EVAL_RO', ['EVAL_RO', "return redis.pcall('HGET', KEYS[1], 'field133')", '1', 'large'], `$${VALUE}`, 200],
 ] as const) {
-  void test(`${name} that meets a damaged table gets the elements from other owners`, async () => {
-    const { stage, at } = await withDamagedField(36, fields);
+  scenario(`${name} that meets a damaged table gets the elements from other owners`, async (seed) => {
+    const { stage, at } = await withDamagedField(seed, fields);
     const machine = must(stage.machines[at], 'a machine');
     const reply = (await stage.ask(at, ...words)) ?? 'no answer';
     assert.ok(reply.includes(part), reply.slice(0, 100));

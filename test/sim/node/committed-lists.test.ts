@@ -1,7 +1,6 @@
 /** Lists and counts include a transaction that is committed, while its writes are still behind locks or in a journal's entry. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { deletedRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
@@ -11,6 +10,7 @@ import { decisionRow } from '../../../src/keyspace/state/row-lock.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf, transactionsOf } from './inside.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const NODES = [0, 1, 2] as const;
@@ -53,8 +53,8 @@ const questions: readonly (readonly [readonly string[], RegExp])[] = [
   [['EVAL', "return #redis.call('KEYS', '*')", '0'], /^:2$/],
 ];
 
-void test('every list and count shows a committed transaction that still holds its locks', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 81 });
+scenario('every list and count shows a committed transaction that still holds its locks', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(READY_MS);
   for (const [i, [words, expected]] of questions.entries()) {
     await lockAndDecide(stage, true);
@@ -64,16 +64,16 @@ void test('every list and count shows a committed transaction that still holds i
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a count neither shows nor waits for a transaction that is undecided', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 82 });
+scenario('a count neither shows nor waits for a transaction that is undecided', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(READY_MS);
   await lockAndDecide(stage, false);
   for (const index of NODES) assert.equal(await stage.ask(index, 'DBSIZE'), ':1');
 });
 
 for (const ending of ['killed', 'stopped'] as const) {
-  void test(`replicas that were ${ending} still know their locks`, async () => {
-    const stage = await Stage.open({ nodes: 3, seed: 83 });
+  scenario(`replicas that were ${ending} still know their locks`, async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
     await stage.loop.advance(READY_MS);
     await lockAndDecide(stage, true);
     for (const machine of stage.machines) {
@@ -88,8 +88,8 @@ for (const ending of ['killed', 'stopped'] as const) {
   });
 }
 
-void test('DBSIZE at any node counts the last entry of a journal', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 84 });
+scenario('DBSIZE at any node counts the last entry of a journal', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(READY_MS);
   const journaled = (): number =>
     clusterOf(must(stage.machines[0], 'a machine')).coordinator.leases?.metrics['journalTransactions'] ?? 0;
@@ -104,8 +104,8 @@ void test('DBSIZE at any node counts the last entry of a journal', async () => {
   assert.ok(journaled() >= before + 10, 'the transactions ran in a journal');
 });
 
-void test('two replicas that have each missed another key do not pass for equal', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 85 });
+scenario('two replicas that have each missed another key do not pass for equal', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(READY_MS);
   const slot = slotOfRow(rowOf('{s}'));
   const value = encodeRowState({

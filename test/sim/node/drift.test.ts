@@ -1,7 +1,6 @@
 /** Owners that drift apart without any event: only the comparison of their hash trees finds it. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
@@ -10,10 +9,11 @@ import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { differingRows } from './equality.ts';
 import { rowOf } from './inside.ts';
 import { clusterOf, compared, knownSlots, repairOf } from './inside-repair.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-void test('a row that one owner lacks is found and brought; equal owners exchange digests only', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 11 });
+scenario('a row that one owner lacks is found and brought; equal owners exchange digests only', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const keys = Array.from({ length: 200 }, (_, i) => `key${i}`);
   for (const key of keys) assert.equal(await stage.ask(0, 'SET', key, 'v'), '+OK');
@@ -41,8 +41,8 @@ void test('a row that one owner lacks is found and brought; equal owners exchang
   assert.deepEqual(stage.violations, []);
 });
 
-void test('hash trees are kept over a clean stop, and not trusted after a crash', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 12 });
+scenario('hash trees are kept over a clean stop, and not trusted after a crash', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = must(machines[1], 'a machine');
   assert.equal(await stage.ask(0, 'SET', 'k', 'v'), '+OK');
@@ -65,8 +65,8 @@ void test('hash trees are kept over a clean stop, and not trusted after a crash'
   assert.deepEqual(stage.violations, []);
 });
 
-void test('KV.REPAIR directs the comparisons, and says whom they wait for', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 13 });
+scenario('KV.REPAIR directs the comparisons, and says whom they wait for', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   await compared(stage);
   const { entropy } = repairOf(must(machines[0], 'a machine'));
@@ -92,8 +92,8 @@ void test('KV.REPAIR directs the comparisons, and says whom they wait for', asyn
   assert.deepEqual(stage.violations, []);
 });
 
-void test('an owner that has promised to refuse a write at level one gets it all the same', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 14 });
+scenario('an owner that has promised to refuse a write at level one gets it all the same', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   assert.equal(await stage.ask(0, 'SET', 'k', 'old'), '+OK');
   await loop.advance(1_000);

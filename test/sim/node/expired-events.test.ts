@@ -1,8 +1,8 @@
 /** A key or a hash field that expires gives exactly one event, summed over all nodes, whichever command meets it first. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { together } from './company.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 type Commands = readonly (readonly string[])[];
@@ -97,8 +97,8 @@ for (const [nodes, hasJournal] of [
   [3, true],
   [5, false],
 ] as const) {
-  void test(`one event for each expiry: ${nodes} nodes${hasJournal ? ', with a journal' : ''}`, async () => {
-    const stage = await Stage.open({ nodes, seed: 1, appendfsync: 'everysec' });
+  scenario(`one event for each expiry: ${nodes} nodes${hasJournal ? ', with a journal' : ''}`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
     const ofKeys = await countEvents(stage, 'expired', 'Ex');
     const keyOf = (name: string): string => (hasJournal ? `{one}${name}` : `{${name}}`);
     const expire = async (create: Commands, meeting: Commands): Promise<void> => {

@@ -1,17 +1,17 @@
 /** Nodes without writes leave their disks alone, and take the next write as if they had never paused. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { IDLE_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { machineAt, restart } from './restart-steps.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 /** Longer than the periods of all work in the background. */
 const WATCHED_MS = 70_000;
 
 for (const nodes of [1, 3]) {
-  void test(`an idle node does not touch its disk, with ${nodes} in all`, async () => {
-    const stage = await Stage.open({ nodes, seed: 3 });
+  scenario(`an idle node does not touch its disk, with ${nodes} in all`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed });
     const { loop, machines } = stage;
     assert.equal(await stage.ask(0, 'SET', 'k', '1'), '+OK');
     await loop.advance(IDLE_MS + 15_000);

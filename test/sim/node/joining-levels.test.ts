@@ -1,12 +1,12 @@
 /** What clients see at levels below quorum while slots move to a node that joins. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-void test('a key that is there is found at every level and node while a node joins', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 41, later: 1 });
+scenario('a key that is there is found at every level and node while a node joins', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, later: 1 });
   const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`);
   for (const key of keys) assert.equal(await stage.ask(0, 'SET', key, 'value'), '+OK');
   const machine = stage.machines[3] as Machine;
@@ -27,8 +27,8 @@ void test('a key that is there is found at every level and node while a node joi
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a change of a row that was not written for minutes is confirmed, and counted by WAIT', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 31 });
+scenario('a change of a row that was not written for minutes is confirmed, and counted by WAIT', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   for (const index of [0, 1, 2]) assert.equal(await stage.ask(index, 'SET', `k${index}`, 'old'), '+OK');
   await stage.loop.advance(120_000);
   for (const index of [0, 1, 2]) {

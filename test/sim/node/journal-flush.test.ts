@@ -1,9 +1,9 @@
 /** FLUSHDB and FLUSHALL while a journal is open. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { hasJournalFor } from './inside.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const KEY = '{a}key';
@@ -13,8 +13,8 @@ for (const [nodes, other, flush] of [
   [3, '{b}other', 'FLUSHDB'],
   [5, '{a}other', 'FLUSHDB'],
 ] as const) {
-  void test(`${flush} at any of ${nodes} nodes deletes the keys of a journal of ${KEY} and ${other}`, async () => {
-    const stage = await Stage.open({ nodes, seed: 80 });
+  scenario(`${flush} at any of ${nodes} nodes deletes the keys of a journal of ${KEY} and ${other}`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed });
     const writer = must(stage.ownersOf(KEY)[0], 'an owner');
     for (const index of stage.machines.keys()) {
       for (let tries = 0; !hasJournalFor(must(stage.machines[writer]?.node, 'it serves'), KEY); tries++) {

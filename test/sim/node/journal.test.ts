@@ -1,12 +1,12 @@
 /** Transactions on rows of one slot, which change together in its journal, and what becomes of it when a node dies. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';
+import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
@@ -42,36 +42,42 @@ async function expectMoved(stage: Stage, indexes: readonly number[], moved: numb
   }
 }
 
-void test('transactions that come often on one slot run in its journal, and every node sees them at once', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 41 });
-  const { moved, writer } = await withJournal(stage);
-  for (let more = 1; more <= 10; more++) {
-    assert.equal(await move(stage, more % 3), `:${moved + more}`);
-    await expectMoved(stage, [0, 1, 2], moved + more);
-  }
-  assert.ok((await infoOf(stage, writer, 'journal_transactions')) >= 10);
-  // A change of a single row goes the same way.
-  assert.equal(await stage.ask(0, 'INCRBY', RIGHT, '5'), `:${moved + 15}`);
-  assert.equal(await stage.ask(1, 'GET', RIGHT), `$${moved + 15}`);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'transactions that come often on one slot run in its journal, and every node sees them at once',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { moved, writer } = await withJournal(stage);
+    for (let more = 1; more <= 10; more++) {
+      assert.equal(await move(stage, more % 3), `:${moved + more}`);
+      await expectMoved(stage, [0, 1, 2], moved + more);
+    }
+    assert.ok((await infoOf(stage, writer, 'journal_transactions')) >= 10);
+    // A change of a single row goes the same way.
+    assert.equal(await stage.ask(0, 'INCRBY', RIGHT, '5'), `:${moved + 15}`);
+    assert.equal(await stage.ask(1, 'GET', RIGHT), `$${moved + 15}`);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('the node of a client that owns the rows learns the outcome from its own copy, and need not wait for the writer', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 44 });
-  const { moved, writer } = await withJournal(stage);
-  const client = (writer + 1) % 3;
-  // An owner whose answer is there before the writer's disk leaves nothing to be foretold.
-  for (const other of [client, (writer + 2) % 3]) stage.network.lag(machineName(other), machineName(writer), 20_000);
-  const foretold = await infoOf(stage, client, 'forwards_foretold');
-  for (let more = 1; more <= 10; more++) assert.equal(await move(stage, client), `:${moved + more}`);
-  assert.ok((await infoOf(stage, client, 'forwards_foretold')) > foretold + 5);
-  assert.equal(await infoOf(stage, client, 'forwards_asked'), 0);
-  await expectMoved(stage, [0, 1, 2], moved + 10);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'the node of a client that owns the rows learns the outcome from its own copy, and need not wait for the writer',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { moved, writer } = await withJournal(stage);
+    const client = (writer + 1) % 3;
+    // An owner whose answer is there before the writer's disk leaves nothing to be foretold.
+    for (const other of [client, (writer + 2) % 3]) stage.network.lag(machineName(other), machineName(writer), 20_000);
+    const foretold = await infoOf(stage, client, 'forwards_foretold');
+    for (let more = 1; more <= 10; more++) assert.equal(await move(stage, client), `:${moved + more}`);
+    assert.ok((await infoOf(stage, client, 'forwards_foretold')) > foretold + 5);
+    assert.equal(await infoOf(stage, client, 'forwards_asked'), 0);
+    await expectMoved(stage, [0, 1, 2], moved + 10);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('another node goes on with the rows when the writer of the journal has died', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 42 });
+scenario('another node goes on with the rows when the writer of the journal has died', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { moved, writer } = await withJournal(stage);
   must(stage.machines[writer], 'the writer').end('killed');
   const others = [0, 1, 2].filter((index) => index !== writer);
@@ -82,8 +88,8 @@ void test('another node goes on with the rows when the writer of the journal has
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a journal that nobody uses is closed, and all owners have the same rows', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 43 });
+scenario('a journal that nobody uses is closed, and all owners have the same rows', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { moved, writer } = await withJournal(stage);
   await stage.loop.advance(8_000);
   assert.equal(await infoOf(stage, writer, 'journals'), 0);
@@ -93,8 +99,8 @@ void test('a journal that nobody uses is closed, and all owners have the same ro
   assert.deepEqual(stage.violations, []);
 });
 
-void test('an owner that has missed changes of a large list takes the place of the dead writer', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 45 });
+scenario('an owner that has missed changes of a large list takes the place of the dead writer', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { writer } = await withJournal(stage);
   const [ahead, behind] = [(writer + 1) % 3, (writer + 2) % 3];
   const push = (index: number): Promise<string | undefined> => stage.ask(index, 'RPUSH', '{slot}list', 'x'.repeat(800));
@@ -109,26 +115,29 @@ void test('an owner that has missed changes of a large list takes the place of t
   assert.deepEqual(stage.violations, []);
 });
 
-void test('repair of the journal’s own row leaves it open, though its last entry has changed a large list', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 46 });
-  const { writer } = await withJournal(stage);
-  const push = (): Promise<string | undefined> => stage.ask(writer, 'RPUSH', '{slot}list', 'x'.repeat(800));
-  for (let length = 1; length <= 5; length++) assert.equal(await push(), `:${length}`);
-  await stage.loop.advance(20);
-  const { coordinator } = must(clusterOf(must(stage.machines[writer]?.node, 'the writer')), 'its cluster').rows;
-  const outcome = await stage.loop.settle(
-    new Promise<{ kind: string }>((done) => {
-      const row = journalRowOf(slotOfRow(rowOf(LEFT)));
-      coordinator.changeHead(row, (state) => ({ state, reply: 0 }), coordinator.nowMs() + 500, done);
-    }),
-  );
-  assert.equal(outcome.kind, 'done');
-  assert.equal(await push(), ':6');
-  assert.equal(await infoOf(stage, writer, 'journals'), 1);
-});
+scenario(
+  'repair of the journal’s own row leaves it open, though its last entry has changed a large list',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { writer } = await withJournal(stage);
+    const push = (): Promise<string | undefined> => stage.ask(writer, 'RPUSH', '{slot}list', 'x'.repeat(800));
+    for (let length = 1; length <= 5; length++) assert.equal(await push(), `:${length}`);
+    await stage.loop.advance(20);
+    const { coordinator } = must(clusterOf(must(stage.machines[writer]?.node, 'the writer')), 'its cluster').rows;
+    const outcome = await stage.loop.settle(
+      new Promise<{ kind: string }>((done) => {
+        const row = journalRowOf(slotOfRow(rowOf(LEFT)));
+        coordinator.changeHead(row, (state) => ({ state, reply: 0 }), coordinator.nowMs() + 500, done);
+      }),
+    );
+    assert.equal(outcome.kind, 'done');
+    assert.equal(await push(), ':6');
+    assert.equal(await infoOf(stage, writer, 'journals'), 1);
+  },
+);
 
-void test('the journal goes to the node whose clients send its transactions, and on to another one', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 45 });
+scenario('the journal goes to the node whose clients send its transactions, and on to another one', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const opened = await withJournal(stage);
   let { moved } = opened;
   for (const client of [(opened.writer + 1) % 3, opened.writer]) {
@@ -147,8 +156,8 @@ void test('the journal goes to the node whose clients send its transactions, and
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a key that expires in a journal that was lent does not close it', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 45 });
+scenario('a key that expires in a journal that was lent does not close it', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const client = ((await withJournal(stage)).writer + 1) % 3;
   for (let i = 0; i < 2 * thresholds.transferLead; i++) await move(stage, client);
   assert.equal(await stage.ask(client, 'SET', '{slot}lock', 'x', 'PX', '100'), '+OK');
@@ -157,8 +166,8 @@ void test('a key that expires in a journal that was lent does not close it', asy
   for (const field of fields) assert.equal(await infoOf(stage, client, field), 1, field);
 });
 
-void test('it stays with the coordinator while transactions come from all nodes', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 46 });
+scenario('it stays with the coordinator while transactions come from all nodes', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { moved } = await withJournal(stage);
   for (let more = 1; more <= 6 * thresholds.transferLead; more++)
     assert.equal(await move(stage, more % 3), `:${moved + more}`);
@@ -180,23 +189,26 @@ async function expectHealed(stage: Stage, writer: number, key: string): Promise<
   assert.deepEqual(stage.violations, []);
 }
 
-void test('a version of an absent row that one owner alone has is repaired while the journal stays open', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 47 });
-  const key = '{slot}never';
-  const { coordinator, owner } = must(
-    clusterOf(must(stage.machines[stage.ownersOf(key)[2] ?? 0]?.node, 'an owner')),
-    'its cluster',
-  ).rows;
-  const ballot = { stamp: coordinator.newestStamp + 1, actor: 1 };
-  const request = { kind: 'accept', row: rowOf(key), ballot, next: ballot, value: undefined } as const;
-  await stage.loop.advance(5_000);
-  const answer = await stage.loop.settle(new Promise<{ kind: string }>((done) => owner.ask(request, Infinity, done)));
-  assert.equal(answer.kind, 'accepted');
-  await expectHealed(stage, (await withJournal(stage)).writer, key);
-});
+scenario(
+  'a version of an absent row that one owner alone has is repaired while the journal stays open',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const key = '{slot}never';
+    const { coordinator, owner } = must(
+      clusterOf(must(stage.machines[stage.ownersOf(key)[2] ?? 0]?.node, 'an owner')),
+      'its cluster',
+    ).rows;
+    const ballot = { stamp: coordinator.newestStamp + 1, actor: 1 };
+    const request = { kind: 'accept', row: rowOf(key), ballot, next: ballot, value: undefined } as const;
+    await stage.loop.advance(5_000);
+    const answer = await stage.loop.settle(new Promise<{ kind: string }>((done) => owner.ask(request, Infinity, done)));
+    assert.equal(answer.kind, 'accepted');
+    await expectHealed(stage, (await withJournal(stage)).writer, key);
+  },
+);
 
-void test('an owner that has missed changes of a large list gets them while the journal stays open', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 48 });
+scenario('an owner that has missed changes of a large list gets them while the journal stays open', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { writer } = await withJournal(stage);
   const behind = must(stage.machines[(writer + 1) % 3], 'an owner');
   behind.end('killed');
@@ -207,26 +219,29 @@ void test('an owner that has missed changes of a large list gets them while the 
   await expectHealed(stage, writer, '{slot}list');
 });
 
-void test('an owner that has missed entries takes part again, though each of them changes a large list', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 49 });
-  const { writer } = await withJournal(stage);
-  const behind = (writer + 1) % 3;
-  // Long enough for the list to be copied in parts, whichever way it comes.
-  const element = `i .. string.rep('x', 250)`;
-  const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], ${element}) end return redis.call('INCR', KEYS[2])`;
-  const push = (count: number): Promise<unknown> =>
-    stage.ask(writer, 'EVAL', script, '2', '{slot}list', RIGHT, String(count));
-  must(stage.machines[behind], 'an owner').end('killed');
-  await push(5_000);
-  must(stage.machines[behind], 'an owner').start();
-  for (let i = 0; i < 1_000; i++) {
+scenario(
+  'an owner that has missed entries takes part again, though each of them changes a large list',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { writer } = await withJournal(stage);
+    const behind = (writer + 1) % 3;
+    // Long enough for the list to be copied in parts, whichever way it comes.
+    const element = `i .. string.rep('x', 250)`;
+    const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], ${element}) end return redis.call('INCR', KEYS[2])`;
+    const push = (count: number): Promise<unknown> =>
+      stage.ask(writer, 'EVAL', script, '2', '{slot}list', RIGHT, String(count));
+    must(stage.machines[behind], 'an owner').end('killed');
+    await push(5_000);
+    must(stage.machines[behind], 'an owner').start();
+    for (let i = 0; i < 1_000; i++) {
+      await push(1);
+      await stage.loop.advance(5);
+    }
+    const lagging = await stage.versionAt(writer, RIGHT);
     await push(1);
-    await stage.loop.advance(5);
-  }
-  const lagging = await stage.versionAt(writer, RIGHT);
-  await push(1);
-  await push(1);
-  assert.ok((await stage.versionAt(behind, RIGHT)) >= lagging, 'it follows');
-  assert.equal(await infoOf(stage, behind, 'rows_copied'), 1);
-  assert.deepEqual(stage.violations, []);
-});
+    await push(1);
+    assert.ok((await stage.versionAt(behind, RIGHT)) >= lagging, 'it follows');
+    assert.equal(await infoOf(stage, behind, 'rows_copied'), 1);
+    assert.deepEqual(stage.violations, []);
+  },
+);

@@ -1,9 +1,9 @@
 /** Collections that are too large to be sent whole: owners that lack them copy them (src/repl/owner/row-copies.ts). */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { Prng } from '../prng.ts';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const FIELDS = 3_000;
@@ -46,34 +46,37 @@ for (const [what, missed] of [
   ['a few changes', 100],
   ['many changes', 2_000],
 ] as const) {
-  void test(`an owner that has missed ${what} of a large collection gets them, and nobody waits for it`, async () => {
-    const stage = await Stage.open({ nodes: 3, seed: 31, copyThreshold: 4_000 });
-    assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
-    const late = stage.ownersOf('hash')[0] as number;
-    const other = (late + 1) % 3;
-    const machine = stage.machines[late] as Machine;
-    // What is not on its disk yet would be missing too.
-    await stage.loop.advance(1_000);
-    machine.end('killed');
-    await stage.loop.advance(1_000);
-    assert.deepEqual(await fill(stage, other, FIELDS, missed), []);
-    machine.start();
-    await stage.until(() => machine.node !== undefined, 'it serves again');
-    assert.deepEqual(await fill(stage, other, FIELDS + missed, 100), []);
-    await holdsFields(stage, late, FIELDS + missed + 100);
-    const { rows, changes } = await copied(stage, late);
-    assert.equal(rows > 0, missed > 1_000, `${rows} rows and ${changes} changes copied`);
-    assert.equal(await stage.ask(late, 'HGET', 'hash', 'field:17'), '$value of 17');
-    assert.deepEqual(stage.violations, []);
-  });
+  scenario(
+    `an owner that has missed ${what} of a large collection gets them, and nobody waits for it`,
+    async (seed) => {
+      const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
+      assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
+      const late = stage.ownersOf('hash')[0] as number;
+      const other = (late + 1) % 3;
+      const machine = stage.machines[late] as Machine;
+      // What is not on its disk yet would be missing too.
+      await stage.loop.advance(1_000);
+      machine.end('killed');
+      await stage.loop.advance(1_000);
+      assert.deepEqual(await fill(stage, other, FIELDS, missed), []);
+      machine.start();
+      await stage.until(() => machine.node !== undefined, 'it serves again');
+      assert.deepEqual(await fill(stage, other, FIELDS + missed, 100), []);
+      await holdsFields(stage, late, FIELDS + missed + 100);
+      const { rows, changes } = await copied(stage, late);
+      assert.equal(rows > 0, missed > 1_000, `${rows} rows and ${changes} changes copied`);
+      assert.equal(await stage.ask(late, 'HGET', 'hash', 'field:17'), '$value of 17');
+      assert.deepEqual(stage.violations, []);
+    },
+  );
 }
 
 for (const [what, threshold] of [
   ['', '4000'],
   [', though it would take it whole,', '10mb'],
 ] as const) {
-  void test(`changes wait for an owner that copies the collection${what} while another one is away`, async () => {
-    const stage = await Stage.open({ nodes: 3, seed: 34, copyThreshold: 4_000 });
+  scenario(`changes wait for an owner that copies the collection${what} while another one is away`, async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
     const [first, late, away] = stage.ownersOf('hash') as [number, number, number];
     assert.equal(await stage.ask(late, 'CONFIG', 'SET', 'cluster-copy-threshold', threshold), '+OK');
     stage.isolate(late, 'both');
@@ -87,8 +90,8 @@ for (const [what, threshold] of [
   });
 }
 
-void test('owners that lack different rows of a slot do not send changes to and fro all the time', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 35, copyThreshold: 4_000 });
+scenario('owners that lack different rows of a slot do not send changes to and fro all the time', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
   const [first, second, third] = stage.ownersOf('hash') as [number, number, number];
   stage.isolate(first, 'both');
   await stage.loop.advance(1_000);
@@ -115,28 +118,31 @@ void test('owners that lack different rows of a slot do not send changes to and 
   }
 });
 
-void test('owners that all die while one has more than the others go on with a large collection at once', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 32, copyThreshold: 4_000 });
-  assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
-  const [first, second] = stage.ownersOf('hash') as [number, number];
-  stage.isolate(second, 'both');
-  await stage.loop.advance(1_000);
-  assert.deepEqual(await fill(stage, first, FIELDS, 200), []);
-  stage.network.mendAll();
-  for (const machine of stage.machines) machine.end('killed');
-  for (const machine of stage.machines) machine.start();
-  await stage.settled([0, 1, 2], 3);
-  // Nobody coordinates before the clock has passed the ceiling of the last life.
-  await stage.loop.advance(1_500);
-  assert.deepEqual(await fill(stage, second, FIELDS + 200, 100), []);
-  for (const index of [0, 1, 2]) {
-    await holdsFields(stage, index, FIELDS + 300);
-    assert.equal((await copied(stage, index)).rows, 0);
-  }
-});
+scenario(
+  'owners that all die while one has more than the others go on with a large collection at once',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
+    assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
+    const [first, second] = stage.ownersOf('hash') as [number, number];
+    stage.isolate(second, 'both');
+    await stage.loop.advance(1_000);
+    assert.deepEqual(await fill(stage, first, FIELDS, 200), []);
+    stage.network.mendAll();
+    for (const machine of stage.machines) machine.end('killed');
+    for (const machine of stage.machines) machine.start();
+    await stage.settled([0, 1, 2], 3);
+    // Nobody coordinates before the clock has passed the ceiling of the last life.
+    await stage.loop.advance(1_500);
+    assert.deepEqual(await fill(stage, second, FIELDS + 200, 100), []);
+    for (const index of [0, 1, 2]) {
+      await holdsFields(stage, index, FIELDS + 300);
+      assert.equal((await copied(stage, index)).rows, 0);
+    }
+  },
+);
 
-void test('a node that joins copies large collections, also those from when the cluster was one node', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 33, copyThreshold: 4_000, later: 1 });
+scenario('a node that joins copies large collections, also those from when the cluster was one node', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000, later: 1 });
   assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
   const machine = stage.machines[3] as Machine;
   machine.start();
@@ -194,8 +200,8 @@ const LOOKS = [
   ['SORT', 'mixed', 'ALPHA'],
 ] as const;
 
-void test('collections of every type are the same at all owners after some have copied them', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 36, copyThreshold: 4_000 });
+scenario('collections of every type are the same at all owners after some have copied them', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
   const random = new Prng(36);
   let count = 0;
   const work = async (index: number, times: number): Promise<void> => {
@@ -226,8 +232,8 @@ void test('collections of every type are the same at all owners after some have 
   assert.ok(rows > 3, `${rows} rows copied`);
 });
 
-void test('changes of large collections find the new owners when slots move', async () => {
-  const stage = await Stage.open({ nodes: 2, seed: 34, copyThreshold: 4_000, later: 1 });
+scenario('changes of large collections find the new owners when slots move', async (seed) => {
+  const stage = await Stage.open({ nodes: 2, seed, copyThreshold: 4_000, later: 1 });
   const { loop, machines } = stage;
   const keys = Array.from({ length: 6 }, (_, i) => `h${i}`);
   for (const key of keys) assert.deepEqual(await fill(stage, 1, 0, FIELDS, key), []);
@@ -255,86 +261,95 @@ async function fillWithMore(stage: Stage, key: string): Promise<void> {
   }
 }
 
-void test('a transaction at a node without a collection that is too large to be sent runs at one that has it', async () => {
-  const stage = await Stage.open({ nodes: 4, seed: 24 });
-  await fillWithMore(stage, 'large');
-  const owners = stage.ownersOf('large');
-  const stranger = [0, 1, 2, 3].find((index) => !owners.includes(index)) as number;
-  assert.equal(await stage.ask(stranger, 'EVAL', WRITE_BOTH, '2', 'large', 'other', 'new'), '+OK');
-  assert.equal(await stage.ask(stranger, 'HGET', 'large', 'n'), '$new');
-  assert.equal(await stage.ask(owners[0] as number, 'GET', 'other'), '$new');
-  // A user who may not do everything is no reason to run it here, unless it is a script.
-  await stage.ask(stranger, 'ACL', 'SETUSER', 'app', 'on', '>password', '~*', '+@all', '-flushall');
-  const login = ['AUTH', 'app', 'password'];
-  const change = [['MULTI'], ['HDEL', 'large', 'n'], ['DEL', 'other'], ['EXEC']];
-  assert.equal(await stage.askAll(stranger, [login, ['EXISTS', 'large', 'other']]), ':2');
-  assert.equal(await stage.askAll(stranger, [login, ...change]), '[:1 :1]');
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'a transaction at a node without a collection that is too large to be sent runs at one that has it',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 4, seed });
+    await fillWithMore(stage, 'large');
+    const owners = stage.ownersOf('large');
+    const stranger = [0, 1, 2, 3].find((index) => !owners.includes(index)) as number;
+    assert.equal(await stage.ask(stranger, 'EVAL', WRITE_BOTH, '2', 'large', 'other', 'new'), '+OK');
+    assert.equal(await stage.ask(stranger, 'HGET', 'large', 'n'), '$new');
+    assert.equal(await stage.ask(owners[0] as number, 'GET', 'other'), '$new');
+    // A user who may not do everything is no reason to run it here, unless it is a script.
+    await stage.ask(stranger, 'ACL', 'SETUSER', 'app', 'on', '>password', '~*', '+@all', '-flushall');
+    const login = ['AUTH', 'app', 'password'];
+    const change = [['MULTI'], ['HDEL', 'large', 'n'], ['DEL', 'other'], ['EXEC']];
+    assert.equal(await stage.askAll(stranger, [login, ['EXISTS', 'large', 'other']]), ':2');
+    assert.equal(await stage.askAll(stranger, [login, ...change]), '[:1 :1]');
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('a collection that is too large to be sent is read while transactions lock it, and others change it', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 23 });
-  const { loop } = stage;
-  await fillWithMore(stage, 'large');
-  const writing = { isOver: false };
-  const write = async (): Promise<void> => {
-    for (let i = 0; i < 10; i++) {
-      assert.equal(await stage.begin(i % 3, 'EVAL', WRITE_BOTH, '2', 'large', 'other', String(i)), '+OK');
-    }
-    writing.isOver = true;
-  };
-  const replies = new Set<string | undefined>();
-  const read = async (index: number): Promise<void> => {
-    while (!writing.isOver) replies.add(await stage.begin(index, 'HEXISTS', 'large', 'field3'));
-  };
-  await loop.settle(Promise.all([write(), ...[0, 1, 2].map(read)]));
-  assert.deepEqual([...replies], [':1']);
-  const untilUs = loop.nowUs + 500_000;
-  const both = new Set<string | undefined>();
-  const change = async (i: number): Promise<void> => {
-    while (loop.nowUs < untilUs) await stage.begin(i % 3, 'HSET', 'large', 'n', 'changed');
-  };
-  const readBoth = async (index: number): Promise<void> => {
-    while (loop.nowUs < untilUs) both.add(await stage.begin(index, 'EXISTS', 'large', 'other'));
-  };
-  await loop.settle(Promise.all([...[0, 1, 2, 3, 4, 5].map(change), ...[0, 1, 2].map(readBoth)]));
-  assert.deepEqual([...both], [':2']);
-  assert.deepEqual(stage.violations, []);
-});
-
-void test('what is read of a large collection is of one version, while transactions lock it and others change it', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 121 });
-  const { loop } = stage;
-  const turn = "redis.call('RPUSH', KEYS[1], redis.call('LPOP', KEYS[1]))";
-  const turnLocked = `${turn} return redis.call('SET', KEYS[2], ARGV[1])`;
-  await stage.ask(0, 'RPUSH', 'large', ...Array.from({ length: 800 }, (_, i) => `member:${i}`));
-  const [first, second] = stage.ownersOf('large') as [number, number];
-  const untilUs = loop.nowUs + 2_000_000;
-  const replies = new Set<string | undefined>();
-  const repeat = async (index: number, ...commands: string[][]): Promise<void> => {
-    while (loop.nowUs < untilUs) {
-      for (const words of commands) {
-        const reply = await stage.begin(index, ...words);
-        if (words[0] === 'LINDEX') replies.add(reply?.slice(0, 8));
+scenario(
+  'a collection that is too large to be sent is read while transactions lock it, and others change it',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { loop } = stage;
+    await fillWithMore(stage, 'large');
+    const writing = { isOver: false };
+    const write = async (): Promise<void> => {
+      for (let i = 0; i < 10; i++) {
+        assert.equal(await stage.begin(i % 3, 'EVAL', WRITE_BOTH, '2', 'large', 'other', String(i)), '+OK');
       }
-    }
-  };
-  const locking = ['EVAL', turnLocked, '2', 'large', 'other', '1'];
-  const changing = ['EVAL', `return ${turn}`, '1', 'large'];
-  const reading = [
-    ['LINDEX', 'large', '0'],
-    ['LINDEX', 'large', '-1'],
-  ];
-  const writers = [first, first, second].map((index) => repeat(index, locking));
-  const changers = Array.from({ length: 4 }, () => repeat(first, changing));
-  const readers = Array.from({ length: 8 }, () => repeat(first, ...reading));
-  await loop.settle(Promise.all([...writers, ...changers, ...readers]));
-  assert.deepEqual([...replies], ['$member:']);
-  assert.deepEqual(stage.violations, []);
-});
+      writing.isOver = true;
+    };
+    const replies = new Set<string | undefined>();
+    const read = async (index: number): Promise<void> => {
+      while (!writing.isOver) replies.add(await stage.begin(index, 'HEXISTS', 'large', 'field3'));
+    };
+    await loop.settle(Promise.all([write(), ...[0, 1, 2].map(read)]));
+    assert.deepEqual([...replies], [':1']);
+    const untilUs = loop.nowUs + 500_000;
+    const both = new Set<string | undefined>();
+    const change = async (i: number): Promise<void> => {
+      while (loop.nowUs < untilUs) await stage.begin(i % 3, 'HSET', 'large', 'n', 'changed');
+    };
+    const readBoth = async (index: number): Promise<void> => {
+      while (loop.nowUs < untilUs) both.add(await stage.begin(index, 'EXISTS', 'large', 'other'));
+    };
+    await loop.settle(Promise.all([...[0, 1, 2, 3, 4, 5].map(change), ...[0, 1, 2].map(readBoth)]));
+    assert.deepEqual([...both], [':2']);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('a node without large collections has their owners read and change them', async () => {
-  const stage = await Stage.open({ nodes: 4, seed: 25, copyThreshold: 4_000 });
+scenario(
+  'what is read of a large collection is of one version, while transactions lock it and others change it',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { loop } = stage;
+    const turn = "redis.call('RPUSH', KEYS[1], redis.call('LPOP', KEYS[1]))";
+    const turnLocked = `${turn} return redis.call('SET', KEYS[2], ARGV[1])`;
+    await stage.ask(0, 'RPUSH', 'large', ...Array.from({ length: 800 }, (_, i) => `member:${i}`));
+    const [first, second] = stage.ownersOf('large') as [number, number];
+    const untilUs = loop.nowUs + 2_000_000;
+    const replies = new Set<string | undefined>();
+    const repeat = async (index: number, ...commands: string[][]): Promise<void> => {
+      while (loop.nowUs < untilUs) {
+        for (const words of commands) {
+          const reply = await stage.begin(index, ...words);
+          if (words[0] === 'LINDEX') replies.add(reply?.slice(0, 8));
+        }
+      }
+    };
+    const locking = ['EVAL', turnLocked, '2', 'large', 'other', '1'];
+    const changing = ['EVAL', `return ${turn}`, '1', 'large'];
+    const reading = [
+      ['LINDEX', 'large', '0'],
+      ['LINDEX', 'large', '-1'],
+    ];
+    const writers = [first, first, second].map((index) => repeat(index, locking));
+    const changers = Array.from({ length: 4 }, () => repeat(first, changing));
+    const readers = Array.from({ length: 8 }, () => repeat(first, ...reading));
+    await loop.settle(Promise.all([...writers, ...changers, ...readers]));
+    assert.deepEqual([...replies], ['$member:']);
+    assert.deepEqual(stage.violations, []);
+  },
+);
+
+scenario('a node without large collections has their owners read and change them', async (seed) => {
+  const stage = await Stage.open({ nodes: 4, seed, copyThreshold: 4_000 });
   const fields = Array.from({ length: 400 }, (_, i) => `member:${i}`);
   for (const key of ['set:1', 'set:2', 'set:3']) assert.equal(await stage.ask(0, 'SADD', key, ...fields), ':400');
   await stage.loop.advance(100);
@@ -354,8 +369,8 @@ void test('a node without large collections has their owners read and change the
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a session that has read a large collection at one owner goes on without another one', async () => {
-  const stage = await Stage.open({ nodes: 4, seed: 52, copyThreshold: 4_000 });
+scenario('a session that has read a large collection at one owner goes on without another one', async (seed) => {
+  const stage = await Stage.open({ nodes: 4, seed, copyThreshold: 4_000 });
   const others = Array.from({ length: 8 }, (_, i) => `other${i}`);
   for (const key of others) await stage.ask(0, 'SET', key, 'old');
   await stage.ask(0, 'SADD', 'large', ...Array.from({ length: 400 }, (_, i) => `member:${i}`));
@@ -369,8 +384,8 @@ void test('a session that has read a large collection at one owner goes on witho
   }
 });
 
-void test('WATCH notes large collections for its own client at every node', async () => {
-  const stage = await Stage.open({ nodes: 4, seed: 26, copyThreshold: 4_000 });
+scenario('WATCH notes large collections for its own client at every node', async (seed) => {
+  const stage = await Stage.open({ nodes: 4, seed, copyThreshold: 4_000 });
   const fields = Array.from({ length: 400 }, (_, i) => `member:${i}`);
   for (const key of ['set:1', 'set:2']) assert.equal(await stage.ask(0, 'SADD', key, ...fields), ':400');
   for (const index of [0, 1, 2, 3]) {

@@ -1,8 +1,8 @@
 /** A node that is stopped properly while clients of the others write. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const WRITERS = 24;
@@ -16,8 +16,8 @@ async function countUp(stage: Stage, index: number, key: string, isOver: () => b
   return undefined;
 }
 
-void test('no change through another node fails when a node is stopped', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 21 });
+scenario('no change through another node fails when a node is stopped', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = machines[0] as Machine;
   let isOver = false;

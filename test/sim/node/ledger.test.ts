@@ -1,7 +1,7 @@
 /** Writes that lose after a partition are in the ledger of some node, and no others are. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 /** Until a partition is noticed, and until all hints are delivered after it. */
@@ -18,8 +18,8 @@ async function listed(stage: Stage): Promise<string[]> {
 }
 
 for (const nodes of [3, 5]) {
-  void test(`on ${nodes} nodes the older of two writes on both sides of a partition is listed once`, async () => {
-    const stage = await Stage.open({ nodes, seed: 91 });
+  scenario(`on ${nodes} nodes the older of two writes on both sides of a partition is listed once`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed });
     const { loop } = stage;
     const put = async (index: number, level: string, key: string, value: string): Promise<void> => {
       assert.equal(await stage.ask(index, 'KV.WITH', level, 'SET', key, value), '+OK');
@@ -51,8 +51,8 @@ for (const nodes of [3, 5]) {
   });
 }
 
-void test('a write at quorum that is overwritten while a replica is down is not listed', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 92 });
+scenario('a write at quorum that is overwritten while a replica is down is not listed', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(NOTICED_MS);
   stage.isolate(ALONE, 'both');
   await stage.loop.advance(NOTICED_MS);

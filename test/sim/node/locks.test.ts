@@ -1,10 +1,10 @@
 /** Transactions of whole nodes that want the same rows: nobody waits long for the dead, or for the living. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { idOf, rowOf, transactionsOf } from './inside.ts';
+import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
@@ -19,8 +19,8 @@ function foreignKey(stage: Stage): string {
 }
 
 /** Four nodes, the last of which has locked KEY. Its lane is in a slot that is not its own, as after a move. */
-async function withLock(): Promise<Stage> {
-  const stage = await Stage.open({ nodes: 4, seed: 61 });
+async function withLock(seed: number): Promise<Stage> {
+  const stage = await Stage.open({ nodes: 4, seed });
   assert.equal(await stage.ask(0, 'SET', KEY, '1'), '+OK');
   const world = transactionsOf(must(stage.machines[HOLDER]?.node, 'it serves'));
   const slot = slotOfRow(rowOf(foreignKey(stage)));
@@ -37,20 +37,20 @@ async function expectFreeSoon(stage: Stage): Promise<void> {
   assert.deepEqual(stage.violations, []);
 }
 
-void test('the lock of a living node is left alone', async () => {
-  const stage = await withLock();
+scenario('the lock of a living node is left alone', async (seed) => {
+  const stage = await withLock(seed);
   assert.match((await stage.ask(0, 'INCR', KEY)) ?? '', /^-/);
   assert.equal(await stage.ask(0, 'GET', KEY), '$1');
 });
 
-void test('the lock of a dead node ends within half a second', async () => {
-  const stage = await withLock();
+scenario('the lock of a dead node ends within half a second', async (seed) => {
+  const stage = await withLock(seed);
   must(stage.machines[HOLDER], 'the holder').end('killed');
   await expectFreeSoon(stage);
 });
 
-void test('so does that of a node that has started again before anybody met it', async () => {
-  const stage = await withLock();
+scenario('so does that of a node that has started again before anybody met it', async (seed) => {
+  const stage = await withLock(seed);
   const holder = must(stage.machines[HOLDER], 'the holder');
   holder.end('killed');
   await stage.loop.advance(100);
@@ -60,8 +60,8 @@ void test('so does that of a node that has started again before anybody met it',
   await expectFreeSoon(stage);
 });
 
-void test('so does that of a node that was forgotten', async () => {
-  const stage = await withLock();
+scenario('so does that of a node that was forgotten', async (seed) => {
+  const stage = await withLock(seed);
   const holder = must(stage.machines[HOLDER], 'the holder');
   const id = must(idOf(holder.node), 'its identity');
   holder.end('killed');
@@ -75,23 +75,26 @@ const DEFAULT_TIMEOUT_MS = '5000';
 const MOVE = `redis.call('DECR', KEYS[1]) return redis.call('INCR', KEYS[2])`;
 
 for (const nodes of [3, 5]) {
-  void test(`with 40 ms between ${nodes} nodes that all want the same rows, every client gets its share`, async () => {
-    const stage = await Stage.open({ nodes, seed: 62 });
-    const indexes = [...stage.machines.keys()];
-    for (const from of indexes) {
-      assert.equal(await stage.ask(from, 'CONFIG', 'SET', 'request-timeout', DEFAULT_TIMEOUT_MS), '+OK');
-      for (const to of indexes) if (from !== to) stage.network.lag(machineName(from), machineName(to), 20_000);
-    }
-    const endUs = stage.loop.nowUs + 12e6;
-    const go = async (index: number): Promise<number> => {
-      let served = 0;
-      for (; stage.loop.nowUs < endUs; served++) {
-        assert.match((await stage.begin(index, 'EVAL', MOVE, '2', 'left', 'right')) ?? '', /^:/);
+  scenario(
+    `with 40 ms between ${nodes} nodes that all want the same rows, every client gets its share`,
+    async (seed) => {
+      const stage = await Stage.open({ nodes, seed });
+      const indexes = [...stage.machines.keys()];
+      for (const from of indexes) {
+        assert.equal(await stage.ask(from, 'CONFIG', 'SET', 'request-timeout', DEFAULT_TIMEOUT_MS), '+OK');
+        for (const to of indexes) if (from !== to) stage.network.lag(machineName(from), machineName(to), 20_000);
       }
-      return served;
-    };
-    const served = await stage.loop.settle(Promise.all([...indexes, ...indexes].map(go)));
-    assert.ok(Math.min(...served) > Math.max(...served) / 2, served.join());
-    assert.deepEqual(stage.violations, []);
-  });
+      const endUs = stage.loop.nowUs + 12e6;
+      const go = async (index: number): Promise<number> => {
+        let served = 0;
+        for (; stage.loop.nowUs < endUs; served++) {
+          assert.match((await stage.begin(index, 'EVAL', MOVE, '2', 'left', 'right')) ?? '', /^:/);
+        }
+        return served;
+      };
+      const served = await stage.loop.settle(Promise.all([...indexes, ...indexes].map(go)));
+      assert.ok(Math.min(...served) > Math.max(...served) / 2, served.join());
+      assert.deepEqual(stage.violations, []);
+    },
+  );
 }

@@ -1,7 +1,7 @@
 /** Reads of large collections in a cluster: made in slices, while others write to the same key and are served. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 /** More than ten slices. */
@@ -118,18 +118,18 @@ async function readWhileWritten(stage: Stage, nodes: readonly number[]): Promise
   assert.deepEqual(stage.violations, []);
 }
 
-void test('a long read shows one version of what is being changed, and others have turns meanwhile', async () => {
-  await readWhileWritten(await filled(31), NODES);
+scenario('a long read shows one version of what is being changed, and others have turns meanwhile', async (seed) => {
+  await readWhileWritten(await filled(seed), NODES);
 });
 
-void test('so it does at a node that does not own the key', async () => {
-  const stage = await filled(33, 5);
+scenario('so it does at a node that does not own the key', async (seed) => {
+  const stage = await filled(seed, 5);
   const owners = stage.ownersOf('h');
   await readWhileWritten(stage, [[0, 1, 2, 3, 4].find((index) => !owners.includes(index)) as number]);
 });
 
-void test('a client that leaves during a long read takes nothing with it', async () => {
-  const stage = await filled(32);
+scenario('a client that leaves during a long read takes nothing with it', async (seed) => {
+  const stage = await filled(seed);
   for (const index of NODES) {
     const reader = await connected(stage, index);
     reader.client.send([['HGETALL', 'h']]);

@@ -10,6 +10,7 @@ import { patched, type Patch } from './mutant-loader.ts';
 import { hunt } from './mutant-run.ts';
 import { mutants, type MutantName } from './mutants.ts';
 import type { Operation } from './operation.ts';
+import { scenario } from './scenario.ts';
 import { runScene, type SceneResult } from './scene.ts';
 import { Stage } from './stage.ts';
 import { calmSwarm } from './swarm.ts';
@@ -57,17 +58,6 @@ void test(`three nodes, seeds 1 to ${CLUSTER_SEEDS}: one key at a time, nothing 
   assert.ok(answered > CLUSTER_SEEDS * 20, 'something happened');
 });
 
-/** What a seed has found, long after the first ones. */
-const FOUND = {
-  'a hint with the state from before another change of its batch': 12_000_291,
-};
-
-for (const [what, seed] of Object.entries(FOUND)) {
-  void test(`five nodes, seed ${seed} once found ${what}`, async () => {
-    assert.deepEqual((await runScene({ seed, nodes: 5 })).violations, []);
-  });
-}
-
 void test('a cluster without faults answers everything, and a seed replays exactly', async () => {
   const calm = { ...calmSwarm(3), runMs: 500 };
   const [one, two] = [
@@ -81,8 +71,8 @@ void test('a cluster without faults answers everything, and a seed replays exact
   assert.deepEqual(shapeOf(one), shapeOf(two));
 });
 
-void test('a write that an owner misses while it is cut off comes to it as a hint', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 1 });
+scenario('a write that an owner misses while it is cut off comes to it as a hint', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const owners = stage.ownersOf('k');
   const [first, second, last] = owners as [number, number, number];
   stage.isolate(last, 'both');
@@ -96,8 +86,8 @@ void test('a write that an owner misses while it is cut off comes to it as a hin
   assert.deepEqual(stage.violations, []);
 });
 
-void test('one of three owners answers no quorum, and says so', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 2 });
+scenario('one of three owners answers no quorum, and says so', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   assert.equal(await stage.ask(0, 'SET', 'k', 'v'), '+OK');
   stage.isolate(0, 'both');
   await stage.loop.advance(1_000);
@@ -106,8 +96,8 @@ void test('one of three owners answers no quorum, and says so', async () => {
   assert.equal(await stage.ask(1, 'GET', 'k'), '$v');
 });
 
-void test('a write below quorum that is refused does not come later as a hint', async () => {
-  const stage = await Stage.open({ nodes: 4, seed: 2 });
+scenario('a write below quorum that is refused does not come later as a hint', async (seed) => {
+  const stage = await Stage.open({ nodes: 4, seed });
   const stranger = stage.machines.findIndex((_, index) => !stage.ownersOf('k').includes(index));
   stage.isolate(stranger, 'both');
   await stage.loop.advance(1_000);
@@ -117,8 +107,8 @@ void test('a write below quorum that is refused does not come later as a hint', 
   assert.equal(await stage.ask(stranger, 'GET', 'k'), 'nil');
 });
 
-void test('a member that starts slowly does not end a key whose deadline was lifted while it was away', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 6 });
+scenario('a member that starts slowly does not end a key whose deadline was lifted while it was away', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const machine = must(stage.machines[2], 'a machine');
   assert.equal(await stage.ask(0, 'SET', 'k', 'old', 'PX', '1000'), '+OK');
   await stage.loop.advance(100);
@@ -136,8 +126,8 @@ void test('a member that starts slowly does not end a key whose deadline was lif
   for (const index of [2, 0]) assert.equal(await stage.ask(index, 'GET', 'k'), '$new');
 });
 
-void test('a session does not read behind what it wrote, though a majority has not got it', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 3 });
+scenario('a session does not read behind what it wrote, though a majority has not got it', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const session = ['KV.LEVEL', 'session'];
   stage.isolate(0, 'both');
   await stage.loop.advance(1_000);

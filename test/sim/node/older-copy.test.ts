@@ -1,10 +1,10 @@
 /** A node whose data directory was replaced by an older copy of it, as from a snapshot of its machine. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { Prng } from '../prng.ts';
 import { SimDisk } from '../disk.ts';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 async function stop(stage: Stage, machine: Machine): Promise<void> {
@@ -12,8 +12,8 @@ async function stop(stage: Stage, machine: Machine): Promise<void> {
   machine.end('killed');
 }
 
-void test('an owner on an older copy of its directory gets back what it had before it votes', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 5 });
+scenario('an owner on an older copy of its directory gets back what it had before it votes', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const [first, second, third] = stage.ownersOf('k') as [number, number, number];
   const [a, b, c] = [first, second, third].map((index) => machines[index]) as [Machine, Machine, Machine];
@@ -86,22 +86,25 @@ async function meetPaused(stage: Stage, image: ReturnType<SimDisk['image']>): Pr
   assert.equal(stage.violations.length, 1, 'it has ended by itself, once');
 }
 
-void test('an older copy does not vote in its first milliseconds either, with an owner that was paused', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 6 });
-  const { loop, machines } = stage;
-  const second = stage.ownersOf('k')[1] as number;
-  const b = machines[second] as Machine;
-  assert.equal(await stage.ask(second, 'SET', 'k', 'old'), '+OK');
-  await loop.advance(100);
-  await stop(stage, b);
-  const image = b.disk.image();
-  b.start();
-  await loop.advance(4_000);
-  await meetPaused(stage, image);
-});
+scenario(
+  'an older copy does not vote in its first milliseconds either, with an owner that was paused',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { loop, machines } = stage;
+    const second = stage.ownersOf('k')[1] as number;
+    const b = machines[second] as Machine;
+    assert.equal(await stage.ask(second, 'SET', 'k', 'old'), '+OK');
+    await loop.advance(100);
+    await stop(stage, b);
+    const image = b.disk.image();
+    b.start();
+    await loop.advance(4_000);
+    await meetPaused(stage, image);
+  },
+);
 
-void test('a copy that was taken while the node ran is an older one too', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 7 });
+scenario('a copy that was taken while the node ran is an older one too', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const second = stage.ownersOf('k')[1] as number;
   assert.equal(await stage.ask(second, 'SET', 'k', 'old'), '+OK');
@@ -111,21 +114,24 @@ void test('a copy that was taken while the node ran is an older one too', async 
   await meetPaused(stage, image);
 });
 
-void test('a cluster that was stopped as a whole starts with a majority; a node that is alone serves level one', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 8 });
-  const { loop, machines } = stage;
-  assert.equal(await stage.ask(0, 'SET', 'k', 'v'), '+OK');
-  await loop.advance(1_000);
-  for (const machine of machines) machine.end('killed');
-  const [a, b] = machines as [Machine, Machine];
-  a.start();
-  await loop.advance(5_000);
-  assert.match(String(await stage.ask(0, 'GET', 'k')), /^-NOQUORUM/);
-  assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'GET', 'k'), '$v');
-  assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'SET', 'k', 'w'), '+OK');
-  b.start();
-  await stage.until(() => b.node !== undefined, 'the second one serves', 1);
-  await loop.advance(500);
-  assert.equal(await stage.ask(1, 'GET', 'k'), '$w');
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'a cluster that was stopped as a whole starts with a majority; a node that is alone serves level one',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { loop, machines } = stage;
+    assert.equal(await stage.ask(0, 'SET', 'k', 'v'), '+OK');
+    await loop.advance(1_000);
+    for (const machine of machines) machine.end('killed');
+    const [a, b] = machines as [Machine, Machine];
+    a.start();
+    await loop.advance(5_000);
+    assert.match(String(await stage.ask(0, 'GET', 'k')), /^-NOQUORUM/);
+    assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'GET', 'k'), '$v');
+    assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'SET', 'k', 'w'), '+OK');
+    b.start();
+    await stage.until(() => b.node !== undefined, 'the second one serves', 1);
+    await loop.advance(500);
+    assert.equal(await stage.ask(1, 'GET', 'k'), '$w');
+    assert.deepEqual(stage.violations, []);
+  },
+);

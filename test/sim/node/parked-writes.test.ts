@@ -1,9 +1,9 @@
 /** Reads and writes below quorum at a replica that has lost its majority while a journal is open, or while it recovers. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { hasJournalFor } from './inside.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const KEY = '{a}key';
@@ -43,8 +43,8 @@ for (const [name, nodes, other] of [
   ['the journal of a slot among five nodes', 5, '{a}other'],
 ] as const) {
   for (const survivor of [0, 1]) {
-    void test(`with ${name} open, weak levels are served by replica ${survivor} alone`, async () => {
-      const stage = await Stage.open({ nodes, seed: 70 + survivor });
+    scenario(`with ${name} open, weak levels are served by replica ${survivor} alone`, async (seed) => {
+      const stage = await Stage.open({ nodes, seed });
       const owners = stage.ownersOf(KEY);
       const left = must(owners[survivor], 'an owner');
       const asked = [...stage.machines.keys()].find((index) => !owners.includes(index)) ?? left;
@@ -66,15 +66,15 @@ for (const [name, nodes, other] of [
   }
 }
 
-void test('a weak write to a key with a journal is seen at quorum at once while the majority is there', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 72 });
+scenario('a weak write to a key with a journal is seen at quorum at once while the majority is there', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   assert.ok(await openJournal(stage, '{b}other'));
   assert.equal(await stage.ask(1, 'KV.WITH', 'available', 'SET', KEY, 'weak'), '+OK');
   assert.equal(await stage.ask(2, 'GET', KEY), '$weak');
 });
 
-void test('a replica that recovers from a power loss alone takes writes at level one', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 73, appendfsync: 'everysec' });
+scenario('a replica that recovers from a power loss alone takes writes at level one', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec' });
   for (const machine of stage.machines) machine.end('power cut');
   stage.machines[0]?.start();
   await stage.loop.advance(3_000);
@@ -83,8 +83,8 @@ void test('a replica that recovers from a power loss alone takes writes at level
   await expectAfterHealing(stage, '$alone');
 });
 
-void test('cluster-journals decides which journals are opened, and closes the others', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 74 });
+scenario('cluster-journals decides which journals are opened, and closes the others', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const allow = async (which: string): Promise<void> => {
     for (const index of [0, 1, 2])
       assert.equal(await stage.ask(index, 'CONFIG', 'SET', 'cluster-journals', which), '+OK');

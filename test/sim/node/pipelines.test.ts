@@ -6,6 +6,7 @@ import { Prng } from '../prng.ts';
 import type { ReplyText } from './operation.ts';
 import { orderViolations, type Pipeline, type PipelinedCommand } from './pipeline-history.ts';
 import { busyPipelines, sendPipeline } from './pipeline-schedules.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 2);
@@ -24,8 +25,8 @@ async function msOf(stage: Stage, commands: readonly string[][]): Promise<number
 }
 
 /** A cluster in which a round trip between nodes takes about 20 ms. */
-async function distantNodes(nodes: number): Promise<Stage> {
-  const stage = await Stage.open({ nodes, seed: 1, appendfsync: 'everysec' });
+async function distantNodes(nodes: number, seed: number): Promise<Stage> {
+  const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
   for (const from of stage.machines) for (const to of stage.machines) stage.network.lag(from.name, to.name, 10_000);
   await stage.loop.advance(3_000);
   return stage;
@@ -47,8 +48,8 @@ for (const [nodes, tag] of [
   });
 }
 
-void test('on three nodes short writes share one round trip, and so do reads', async () => {
-  const stage = await distantNodes(3);
+scenario('on three nodes short writes share one round trip, and so do reads', async (seed) => {
+  const stage = await distantNodes(3, seed);
   assert.equal(await stage.ask(0, 'CONFIG', 'SET', 'notify-keyspace-events', 'Ex'), '+OK');
   for (const name of ['INCR', 'GET']) {
     const commands = sixteen((i) => [name, `key${i}`]);
@@ -59,26 +60,29 @@ void test('on three nodes short writes share one round trip, and so do reads', a
   }
 });
 
-void test('KV.ORDER and cluster-pipeline-order: commands of different slots need not wait for one another', async () => {
-  const stage = await distantNodes(3);
-  const long = 'v'.repeat(2_000);
-  const writes = sixteen((i) => ['SET', `key${i}`, long]);
-  assert.equal(await stage.ask(0, 'KV.ORDER'), '$all');
-  assert.ok((await msOf(stage, writes)) > 16 * 20);
-  assert.ok((await msOf(stage, [['KV.ORDER', 'slot'], ...writes])) < 8 * 20);
-  assert.equal(await stage.ask(0, 'CONFIG', 'SET', 'cluster-pipeline-order', 'slot'), '+OK');
-  assert.ok((await msOf(stage, writes)) < 8 * 20);
-  assert.ok((await msOf(stage, [['KV.ORDER', 'ALL'], ...writes])) > 16 * 20);
-  const inOneSlot = sixteen((i) => ['SET', `{one}${i}`, long]);
-  assert.ok((await msOf(stage, inOneSlot)) > 16 * 20);
-  for (const undo of [['KV.ORDER', 'DEFAULT'], ['RESET']]) {
-    assert.equal(await stage.askAll(0, [['KV.ORDER', 'ALL'], undo, ['KV.ORDER']]), '$slot');
-  }
-  assert.equal(await stage.ask(0, 'KV.ORDER', 'none'), '-ERR syntax error');
-});
+scenario(
+  'KV.ORDER and cluster-pipeline-order: commands of different slots need not wait for one another',
+  async (seed) => {
+    const stage = await distantNodes(3, seed);
+    const long = 'v'.repeat(2_000);
+    const writes = sixteen((i) => ['SET', `key${i}`, long]);
+    assert.equal(await stage.ask(0, 'KV.ORDER'), '$all');
+    assert.ok((await msOf(stage, writes)) > 16 * 20);
+    assert.ok((await msOf(stage, [['KV.ORDER', 'slot'], ...writes])) < 8 * 20);
+    assert.equal(await stage.ask(0, 'CONFIG', 'SET', 'cluster-pipeline-order', 'slot'), '+OK');
+    assert.ok((await msOf(stage, writes)) < 8 * 20);
+    assert.ok((await msOf(stage, [['KV.ORDER', 'ALL'], ...writes])) > 16 * 20);
+    const inOneSlot = sixteen((i) => ['SET', `{one}${i}`, long]);
+    assert.ok((await msOf(stage, inOneSlot)) > 16 * 20);
+    for (const undo of [['KV.ORDER', 'DEFAULT'], ['RESET']]) {
+      assert.equal(await stage.askAll(0, [['KV.ORDER', 'ALL'], undo, ['KV.ORDER']]), '$slot');
+    }
+    assert.equal(await stage.ask(0, 'KV.ORDER', 'none'), '-ERR syntax error');
+  },
+);
 
-void test('without a majority a pipeline fails within one timeout, not within one for each command', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 1 });
+scenario('without a majority a pipeline fails within one timeout, not within one for each command', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   stage.isolate(0, 'both');
   await stage.loop.advance(1_000);
   const commands = sixteen((i) => (i % 2 === 0 ? ['GET', `key${i}`] : ['INCR', `key${i}`]));
@@ -87,8 +91,8 @@ void test('without a majority a pipeline fails within one timeout, not within on
   assert.ok(stage.loop.nowUs - startUs < 2_500_000);
 });
 
-void test('a long pipeline does not run into the timeout by waiting for itself', async () => {
-  const stage = await distantNodes(3);
+scenario('a long pipeline does not run into the timeout by waiting for itself', async (seed) => {
+  const stage = await distantNodes(3, seed);
   const commands = Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? ['GET', `key${i}`] : ['INCR', `key${i}`]));
   assert.ok((await msOf(stage, commands)) > 1_500, 'it takes longer than request-timeout');
 });

@@ -1,7 +1,6 @@
 /** Deleted rows are removed for good, and nothing comes back: from an owner that was away, an old copy, or a late hint. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { lockedState } from '../../../src/keyspace/state/row-state.ts';
 import { Prng } from '../prng.ts';
@@ -10,6 +9,7 @@ import { differingRows } from './equality.ts';
 import { ownerCountsOf, rowOf } from './inside.ts';
 import { clusterOf, compared, deletedRows, purge, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
@@ -35,8 +35,8 @@ async function expectGone(stage: Stage, keys: readonly string[]): Promise<void> 
   assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
 }
 
-void test('deleted rows are removed at all owners, and rows written since stay', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 21 });
+scenario('deleted rows are removed at all owners, and rows written since stay', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await setAll(stage, KEYS);
   await deleteAll(stage, 1, KEYS);
   assert.ok(stage.machines.every((machine) => deletedRows(machine) >= KEYS.length));
@@ -48,8 +48,8 @@ void test('deleted rows are removed at all owners, and rows written since stay',
   assert.deepEqual(stage.violations, []);
 });
 
-void test('after a purge changes of other rows of the slots are refused by nobody', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 27 });
+scenario('after a purge changes of other rows of the slots are refused by nobody', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const keys = KEYS.map((key) => `{one}${key}`);
   await setAll(stage, keys);
   await deleteAll(stage, 1, keys.slice(0, 10));
@@ -62,8 +62,8 @@ void test('after a purge changes of other rows of the slots are refused by nobod
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a deleted row on which a transaction has left its lock is removed too', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 26 });
+scenario('a deleted row on which a transaction has left its lock is removed too', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await setAll(stage, ['key0']);
   await deleteAll(stage, 1, ['key0']);
   const lock = { id: { stamp: 1, actor: 77 }, slot: 5, lane: 0, deadlineMs: 0 };
@@ -79,28 +79,31 @@ void test('a deleted row on which a transaction has left its lock is removed too
   assert.deepEqual(stage.violations, []);
 });
 
-void test('an owner that is away keeps its deleted rows from being removed, and is named; it brings nothing back', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 22 });
-  const { loop, machines } = stage;
-  const away = machines[2] as Machine;
-  await setAll(stage, KEYS);
-  away.end('killed');
-  await loop.advance(1_000);
-  await deleteAll(stage, 1, KEYS);
-  await purge(stage, machines.slice(0, 2));
-  assert.ok(machines.slice(0, 2).every((machine) => deletedRows(machine) >= KEYS.length));
-  assert.ok(machines.slice(0, 2).some((machine) => repairOf(machine).purge.waitsFor.length === 1));
-  away.start();
-  await stage.settled([0, 1, 2], 3);
-  await loop.advance(8_000);
-  await purge(stage);
-  assert.deepEqual(machines.map(deletedRows), [0, 0, 0]);
-  await expectGone(stage, KEYS);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'an owner that is away keeps its deleted rows from being removed, and is named; it brings nothing back',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { loop, machines } = stage;
+    const away = machines[2] as Machine;
+    await setAll(stage, KEYS);
+    away.end('killed');
+    await loop.advance(1_000);
+    await deleteAll(stage, 1, KEYS);
+    await purge(stage, machines.slice(0, 2));
+    assert.ok(machines.slice(0, 2).every((machine) => deletedRows(machine) >= KEYS.length));
+    assert.ok(machines.slice(0, 2).some((machine) => repairOf(machine).purge.waitsFor.length === 1));
+    away.start();
+    await stage.settled([0, 1, 2], 3);
+    await loop.advance(8_000);
+    await purge(stage);
+    assert.deepEqual(machines.map(deletedRows), [0, 0, 0]);
+    await expectGone(stage, KEYS);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('an older copy of a directory brings back no row whose deletion is gone', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 23 });
+scenario('an older copy of a directory brings back no row whose deletion is gone', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = machines[1] as Machine;
   await setAll(stage, KEYS);
@@ -131,8 +134,8 @@ for (const [where, prefix] of [
   ['one slot', '{queue}'],
   ['all slots', 'queue:'],
 ] as const) {
-  void test(`the jobs that a queue in ${where} has deleted are removed while it never rests`, async () => {
-    const stage = await Stage.open({ nodes: 3, seed: 28 });
+  scenario(`the jobs that a queue in ${where} has deleted are removed while it never rests`, async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;
     const queue = { isOpen: true };
     let jobs = 0;

@@ -1,8 +1,8 @@
 /** Walks whose calls go to the nodes in turn, as behind a load balancer: they end, and return what exists all the time. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { together } from './company.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const COUNT = 200;
@@ -26,8 +26,8 @@ async function walk(step: (cursor: string, i: number) => Promise<string | undefi
 }
 
 for (const nodes of [3, 5]) {
-  void test(`SCAN, HSCAN, SSCAN and ZSCAN return everything once through any of ${nodes} nodes`, async () => {
-    const stage = await Stage.open({ nodes, seed: 1, appendfsync: 'everysec' });
+  scenario(`SCAN, HSCAN, SSCAN and ZSCAN return everything once through any of ${nodes} nodes`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
     const all = NAMES.toSorted();
     const pairs = NAMES.flatMap((name) => [name, 'v']);
     await stage.askAll(0, [
@@ -48,8 +48,8 @@ for (const nodes of [3, 5]) {
   });
 }
 
-void test('a SCAN whose last node has died repeats its slot, and misses nothing', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 1, appendfsync: 'everysec' });
+scenario('a SCAN whose last node has died repeats its slot, and misses nothing', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec' });
   await stage.ask(0, 'MSET', ...NAMES.flatMap((name) => [name, 'v']));
   const found = await walk((cursor, i) => {
     if (i === 3) stage.machines[2]?.end('killed');

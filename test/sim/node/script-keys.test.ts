@@ -1,15 +1,15 @@
 /** What a script is told about a whole database does not depend on the node that runs it. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const KEYS = 40;
 const LOOK = "return {#redis.call('keys', '*'), redis.call('dbsize'), #redis.call('scan', 0, 'count', 100)[2]}";
 const SEEN = `[:${KEYS} :${KEYS} :${KEYS}]`;
 
-void test('a script that is forwarded sees the keys of all slots', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 1 });
+scenario('a script that is forwarded sees the keys of all slots', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   for (let i = 0; i < KEYS; i++) await stage.ask(0, 'SET', `key${i}`, 'v');
   const script = ['EVAL', `redis.call('set', KEYS[1], 'v') ${LOOK}`];
   for (const index of [0, 1, 2]) {

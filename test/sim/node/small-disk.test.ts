@@ -1,10 +1,10 @@
 /** A node whose disk takes no writes does not become an owner, and does not keep the others busy. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows, rowsToCopy } from './equality.ts';
 import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 /** Enough for its first files, less than the reserve for flushes. */
@@ -12,8 +12,8 @@ const SPACE_BYTES = 3_000_000;
 
 const KEYS = 150;
 
-void test('a node without space becomes a member once it has some', async () => {
-  const stage = await Stage.open({ nodes: 2, seed: 3, later: 1 });
+scenario('a node without space becomes a member once it has some', async (seed) => {
+  const stage = await Stage.open({ nodes: 2, seed, later: 1 });
   const machine = stage.machines[2] as Machine;
   machine.disk.capacityBytes = SPACE_BYTES;
   machine.start();
@@ -24,8 +24,8 @@ void test('a node without space becomes a member once it has some', async () => 
   assert.deepEqual(stage.violations, []);
 });
 
-void test('rows that a full disk lacks are copied once it has space, and nobody tries before', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 4 });
+scenario('rows that a full disk lacks are copied once it has space, and nobody tries before', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const number = async (at: number, field: string): Promise<number> =>
     Number(new RegExp(`^${field}:(\\d+)`, 'm').exec((await stage.ask(at, 'INFO', 'everything')) ?? '')?.[1]);
   const write = async (value: string): Promise<void> => {

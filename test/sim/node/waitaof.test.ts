@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { together } from './company.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const writes = (count: number, value: string): string[][] =>
@@ -37,8 +38,8 @@ for (const nodes of [1, 3]) {
   });
 }
 
-void test('WAITAOF counts the replicas that have the write, and waits for the others', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 1, appendfsync: 'no' });
+scenario('WAITAOF counts the replicas that have the write, and waits for the others', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'no' });
   const after = (commands: string[][], ...words: string[]): Promise<unknown> =>
     stage.askAll(0, [...commands, ['WAITAOF', ...words]]);
   assert.equal(await after([], '1', '2', '0'), '[:1 :2]');

@@ -1,9 +1,9 @@
 /** Transactions over several slots, which change together in the journal of all slots with the same owners. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows } from './equality.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { clusterOf, idOf, rowOf } from './inside.ts';
 
@@ -36,8 +36,8 @@ async function expectMoved(stage: Stage, indexes: readonly number[], moved: numb
   }
 }
 
-void test('many transactions over several slots run in one journal, whichever node they come to', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 51 });
+scenario('many transactions over several slots run in one journal, whichever node they come to', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { moved, writer } = await withJournal(stage);
   const before = await infoOf(stage, writer, 'journal_transactions');
   for (let more = 1; more <= 10; more++) {
@@ -55,8 +55,8 @@ void test('many transactions over several slots run in one journal, whichever no
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a row that changes all the time can be read, and its journal stays open', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 54 });
+scenario('a row that changes all the time can be read, and its journal stays open', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   await withJournal(stage);
   const opened = await infoOf(stage, 1, 'journals_opened');
   const counts = { moved: 0, read: 0 };
@@ -80,21 +80,24 @@ void test('a row that changes all the time can be read, and its journal stays op
   assert.deepEqual(stage.violations, []);
 });
 
-void test('after the writer of the wide journal has died all rows can be changed through the other nodes', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 52 });
-  const { moved, writer } = await withJournal(stage);
-  must(stage.machines[writer], 'the writer').end('killed');
-  const others = [0, 1, 2].filter((index) => index !== writer);
-  await stage.loop.advance(2_000);
-  await expectMoved(stage, others, moved);
-  for (let i = 0; i < 20; i++) assert.equal(await stage.ask(others[i % 2] as number, 'SET', `other${i}`, 'x'), '+OK');
-  assert.equal(await move(stage, others[0] as number), `:${moved + 1}`);
-  await expectMoved(stage, others, moved + 1);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'after the writer of the wide journal has died all rows can be changed through the other nodes',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { moved, writer } = await withJournal(stage);
+    must(stage.machines[writer], 'the writer').end('killed');
+    const others = [0, 1, 2].filter((index) => index !== writer);
+    await stage.loop.advance(2_000);
+    await expectMoved(stage, others, moved);
+    for (let i = 0; i < 20; i++) assert.equal(await stage.ask(others[i % 2] as number, 'SET', `other${i}`, 'x'), '+OK');
+    assert.equal(await move(stage, others[0] as number), `:${moved + 1}`);
+    await expectMoved(stage, others, moved + 1);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('a wide journal that nobody uses is closed, and all owners have the same rows', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 53 });
+scenario('a wide journal that nobody uses is closed, and all owners have the same rows', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { moved, writer } = await withJournal(stage);
   await stage.loop.advance(8_000);
   assert.equal(await infoOf(stage, writer, 'journals'), 0);
@@ -104,28 +107,31 @@ void test('a wide journal that nobody uses is closed, and all owners have the sa
   assert.deepEqual(stage.violations, []);
 });
 
-void test('a writer that is lost with an entry under way can be forgotten before anybody needs its rows', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 57 });
-  const { moved, writer } = await withJournal(stage);
-  const lost = must(stage.machines[writer], 'the writer');
-  const identity = must(idOf(lost.node), 'its identity');
-  await stage.loop.advance(100);
-  stage.isolate(writer, 'in');
-  void stage.begin(writer, 'EVAL', MOVE, '2', LEFT, RIGHT);
-  await stage.loop.advance(50);
-  lost.end('killed');
-  let reply: string | undefined;
-  for (let tries = 0; reply !== '+OK' && tries < 20; tries++) {
-    await stage.loop.advance(500);
-    reply = await stage.ask(0, 'CLUSTER', 'FORGET', identity);
-  }
-  assert.equal(reply, '+OK');
-  await expectMoved(stage, [0, 2], moved + 1);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'a writer that is lost with an entry under way can be forgotten before anybody needs its rows',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { moved, writer } = await withJournal(stage);
+    const lost = must(stage.machines[writer], 'the writer');
+    const identity = must(idOf(lost.node), 'its identity');
+    await stage.loop.advance(100);
+    stage.isolate(writer, 'in');
+    void stage.begin(writer, 'EVAL', MOVE, '2', LEFT, RIGHT);
+    await stage.loop.advance(50);
+    lost.end('killed');
+    let reply: string | undefined;
+    for (let tries = 0; reply !== '+OK' && tries < 20; tries++) {
+      await stage.loop.advance(500);
+      reply = await stage.ask(0, 'CLUSTER', 'FORGET', identity);
+    }
+    assert.equal(reply, '+OK');
+    await expectMoved(stage, [0, 2], moved + 1);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
-void test('an owner that was cut off from the journal has its rows soon, though nobody reads them', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 58 });
+scenario('an owner that was cut off from the journal has its rows soon, though nobody reads them', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
   const { writer } = await withJournal(stage);
   const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
   // The comparison that follows a start is over.
@@ -142,20 +148,23 @@ void test('an owner that was cut off from the journal has its rows soon, though 
   assert.deepEqual(stage.violations, []);
 });
 
-void test('repairs close no journal: neither those that were held back while it was opened, nor a flood of them', async () => {
-  const stage = await Stage.open({ nodes: 3, seed: 55 });
-  const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster').rows;
-  let next = 0;
-  const repair = (): void => coordinator.bringTogether(rowOf(`row${next++ % 100}`));
-  const timers = stage.loop.life();
-  const steady = timers.every(1, repair);
-  const { writer } = await withJournal(stage);
-  steady.cancel();
-  for (let i = 0; i < 10; i++) {
-    for (let row = 0; row < 100; row++) repair();
-    await move(stage, writer);
-    await stage.loop.advance(400);
-  }
-  assert.deepEqual([await infoOf(stage, writer, 'journals_opened'), await infoOf(stage, writer, 'journals')], [1, 1]);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'repairs close no journal: neither those that were held back while it was opened, nor a flood of them',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster').rows;
+    let next = 0;
+    const repair = (): void => coordinator.bringTogether(rowOf(`row${next++ % 100}`));
+    const timers = stage.loop.life();
+    const steady = timers.every(1, repair);
+    const { writer } = await withJournal(stage);
+    steady.cancel();
+    for (let i = 0; i < 10; i++) {
+      for (let row = 0; row < 100; row++) repair();
+      await move(stage, writer);
+      await stage.loop.advance(400);
+    }
+    assert.deepEqual([await infoOf(stage, writer, 'journals_opened'), await infoOf(stage, writer, 'journals')], [1, 1]);
+    assert.deepEqual(stage.violations, []);
+  },
+);

@@ -1,18 +1,18 @@
 /** `XREAD BLOCK … $` in a cluster returns every entry that is added after it, however soon. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { together } from './company.ts';
 import type { ReplyText } from './operation.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
 import type { RespClient } from './resp-client.ts';
+import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 /** Longer than a message from a client takes, and much shorter than a round trip between nodes. */
 const AT_ONCE_MS = 0.5;
 
-async function open(nodes: number): Promise<Stage> {
-  const stage = await Stage.open({ nodes, seed: 1, appendfsync: 'everysec' });
+async function open(nodes: number, seed: number): Promise<Stage> {
+  const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
   for (const from of stage.machines) for (const to of stage.machines) stage.network.lag(from.name, to.name, 3_000);
   await stage.loop.advance(500);
   return stage;
@@ -32,8 +32,8 @@ async function firstOf(stage: Stage, replies: readonly ReplyText[]): Promise<Rep
 const adding = (key: string, id: string): string[] => ['XADD', key, id, 'field', 'value'];
 
 for (const nodes of [3, 5]) {
-  void test(`an XADD that follows XREAD $ is returned, at ${nodes} nodes`, async () => {
-    const stage = await open(nodes);
+  scenario(`an XADD that follows XREAD $ is returned, at ${nodes} nodes`, async (seed) => {
+    const stage = await open(nodes, seed);
     for (const reader of stage.machines.keys()) {
       for (const way of ['at once', 'in MULTI', 'once it is blocked']) {
         const keys = ['a', 'b', 'c'].map((name) => `${name} ${reader} ${way}`);
@@ -55,22 +55,25 @@ for (const nodes of [3, 5]) {
   });
 }
 
-void test('XREAD + on an empty stream returns the first entry, an error is not taken for an empty stream', async () => {
-  const stage = await open(3);
-  const replies = sendPipeline(stage, 0, [['XREAD', 'BLOCK', '1000', 'STREAMS', 's', '+']]);
-  await stage.loop.advance(50);
-  await stage.askAll(1, together(adding('s', '1-1'), adding('s', '2-2')));
-  assert.match(await firstOf(stage, replies), /1-1/);
-  assert.doesNotMatch((await stage.ask(0, 'XREAD', 'BLOCK', '1000', 'STREAMS', 's', '+')) ?? '1-1', /1-1/);
-  stage.isolate(0, 'both');
-  const failed = sendPipeline(stage, 0, [['XREAD', 'BLOCK', '5000', 'STREAMS', 's', '$']]);
-  await stage.loop.advance(1_100);
-  stage.network.mendAll();
-  assert.match(await firstOf(stage, failed), /^-NOQUORUM/);
-});
+scenario(
+  'XREAD + on an empty stream returns the first entry, an error is not taken for an empty stream',
+  async (seed) => {
+    const stage = await open(3, seed);
+    const replies = sendPipeline(stage, 0, [['XREAD', 'BLOCK', '1000', 'STREAMS', 's', '+']]);
+    await stage.loop.advance(50);
+    await stage.askAll(1, together(adding('s', '1-1'), adding('s', '2-2')));
+    assert.match(await firstOf(stage, replies), /1-1/);
+    assert.doesNotMatch((await stage.ask(0, 'XREAD', 'BLOCK', '1000', 'STREAMS', 's', '+')) ?? '1-1', /1-1/);
+    stage.isolate(0, 'both');
+    const failed = sendPipeline(stage, 0, [['XREAD', 'BLOCK', '5000', 'STREAMS', 's', '$']]);
+    await stage.loop.advance(1_100);
+    stage.network.mendAll();
+    assert.match(await firstOf(stage, failed), /^-NOQUORUM/);
+  },
+);
 
-void test('XREAD looks once more when its time is up, in case a notice is late', async () => {
-  const stage = await open(3);
+scenario('XREAD looks once more when its time is up, in case a notice is late', async (seed) => {
+  const stage = await open(3, seed);
   const [writer, , reader] = stage.ownersOf('s') as [number, number, number];
   await stage.ask(writer, ...adding('s', '1-1'));
   stage.network.cut(stage.machines[writer]?.name ?? '', stage.machines[reader]?.name ?? '');
