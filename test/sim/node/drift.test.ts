@@ -8,7 +8,7 @@ import { headKey } from '../../../src/keyspace/rows/row-key.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { differingRows } from './equality.ts';
 import { rowOf } from './inside.ts';
-import { clusterOf, compared, knownSlots, repairOf } from './inside-repair.ts';
+import { clusterOf, compared, knownSlots, repairOf, whole } from './inside-repair.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
@@ -18,6 +18,8 @@ scenario('a row that one owner lacks is found and brought; equal owners exchange
   const keys = Array.from({ length: 200 }, (_, i) => `key${i}`);
   for (const key of keys) assert.equal(await stage.ask(0, 'SET', key, 'v'), '+OK');
   await loop.advance(2_000);
+  // The comparison of lists that follows a start would find the row before the Merkle trees do.
+  await whole(stage);
   await compared(stage);
   for (const machine of machines) assert.equal(repairOf(machine).entropy.ranges.counts.rowsDiffered, 0);
   const row = Buffer.from(headKey(0, Buffer.from('key7'))).toString('latin1');
