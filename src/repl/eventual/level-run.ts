@@ -389,6 +389,8 @@ class WriteRun implements Run {
   private request!: AcceptRequest<Uint8Array>;
   private tries = 0;
   private written = 0;
+  /** The part of `written` for which a hint took the place of the replica. */
+  private hinted = 0;
   /** A bit mask of the replicas that refused the current attempt. */
   private refused = 0;
   private missed = 0;
@@ -428,6 +430,7 @@ class WriteRun implements Run {
     this.tries++;
     this.tally = tallyOf(levels.view.owners(slotOfRow(row)));
     this.written = 0;
+    this.hinted = 0;
     this.refused = 0;
     this.missed = 0;
     const request: AcceptRequest<Uint8Array> = {
@@ -513,6 +516,7 @@ class WriteRun implements Run {
     levels.whenKept(() => {
       if (this.isOver || request !== this.request) return;
       this.written |= bit;
+      this.hinted |= bit;
       levels.counts.standIns++;
       this.judge(false);
     });
@@ -534,13 +538,16 @@ class WriteRun implements Run {
 
   private judge(isLate: boolean): void {
     const { levels, tally } = this;
-    if (this.level.isEnoughToWrite(tally, this.written, levels.centres)) {
+    const isAnswered = tally.isAll(this.written | this.refused | this.missed);
+    const mayRetry = this.refused !== 0 && this.tries < MAX_TRIES;
+    // No read sees a hint. So hints alone end the write only if no reachable replica takes it in time.
+    const awaitsReplica = this.written === this.hinted && !isLate && (!isAnswered || mayRetry);
+    if (!awaitsReplica && this.level.isEnoughToWrite(tally, this.written, levels.centres)) {
       this.end();
       this.task.written(this.request.ballot);
       return;
     }
-    const isAnswered = tally.isAll(this.written | this.refused | this.missed);
-    if (isAnswered && this.refused !== 0 && this.tries < MAX_TRIES) {
+    if (isAnswered && mayRetry) {
       this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS * Math.min(this.tries - 1, 4));
       return;
     }

@@ -27,8 +27,6 @@ async function expectWrites(stage: Stage, index: number): Promise<void> {
   assert.equal(await stage.ask(index, 'KV.WITH', 'one', 'GET', KEY), '$before');
   for (const level of LEVELS) {
     assert.equal(await stage.ask(index, 'KV.WITH', level, 'SET', KEY, level), '+OK', level);
-    // The hints for two dead replicas are a sloppy quorum, so the reply may come before the third replica has the write.
-    if (level === 'available') await stage.loop.advance(1_000);
     assert.equal(await stage.ask(index, 'KV.WITH', level, 'GET', KEY), `$${level}`);
   }
 }
