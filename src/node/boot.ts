@@ -44,7 +44,7 @@ type BootStore = DurableValues & Pick<Engine, 'flush'>;
 
 export class BootMark {
   /** Whether writes that earlier runs acknowledged may have been lost. */
-  readonly mayHaveForgotten: boolean;
+  readonly mayHaveLostWrites: boolean;
   /** Whether the loss may go beyond recent writes: any record may be missing, or replaced by an older one. */
   readonly hasLostRecords: boolean;
   /** The cause of the possible loss, for the log. */
@@ -53,7 +53,7 @@ export class BootMark {
   /** The mark that this run stores while it may acknowledge writes before they are on disk. */
   private readonly text: string;
   private written: string;
-  private isSuspect: boolean;
+  private needsRecovery: boolean;
   private wasWeak: boolean;
   private isOutdated = false;
   private isClosed = false;
@@ -65,16 +65,16 @@ export class BootMark {
     this.written = Buffer.from(values.getValue(BOOT) ?? '').toString('latin1');
     const isHealing = (values.getValue(HEALING) ?? '').length > 0;
     this.hasLostRecords = isHealing || this.written === LOST_RECORDS;
-    this.mayHaveForgotten = isHealing || (this.written !== '' && (bootId === '' || this.written !== bootId));
+    this.mayHaveLostWrites = isHealing || (this.written !== '' && (bootId === '' || this.written !== bootId));
     this.reason =
       REASONS.get(isHealing ? LOST_RECORDS : this.written) ?? 'this machine stopped before all writes were on disk';
-    this.isSuspect = this.mayHaveForgotten;
+    this.needsRecovery = this.mayHaveLostWrites;
   }
 
   /** Reads the previous mark and durably writes that of this run. Requires: `engine` has replayed its log. */
   static async open(engine: Engine, bootId: string, policy: FsyncPolicy): Promise<BootMark> {
     const mark = new BootMark(engine, bootId, policy);
-    if (policy === 'always' && mark.written !== '' && !mark.mayHaveForgotten) {
+    if (policy === 'always' && mark.written !== '' && !mark.mayHaveLostWrites) {
       // Writes of an earlier run since the machine booted may still be only in the page cache.
       await engine.flush();
       await mark.write('');
@@ -90,7 +90,7 @@ export class BootMark {
     // the same version.
     if (this.hasLostRecords || (this.values.getValue(HEALING) ?? '').length > 0) await this.values.flush();
     if (this.isClosed || this.isOutdated) return;
-    this.isSuspect = false;
+    this.needsRecovery = false;
     await this.values.setValue(HEALING, new Uint8Array(0));
     await this.write(this.wasWeak ? this.text : '');
   }
@@ -98,7 +98,7 @@ export class BootMark {
   /** Records that this directory is an older copy, so that the next run fetches the missing writes. */
   async outdated(): Promise<void> {
     if (this.isClosed) return;
-    this.isSuspect = true;
+    this.needsRecovery = true;
     this.isOutdated = true;
     await this.write(OLDER_COPY);
   }
@@ -107,13 +107,13 @@ export class BootMark {
   async follow(policy: FsyncPolicy): Promise<void> {
     if (policy === 'always' || this.isClosed) return;
     this.wasWeak = true;
-    if (!this.isSuspect) await this.write(this.text);
+    if (!this.needsRecovery) await this.write(this.text);
   }
 
   /** Clears the mark once everything is on disk, unless that takes too long. Requires: the node has stopped writing. */
   async stop(engine: Engine, timers: Env['timers']): Promise<void> {
     this.isClosed = true;
-    if (this.isSuspect || this.written === '' || engine.refusal !== undefined) return;
+    if (this.needsRecovery || this.written === '' || engine.refusal !== undefined) return;
     engine.setFsyncPolicy('always');
     const batch = engine.newBatch();
     batch.put(STOP_KEY, Buffer.from(this.written, 'latin1'));

@@ -91,7 +91,7 @@ export class NodeRepair implements RepairControl {
       ask,
       askTrees: (owner, request) => this.askTrees(owner, request),
       versionAt,
-      writeNoOp: (row, done) => coordinator.bringTogether(row, done),
+      writeNoOp: (row, done) => coordinator.repairByNoOpWrite(row, done),
       hintsBetween: (member) => Math.max(hints.count(member), this.owed.of(member)),
       writeDelayMs: () => engine.writeDelayMs,
       takesWrites: (member) => (member === keeper.self ? engine.refusal === undefined : !hints.isRefusing(member)),

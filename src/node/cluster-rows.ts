@@ -52,7 +52,7 @@ export interface NodeStorage {
   readonly identity: Identity;
   readonly server: Server;
   /** Whether writes that this node acknowledged in earlier runs may have been lost (see boot.ts). */
-  readonly mayHaveForgotten: boolean;
+  readonly mayHaveLostWrites: boolean;
   /** Whether a repair has lost records. */
   readonly hasLostRecords: boolean;
 }
@@ -137,12 +137,12 @@ export class ClusterRows {
       ask: (to, request, answered) => this.ask(to, request, answered),
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (ahead) => keyspace.endCellsAhead(ahead),
-      settle: (row) => this.coordinator.bringTogether(row),
+      settle: (row) => this.coordinator.repairByNoOpWrite(row),
     });
   }
 
   private newOwner(): Owner {
-    const { env, engine, feed, identity, keeper, mayHaveForgotten, promisedBefore, server, state } = this.options;
+    const { env, engine, feed, identity, keeper, mayHaveLostWrites, promisedBefore, server, state } = this.options;
     return new Owner({
       env,
       store: engine,
@@ -151,8 +151,8 @@ export class ClusterRows {
       promisedBefore,
       view: keeper,
       cells: server.keyspace.cells,
-      mayHaveForgotten,
-      awaitsOthers: true,
+      mayHaveLostWrites,
+      awaitsRollCall: true,
       feed,
       copies: this.copies,
     });
@@ -308,13 +308,13 @@ export class ClusterRows {
     return new Hints({
       env,
       store: engine,
-      write: (batch) => this.owner.remembered.writeBeside(batch),
+      write: (batch) => this.owner.remembered.writeLocalRecords(batch),
       view: keeper,
       send: (to, request, answered) => {
         const isWeak = this.hints.looseVersion(to, request.row) !== undefined;
         this.lostWrites.deliver(to, request, isWeak, answered);
       },
-      settle: (row) => this.coordinator.bringTogether(row),
+      settle: (row) => this.coordinator.repairByNoOpWrite(row),
       bring: (target, hint, done) => this.repair.late.bring(target, hint, done),
     });
   }
@@ -348,7 +348,7 @@ export class ClusterRows {
       ledger: this.ledger,
       epochOf: (name) => this.options.epochOf(name),
       lost: (slots) => {
-        owner.recall.distrust(slots);
+        owner.recall.markRecovering(slots);
         this.recovery.lost(slots, ceilingVersion(identity.hlc.newest));
         void this.recovery.run();
         server.backups.mayLackWrites = true;

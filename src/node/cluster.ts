@@ -138,7 +138,7 @@ export class NodeCluster {
       about: () => ({
         epoch: keeper.epoch,
         version: server.version,
-        isRecovering: made.cluster?.isRecovering ?? options.mayHaveForgotten,
+        isRecovering: made.cluster?.isRecovering ?? options.mayHaveLostWrites,
         ports: made.cluster?.reach.told() ?? options.ports(keeper.clusterId, () => true),
       }),
       outdated: () => made.cluster?.outdated(),
@@ -162,7 +162,7 @@ export class NodeCluster {
     const ports = (mayGuess: (port: number) => boolean): MemberPorts => options.ports(keeper.clusterId, mayGuess);
     this.reach = new ShardReach({ env, values: engine, keeper, calls: this.calls, ports });
     // A restored snapshot has an older clock ceiling than the lost run had, so use the present time in that case.
-    const promisedBefore = ceilingVersion(options.mayHaveForgotten ? identity.hlc.newest : identity.ceilingBefore);
+    const promisedBefore = ceilingVersion(options.mayHaveLostWrites ? identity.hlc.newest : identity.ceilingBefore);
     keeper.load();
     this.news = new ChangeNews({ env, hlc: identity.hlc, keeper, calls: this.calls, server });
     this.rows = new ClusterRows({
@@ -226,7 +226,7 @@ export class NodeCluster {
 
   /** Whether this node abstains on some slots until it has recovered writes that it may have lost. */
   get isRecovering(): boolean {
-    return this.owner.isUndecided || this.owner.recall.suspectSlots > 0;
+    return this.owner.isUndecided || this.owner.recall.recoveringSlots > 0;
   }
 
   /** Deletes expired replicated rows, and resolves to true if more are due. Returns undefined while standalone. */
@@ -248,7 +248,7 @@ export class NodeCluster {
     await listenOnAll(config.get('bind'), env.log, (host) => this.bus.listen({ host, port }));
     this.followCertificates();
     this.rows.rollCall.start();
-    if (this.options.mayHaveForgotten) void this.recover();
+    if (this.options.mayHaveLostWrites) void this.recover();
     this.membership.onChange((member) => this.keeper.heard(member.name, aboutOf(member.about).epoch));
     // SWIM does not know a node that was added by CLUSTER MEET until it contacts it.
     this.keeper.onTopology(() => this.membership.meet(this.addresses()));
@@ -300,7 +300,7 @@ export class NodeCluster {
     const { recovery } = this.rows;
     server.backups.mayLackWrites = true;
     env.log.warn(`${this.options.whyForgotten}; recovering this node's slots from the other replicas`, {
-      slots: owner.recall.suspectSlots,
+      slots: owner.recall.recoveringSlots,
     });
     await recovery.run();
     server.backups.mayLackWrites = false;

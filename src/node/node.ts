@@ -189,12 +189,12 @@ export class Node {
     const boot = await BootMark.open(engine, options.machine.bootId, config.get('appendfsync'));
     this.boot = boot;
     config.onChange('appendfsync', (policy) => boot.follow(policy));
-    const { mayHaveForgotten, hasLostRecords, reason: whyForgotten } = boot;
+    const { mayHaveLostWrites, hasLostRecords, reason: whyForgotten } = boot;
     const parts = { env, config, engine, state, identity, server, dispatcher };
     this.cluster = await NodeCluster.open({
       ...parts,
       ports: (clusterId, mayGuess) => this.listeners.portsIn(clusterId, mayGuess),
-      mayHaveForgotten,
+      mayHaveLostWrites,
       hasLostRecords,
       whyForgotten,
       recovered: () => boot.recovered(),

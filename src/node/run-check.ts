@@ -43,7 +43,7 @@ export interface RunCheckOptions {
   readonly engine: Engine;
   readonly state: KeyspaceState;
   readonly identity: Identity;
-  readonly mayHaveForgotten: boolean;
+  readonly mayHaveLostWrites: boolean;
   readonly hasLostRecords: boolean;
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
@@ -72,12 +72,12 @@ export class RunCheck {
       values: store,
       run,
       sequence: identity.sequenceBefore,
-      isRecovering: options.mayHaveForgotten,
+      isRecovering: options.mayHaveLostWrites,
     });
     const tell = (member: MemberId, payload: Uint8Array): void => this.tell(member, payload);
     this.progress = new WriteProgress({ timers, store, view, run, actor: identity.actor, tell });
     state.listen(this.progress);
-    this.peers = new PeerProgress({ timers, store, write: (batch) => owner.remembered.writeBeside(batch) });
+    this.peers = new PeerProgress({ timers, store, write: (batch) => owner.remembered.writeLocalRecords(batch) });
     this.rollCall = new RollCall({
       env,
       view,
@@ -101,8 +101,8 @@ export class RunCheck {
 
   /** Whether this run's recovery may proceed without an unreachable member. */
   isExcused(member: MemberId): boolean {
-    const { hasLostRecords, keeper, mayHaveForgotten } = this.options;
-    return mayHaveForgotten && !hasLostRecords && this.own.excused.includes(member) && !keeper.isHealthy(member);
+    const { hasLostRecords, keeper, mayHaveLostWrites } = this.options;
+    return mayHaveLostWrites && !hasLostRecords && this.own.excused.includes(member) && !keeper.isHealthy(member);
   }
 
   private serve(): void {
@@ -136,7 +136,7 @@ export class RunCheck {
   }
 
   private ask(member: MemberId, answered: (answer: RunAnswer) => void): void {
-    const { bus, env, identity, keeper, mayHaveForgotten: isRecovering } = this.options;
+    const { bus, env, identity, keeper, mayHaveLostWrites: isRecovering } = this.options;
     const { hlc, ceilingBefore: before } = identity;
     const payload = encodeRun({ before, first: this.run, newest: hlc.durableCeiling, isRecovering });
     const deadlineMs = monotonicMs(env.clock) + ANSWER_MS;
@@ -151,7 +151,7 @@ export class RunCheck {
   private judge(member: MemberId, answer: Uint8Array): RunAnswer {
     const { isLater, witnessed } = decodeRunAnswer(answer);
     const { progress } = witnessed ?? {};
-    const lacksWrites = progress !== undefined && !this.options.mayHaveForgotten && this.own.lacks(progress);
+    const lacksWrites = progress !== undefined && !this.options.mayHaveLostWrites && this.own.lacks(progress);
     if (isLater || lacksWrites) {
       this.end(witnessed === undefined ? [] : this.uninvolved(witnessed));
       return 'later';

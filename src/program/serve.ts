@@ -30,7 +30,7 @@ import { importAtStart } from '../node/start-import.ts';
 import { readMachine } from '../node/machine.ts';
 import { heapGuard } from '../keyspace/rows/heap-guard.ts';
 import { CONTENT_TYPE } from '../server/metrics/exposition.ts';
-import { keepPrintsSecret } from '../repl/register/row-records.ts';
+import { randomizeRowHash } from '../repl/register/row-records.ts';
 import { warmUpLua } from '../run/scripts/lua-warm-up.ts';
 import { NodeDisk } from '../env/disk.ts';
 
@@ -131,7 +131,7 @@ class Service {
     const { config, log } = this;
     tuneV8();
     const env = createNodeEnv({ log });
-    keepPrintsSecret(env.random);
+    randomizeRowHash(env.random);
     warmUpLua(env.clock);
     env.disk.makeDirectory(config.get('dir'));
     await boundClients(config, readFileLimit(), log);

@@ -182,7 +182,7 @@ export class Dispatcher {
       const reply = this.startShared(cluster, client, command, args);
       if (reply !== undefined) return reply;
     } else {
-      const mistake = cluster?.mistakeAlone(client, command, args);
+      const mistake = cluster?.standaloneLevelError(client, command, args);
       if (mistake !== undefined) return this.failed(client, command, new CommandError(mistake));
     }
     return this.runNow(client, command, args);

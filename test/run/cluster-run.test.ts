@@ -206,7 +206,8 @@ void test('owners that are brought together by one node leave the changes at ano
   await cluster.run(1, 'SET', 'key', '0');
   const row = rowNameOf(0, Buffer.from('key'), 0, 3);
   for (let count = 1; count <= 12; count++) {
-    for (const { coordinator } of cluster.nodes) cluster.loop.post(count * 200, () => coordinator.bringTogether(row));
+    for (const { coordinator } of cluster.nodes)
+      cluster.loop.post(count * 200, () => coordinator.repairByNoOpWrite(row));
     assert.equal(await cluster.run(1, 'INCR', 'key'), count);
     await cluster.loop.advance(20);
   }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { utf8 } from '../../src/util/bytes.ts';
 import { rowNameOf } from '../../src/keyspace/rows/row-namer.ts';
 import type { RowName } from '../../src/keyspace/rows/row-name.ts';
-import { decisionRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
+import { transactionRecordRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
 import { applyRowOp, type RowOp } from '../../src/repl/transactions/row-op.ts';
 import { stringState } from '../repl/owner-bench.ts';
 import { show } from '../support/command-runner.ts';
@@ -53,7 +53,7 @@ for (const [words, reply] of READS) {
     await cluster.run(1, 'SET', 'k', 'old');
     const lock = await lockRow(cluster);
     const writes = new Map([[ROW, stringState('new', lock.id)]]);
-    await apply(cluster, decisionRow(lock), { kind: 'decide', lock, decision: { kind: 'committed', writes } });
+    await apply(cluster, transactionRecordRow(lock), { kind: 'decide', lock, decision: { kind: 'committed', writes } });
     assert.deepEqual(show(await cluster.run(2, ...words)), reply);
   });
 }

@@ -20,7 +20,7 @@ import { rowType } from '../../src/keyspace/rows/head.ts';
 import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { headKey, slotOfHead } from '../../src/keyspace/rows/row-key.ts';
 import { applyRowOp, type Decision, type RowOp } from '../../src/repl/transactions/row-op.ts';
-import { decisionRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
+import { transactionRecordRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
 import { mergeRows } from '../../src/tools/backup/merge-rows.ts';
 import { RestoredRows } from '../../src/tools/backup/restored-rows.ts';
 import { RowSource } from '../../src/tools/backup/row-source.ts';
@@ -205,13 +205,13 @@ async function endedAs(decision: (copy: Copy) => Decision | undefined): Promise<
   }
   const decided = decision(first);
   if (decided !== undefined) {
-    for (const copy of copies) copy.op(decisionRow(lock), 70, { kind: 'decide', lock, decision: decided });
+    for (const copy of copies) copy.op(transactionRecordRow(lock), 70, { kind: 'decide', lock, decision: decided });
     const write = decided.kind === 'committed' ? { state: decided.writes.get(A) } : undefined;
     last.op(A, 80, { kind: 'apply', lock, write });
   }
   const target = await restored(copies);
   for (const row of [A, B, C]) assert.ok(!isLockedState(target.read(row)));
-  assert.equal(target.read(decisionRow(lock)), undefined, 'lanes belong to the former cluster');
+  assert.equal(target.read(transactionRecordRow(lock)), undefined, 'lanes belong to the former cluster');
   return target;
 }
 

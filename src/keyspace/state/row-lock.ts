@@ -4,7 +4,7 @@
  *
  * ```
  * u64 stamp  u32 actor     the transaction
- * u16 slot   u16 lane      where its transaction record is: see `decisionRow`
+ * u16 slot   u16 lane      where its transaction record is: see `transactionRecordRow`
  * u64 deadline in ms since 1970, after which other nodes may abort it
  * ```
  *
@@ -52,7 +52,7 @@ export function readLock(source: Uint8Array, at: number): RowLock {
 }
 
 /** Returns the row of the lock's transaction record: database 255 of its slot, key `tx:actor:lane`. */
-export function decisionRow({ id, slot, lane }: Pick<RowLock, 'id' | 'slot' | 'lane'>): RowName {
+export function transactionRecordRow({ id, slot, lane }: Pick<RowLock, 'id' | 'slot' | 'lane'>): RowName {
   const place = String.fromCharCode(slot >>> 8, slot & 0xff, SYSTEM_DATABASE);
   return `${place}tx:${id.actor.toString(16)}:${lane.toString(16)}\0`;
 }

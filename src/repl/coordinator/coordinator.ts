@@ -402,7 +402,7 @@ export class Coordinator {
    * Repairs a row by a no-op write at its coordinator, after a replica has missed or refused a version. Calls `done`
    * once, whatever the outcome.
    */
-  bringTogether(row: RowName, done: () => void = ignored): void {
+  repairByNoOpWrite(row: RowName, done: () => void = ignored): void {
     this.reads.settle(row, { elements: 'none', done }, this.nowMs() + PHASE_TIMEOUT_MS);
   }
 

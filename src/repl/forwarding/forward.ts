@@ -52,7 +52,7 @@ const MAX_FORWARDED = 100_000;
  * How long to wait for the answer of an unhealthy node. This is longer than LATE_MS in cluster/bus-silence.ts, so that
  * a paused node, when it resumes, does not start a request that its origin has given up.
  */
-export const FORWARD_PATIENCE_MS = 600;
+export const FORWARD_TIMEOUT_MS = 600;
 
 /** How often the requests in flight are checked for unhealthy targets. */
 const CHECK_INTERVAL_MS = 100;
@@ -404,7 +404,7 @@ export class Forwarder implements Asker<Underway> {
   private readonly onTimer = (): void => {
     this.timer = undefined;
     const nowMs = this.nowMs();
-    const before = nowMs - FORWARD_PATIENCE_MS;
+    const before = nowMs - FORWARD_TIMEOUT_MS;
     for (const change of this.underway.slice()) {
       // The callback of an earlier task in this loop may have ended this one.
       if (change.isOver) continue;

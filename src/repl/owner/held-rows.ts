@@ -71,7 +71,7 @@ export class HeldRows {
   }
 
   /** Writes records that belong to no slot, without invalidating the cache. Throws `EngineError`. */
-  writeBeside(batch: Batch): void {
+  writeLocalRecords(batch: Batch): void {
     this.noteOtherWrites();
     this.store.write(batch);
     this.seenAt = this.store.writeCount;

@@ -2,7 +2,7 @@
  * The replica's side of recovery (recovery/slot-recovery.ts). It tracks the slots on which this node must not vote,
  * writes the rows that are fetched from other replicas, and serves rows to peers that are recovering.
  *
- * A slot is *recovering* (`isSuspect`) if this node may have lost writes in it. After a start, a slot is *unconfirmed*
+ * A slot is *recovering* (`isSlotRecovering`) if this node may have lost writes in it. After a start, a slot is *unconfirmed*
  * until enough of its other replicas have confirmed that this data directory was not rolled back
  * (recovery/roll-call.ts).
  *
@@ -55,11 +55,11 @@ export class OwnerRecall {
   }
 
   /** The number of slots that are recovering. */
-  get suspectSlots(): number {
+  get recoveringSlots(): number {
     return this.count;
   }
 
-  isSuspect(slot: number): boolean {
+  isSlotRecovering(slot: number): boolean {
     return this.count > 0 && this.suspect[slot] === 1;
   }
 
@@ -97,7 +97,7 @@ export class OwnerRecall {
   }
 
   /** Marks slots as recovering because they have lost records. Requires: this node owns them. */
-  distrust(slots: readonly number[]): void {
+  markRecovering(slots: readonly number[]): void {
     for (const slot of slots) {
       this.count += 1 - (this.suspect[slot] as number);
       this.suspect[slot] = 1;
@@ -177,7 +177,7 @@ export class OwnerRecall {
       const isChosen = own?.journal !== undefined && first !== undefined && isWritten(own.journal.id, first);
       const copies = own === undefined ? others : [...others, own];
       if (!(await journals.writeChosen(copies, isChosen ? own.entry : undefined))) return false;
-      const newest = this.isSuspect(home) ? await journals.newest(copies) : undefined;
+      const newest = this.isSlotRecovering(home) ? await journals.newest(copies) : undefined;
       if (newest !== undefined && newest !== own) {
         if (!(await this.restore(journalRowOf(home), newest.version, newest.value, anew))) return false;
       }

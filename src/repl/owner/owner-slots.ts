@@ -32,12 +32,12 @@ export interface OwnerSlotsOptions {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared'>;
   readonly recall: Pick<
     OwnerRecall,
-    'isSuspect' | 'markAllRecovering' | 'markRecovered' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
+    'isSlotRecovering' | 'markAllRecovering' | 'markRecovered' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
   >;
   /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
-  readonly mayHaveForgotten: boolean;
+  readonly mayHaveLostWrites: boolean;
   /** The slots that are owned at startup must first be confirmed by their other replicas (recovery/roll-call.ts). */
-  readonly awaitsOthers: boolean;
+  readonly awaitsRollCall: boolean;
   /** Called when a standalone node becomes part of a cluster. Its existing rows were written without promises. */
   onShare(): void;
   /** Called after a new topology has been applied. */
@@ -56,8 +56,8 @@ export class OwnerSlots {
   private readonly blocked = new Set<number>();
   /** The topology up to which newly assigned slots have been emptied. Undefined until it has been read from disk. */
   private emptied: { readonly clusterId: string; readonly epoch: number } | undefined = undefined;
-  private mayHaveForgotten: boolean;
-  private awaitsOthers: boolean;
+  private mayHaveLostWrites: boolean;
+  private awaitsRollCall: boolean;
   private followed: Topology | undefined = undefined;
   private followedSelf = 0;
   private isReading = false;
@@ -66,8 +66,8 @@ export class OwnerSlots {
   constructor(options: OwnerSlotsOptions) {
     const { env, store, state } = options;
     this.options = options;
-    this.mayHaveForgotten = options.mayHaveForgotten;
-    this.awaitsOthers = options.awaitsOthers;
+    this.mayHaveLostWrites = options.mayHaveLostWrites;
+    this.awaitsRollCall = options.awaitsRollCall;
     this.drop = new SlotDrop({ env, store, state });
   }
 
@@ -78,7 +78,7 @@ export class OwnerSlots {
 
   /** Whether the slots that need recovery have not been marked yet. */
   get isUndecided(): boolean {
-    return this.mayHaveForgotten;
+    return this.mayHaveLostWrites;
   }
 
   /** The number of slots whose rows still have to be deleted here. */
@@ -137,13 +137,13 @@ export class OwnerSlots {
         fresh.push(slot);
       }
       this.owned[slot] = Number(isOwner);
-      if (!isOwner && recall.isSuspect(slot)) recall.markRecovered([slot]);
+      if (!isOwner && recall.isSlotRecovering(slot)) recall.markRecovered([slot]);
       if (!isOwner && recall.isUnconfirmed(slot)) recall.heard([slot]);
     }
-    if (this.mayHaveForgotten) recall.markAllRecovering(this.owned);
-    this.mayHaveForgotten = false;
-    if (this.awaitsOthers) recall.awaitRollCall(this.owned);
-    this.awaitsOthers = false;
+    if (this.mayHaveLostWrites) recall.markAllRecovering(this.owned);
+    this.mayHaveLostWrites = false;
+    if (this.awaitsRollCall) recall.awaitRollCall(this.owned);
+    this.awaitsRollCall = false;
     for (const slot of fresh) this.blocked.add(slot);
     this.drop.add(left, fresh, () => this.unblock(topology));
     onFollowed(topology);

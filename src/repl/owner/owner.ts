@@ -90,9 +90,9 @@ export interface OwnerOptions {
   /** Fetches the large collections that this node lacks. Without it, collections are always sent whole. */
   readonly copies?: RowCopies;
   /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
-  readonly mayHaveForgotten?: boolean;
+  readonly mayHaveLostWrites?: boolean;
   /** The replica votes on a slot only after a `RollCall`, which the caller must run, has confirmed it. */
-  readonly awaitsOthers?: boolean;
+  readonly awaitsRollCall?: boolean;
   readonly limits?: Partial<RoomLimits>;
 }
 
@@ -163,7 +163,7 @@ export class Owner {
       promises: this.promises,
       rows: this.rows,
       // Recovery and collection copies write to a slot without raising its promises first.
-      isFilling: (slot) => this.recall.isSuspect(slot) || this.copies?.isBehind(slot) === true,
+      isFilling: (slot) => this.recall.isSlotRecovering(slot) || this.copies?.isBehind(slot) === true,
     });
     this.copies = options.copies;
     const isThere = (slot: number): boolean => this.isThere(slot);
@@ -229,8 +229,8 @@ export class Owner {
       state,
       view,
       recall: this.recall,
-      mayHaveForgotten: options.mayHaveForgotten === true && view.topology !== undefined,
-      awaitsOthers: options.awaitsOthers === true && view.topology !== undefined,
+      mayHaveLostWrites: options.mayHaveLostWrites === true && view.topology !== undefined,
+      awaitsRollCall: options.awaitsRollCall === true && view.topology !== undefined,
       onShare: () => this.promises.raiseAll(ceilingVersion(this.hlc.newest)),
       onFollowed: ({ epoch }) => {
         this.copies?.leave((slot) => !this.slots.isReady(slot));
@@ -392,7 +392,7 @@ export class Owner {
   held(row: RowName): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
     // An unconfirmed slot is allowed here: callers only compare the result with the version that a quorum returned.
-    if (!this.isThere(slot) || this.recall.isSuspect(slot)) return undefined;
+    if (!this.isThere(slot) || this.recall.isSlotRecovering(slot)) return undefined;
     const { rows } = this;
     try {
       if (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) return undefined;
@@ -470,7 +470,6 @@ export class Owner {
     return true;
   }
 
-
   private refusalOf(row: RowName, epoch: number, isAlone = false): Answer | undefined {
     const { topology } = this.view;
     if (topology === undefined) return REFUSED;
@@ -483,7 +482,7 @@ export class Owner {
     }
     if (this.slots.isReady(slot)) {
       if (this.recall.votes(slot)) return undefined;
-      if (this.recall.isSuspect(slot)) this.counts.amnesia++;
+      if (this.recall.isSlotRecovering(slot)) this.counts.amnesia++;
       else if (isAlone) return undefined;
       return AMNESIA;
     }

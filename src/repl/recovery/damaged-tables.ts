@@ -165,7 +165,7 @@ export class DamagedTables {
       for (let slot = 0; slot < SLOT_COUNT && !this.isClosed; slot++) await this.index(slot);
       this.lacksLocal = false;
     }
-    if (owner.recall.suspectSlots > 0) return;
+    if (owner.recall.recoveringSlots > 0) return;
     const { open } = this;
     this.writeCounts();
     await store.flush();

@@ -171,7 +171,7 @@ export class SlotRecovery {
 
   private async recoverAll(): Promise<void> {
     const { owner, env } = this.options;
-    while (!this.isClosed && (owner.isUndecided || owner.recall.suspectSlots > 0)) {
+    while (!this.isClosed && (owner.isUndecided || owner.recall.recoveringSlots > 0)) {
       if (!(await this.recoverSome()) && !this.isClosed) await sleep(env.timers, RECOVERY_RETRY_MS);
     }
     // An interrupted recovery must not resolve, or the caller would record it as complete.
@@ -205,7 +205,7 @@ export class SlotRecovery {
     const open = new Map<string, Batch>();
     const batches: Batch[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!owner.recall.isSuspect(slot) || owner.isBlocked(slot)) continue;
+      if (!owner.recall.isSlotRecovering(slot) || owner.isBlocked(slot)) continue;
       const owners = topology.slots[slot]?.owners as Owners;
       const name = `${owners.current.join()}>${owners.incoming.join()}`;
       let batch = open.get(name);
@@ -309,7 +309,7 @@ export class SlotRecovery {
       if (!slots.includes(home)) {
         // This is a multi-slot journal, which covers all slots with the same replicas as its anchor slot.
         if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
-        if (owner.recall.isSuspect(home) && !slots.some((slot) => slot < HOMES)) return undefined;
+        if (owner.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
       }
       if (!(await this.recallJournal(home, attempt))) return undefined;
     }
@@ -331,7 +331,7 @@ export class SlotRecovery {
       if (reply?.kind !== 'held') return false;
       copies.push(journalCopy(reply.version, reply.value));
     }
-    const rows = [...rowsToJudge(copies)].filter((each) => owner.recall.isSuspect(slotOfRow(each)));
+    const rows = [...rowsToJudge(copies)].filter((each) => owner.recall.isSlotRecovering(slotOfRow(each)));
     for (const from of attempt.sources) {
       const owned = rows.filter((each) => this.ownersAmong(attempt, each).includes(from));
       if (!(await inWindows(owned, (each) => this.copyRow(from, each, undefined, attempt)))) return false;

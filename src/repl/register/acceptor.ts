@@ -31,7 +31,7 @@
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { FinalRefusal, NeedsWhole, PassingRefusal } from './owner-message.ts';
+import type { FinalRefusal, NeedsWhole, TemporaryRefusal } from './owner-message.ts';
 import type { PromiseTable } from './promise-table.ts';
 import { compareVersions, equalVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
@@ -45,7 +45,7 @@ export interface BallotClock {
   observe(stamp: number): boolean;
 }
 
-export type PrepareVerdict = { readonly kind: 'promise' } | FinalRefusal | PassingRefusal;
+export type PrepareVerdict = { readonly kind: 'promise' } | FinalRefusal | TemporaryRefusal;
 
 /**
  * `apply`: the caller must write the cells under this ballot. `repeat`: they are already stored. In both cases it
@@ -56,7 +56,7 @@ export type AcceptVerdict =
   | { readonly kind: 'repeat' }
   | NeedsWhole
   | FinalRefusal
-  | PassingRefusal;
+  | TemporaryRefusal;
 
 const PROMISE = { kind: 'promise' } as const;
 const APPLY = { kind: 'apply' } as const;

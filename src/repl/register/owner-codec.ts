@@ -30,7 +30,7 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
 import { hasPayload, type Message } from '../../cluster/frame.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest, PassingRefusal } from './owner-message.ts';
+import type { AcceptRequest, OwnerAnswer, OwnerRequest, TemporaryRefusal } from './owner-message.ts';
 import { writeStamp } from '../../keyspace/rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
@@ -40,7 +40,7 @@ const KIND_MASK = 0x1f;
 const answerKind = { PROMISED: 1, ACCEPTED: 2, HELD: 3, CONFLICT: 4, STALE: 5, UNABLE: 6, NEED: 7 } as const;
 
 /** Append-only: a reason is encoded as its index. */
-const REASONS = ['ahead', 'amnesia', 'refused'] as const satisfies PassingRefusal['reason'][];
+const REASONS = ['ahead', 'amnesia', 'refused'] as const satisfies TemporaryRefusal['reason'][];
 
 /** The number of bytes in a request before the row's name. */
 const NAME_AT = 5;

@@ -66,7 +66,7 @@ export type FinalRefusal =
  * A temporary refusal. The replica may still accept a duplicate or delayed copy of the request, so an ACCEPT that is
  * refused in this way has an unknown outcome.
  */
-export interface PassingRefusal {
+export interface TemporaryRefusal {
   readonly kind: 'unable';
   /**
    * `ahead`: the ballot is too far ahead of the replica's clock. `amnesia`: the replica is recovering and may have lost
@@ -94,4 +94,4 @@ export type OwnerAnswer<V> =
   | { readonly kind: 'held'; readonly version: Version; readonly value: V | undefined }
   | NeedsWhole
   | FinalRefusal
-  | PassingRefusal;
+  | TemporaryRefusal;

@@ -53,7 +53,7 @@ const last = new Int32Array(2);
 const secret = Int32Array.of(0x9e3779b9, 0x85ebca6b, 0x27d4eb2d, 0x165667b1);
 
 /** Randomizes the hash parameters. Simulations skip this to stay reproducible. Requires: no records exist yet. */
-export function keepPrintsSecret(random: Random): void {
+export function randomizeRowHash(random: Random): void {
   const drawn = new DataView(random.bytes(16).slice().buffer);
   for (let i = 0; i < secret.length; i++) secret[i] = drawn.getInt32(4 * i) | Number(i >= 2);
 }

@@ -8,7 +8,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { decisionRow } from '../../keyspace/state/row-lock.ts';
+import { transactionRecordRow } from '../../keyspace/state/row-lock.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { ReadOutcome } from '../coordinator/row-tasks.ts';
@@ -79,7 +79,7 @@ export class RecordPool {
   async checkUnused(record: TransactionRecord, id: Version, deadlineMs: number): Promise<boolean> {
     const { deps } = this;
     while (!record.isChecked) {
-      const outcome = await deps.read(decisionRow({ id, slot: record.slot, lane: record.number }), deadlineMs);
+      const outcome = await deps.read(transactionRecordRow({ id, slot: record.slot, lane: record.number }), deadlineMs);
       if (outcome.kind !== 'done' || deps.nowMs() >= deadlineMs) return false;
       if (outcome.state === undefined) record.isChecked = true;
       else record.slot = deps.homeSlot();

@@ -40,7 +40,7 @@ import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
-import { decisionRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
+import { transactionRecordRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
 import { type LockingDeps, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
 import { RecordPool, type RecordPoolDeps, type TransactionRecord } from './record-pool.ts';
@@ -325,7 +325,7 @@ export class Transactions {
     deadlineMs: number,
   ): Promise<TransactionOutcome | 'aborted'> {
     const proposed = await this.deps.change(
-      decisionRow(lock),
+      transactionRecordRow(lock),
       { kind: 'decide', lock, decision: { kind: 'committed', writes } },
       deadlineMs,
     );
@@ -356,7 +356,11 @@ export class Transactions {
   async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
-      const outcome = await deps.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
+      const outcome = await deps.change(
+        transactionRecordRow(lock),
+        { kind: 'decide', lock, decision: ABORTED },
+        deadlineMs,
+      );
       if (outcome.kind === 'done') return outcome;
       await deps.sleep(FIRST_RETRY_MS);
     }
@@ -466,7 +470,7 @@ export class Transactions {
    * as aborted, since the lock is void.
    */
   private async decisionOf(lock: RowLock, deadlineMs: number): Promise<Decision | 'undecided' | undefined> {
-    const outcome = await this.deps.read(decisionRow(lock), deadlineMs);
+    const outcome = await this.deps.read(transactionRecordRow(lock), deadlineMs);
     if (outcome.kind !== 'done') return undefined;
     const standing = decisionAt(outcome.state, lock);
     return standing === 'over' ? ABORTED : standing;
@@ -474,7 +478,11 @@ export class Transactions {
 
   /** Aborts the transaction if it is undecided, and returns its decision. Returns undefined if the write fails. */
   private async abortIfUndecided(lock: RowLock, deadlineMs: number): Promise<Decision | undefined> {
-    const outcome = await this.deps.change(decisionRow(lock), { kind: 'decide', lock, decision: ABORTED }, deadlineMs);
+    const outcome = await this.deps.change(
+      transactionRecordRow(lock),
+      { kind: 'decide', lock, decision: ABORTED },
+      deadlineMs,
+    );
     if (outcome.kind !== 'done') return undefined;
     const result = outcome.reply;
     return result.kind === 'decided' ? result.decision : ABORTED;

@@ -229,7 +229,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     if (this.view.topology === undefined) return this.refuse(client, command, args, startUs, NOT_JOINED);
     const error =
       (client.connection.portKind.isShard ? this.movedText(client, command, args) : undefined) ??
-      (planned.kind === plan.ROW ? undefined : this.levelMistake(client, command, args));
+      (planned.kind === plan.ROW ? undefined : this.levelError(client, command, args));
     if (error !== undefined) return this.refuse(client, command, args, startUs, error);
     if (planned.kind !== plan.ROW && isWrite(command)) client.cluster.noteUnlistedWrite();
     switch (planned.kind) {
@@ -351,7 +351,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 
   /** Returns an error text if the command cannot run at the level that the client or a policy asks for. */
-  levelMistake(client: Client, command: AnyCommand, args: Args): string | undefined {
+  levelError(client: Client, command: AnyCommand, args: Args): string | undefined {
     if (command.keys === undefined) return this.isFlushBeyond(client, command) ? FLUSH_AT_MAJORITY : undefined;
     if (!this.levels.countsOwners(client)) return undefined;
     const rows = keyIndexes(command, args).map((i) => this.rowAt(client.database, args, i));
@@ -359,9 +359,9 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 
   /** Checks the level of a command on a node that is the only member. Returns an error text if it cannot be met. */
-  mistakeAlone(client: Client, command: AnyCommand, args: Args): string | undefined {
+  standaloneLevelError(client: Client, command: AnyCommand, args: Args): string | undefined {
     const isChecked = this.isAlone && command.keys !== undefined && this.levels.countsOwners(client);
-    return isChecked ? this.levelMistake(client, command, args) : undefined;
+    return isChecked ? this.levelError(client, command, args) : undefined;
   }
 
   private levelErrorFor(client: Client, rows: Iterable<RowName>, isRead: boolean): string | undefined {

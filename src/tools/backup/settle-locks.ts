@@ -17,7 +17,7 @@ import { Miss } from '../../keyspace/rows/miss.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
 import { elementKey } from '../../keyspace/rows/row-key.ts';
 import { applyRowOp, type Decision, decisionAt } from '../../repl/transactions/row-op.ts';
-import { decisionRow, type RowLock } from '../../keyspace/state/row-lock.ts';
+import { transactionRecordRow, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { printable } from '../tool.ts';
 import type { RowSource } from './row-source.ts';
 
@@ -77,7 +77,7 @@ export class LockEnding {
 
   /** What the newest copy of the transaction's lane says. Whatever is not decided never happened. */
   private async decisionOf(lock: RowLock): Promise<Decision> {
-    const row = decisionRow(lock);
+    const row = transactionRecordRow(lock);
     const key = Buffer.from(row, 'latin1');
     let newest: { readonly source: RowSource; readonly head: Head } | undefined;
     for (const source of this.sources) {

@@ -67,11 +67,11 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   const store = new MemoryStore();
   const view = new BenchView(threeMembers());
   const env = { timers: realTimers, log: silent };
-  const parts = { env, store, state: new KeyspaceState(), hlc: benchClock(), view, mayHaveForgotten: true };
+  const parts = { env, store, state: new KeyspaceState(), hlc: benchClock(), view, mayHaveLostWrites: true };
   const owner = new Owner({ ...parts, promisedBefore: { stamp: ballot(50).stamp, actor: 9 } });
   const row = rowOf('key');
   const amnesia = { kind: 'unable', reason: 'amnesia' } as const;
-  assert.equal(owner.recall.suspectSlots, 16_384);
+  assert.equal(owner.recall.recoveringSlots, 16_384);
   assert.deepEqual(askNow(owner, { kind: 'read', row, digest: false }), amnesia);
   assert.deepEqual(askNow(owner, { kind: 'prepare', row, ballot: ballot(99), have: ZERO_VERSION }), amnesia);
   const late = {
@@ -91,7 +91,7 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   assert.ok(await owner.recall.restore(row, ballot(3), stringState('older', ballot(3))));
   assert.deepEqual((await owner.recall.held(row))?.version, ballot(7));
   owner.recall.markRecovered(Array.from({ length: 16_384 }, (_, slot) => slot));
-  assert.equal(owner.recall.suspectSlots, 0);
+  assert.equal(owner.recall.recoveringSlots, 0);
   const held = askNow(owner, { kind: 'read', row, digest: false });
   assert.ok(held.kind === 'held');
   assert.deepEqual(held.version, ballot(7));
@@ -123,7 +123,7 @@ class Repaired {
     const { env, store, view, hlc } = cluster.node(1);
     const promisedBefore = { stamp: ballot(50).stamp, actor: 9 };
     const parts = { env, store, state: new KeyspaceState(), hlc, view, promisedBefore };
-    this.owner = new Owner({ ...parts, mayHaveForgotten: true });
+    this.owner = new Owner({ ...parts, mayHaveLostWrites: true });
     this.recovery = new SlotRecovery({
       env,
       view,
@@ -137,7 +137,7 @@ class Repaired {
 
   async run(): Promise<void> {
     await this.cluster.run(20_000, () => this.isOver);
-    assert.ok(this.isOver && this.owner.recall.suspectSlots === 0);
+    assert.ok(this.isOver && this.owner.recall.recoveringSlots === 0);
   }
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { BallotCache } from '../../../src/repl/register/ballot-cache.ts';
-import { FIRST_FIELD, FIRST_RECORDS, keepPrintsSecret, RowRecords } from '../../../src/repl/register/row-records.ts';
+import { FIRST_FIELD, FIRST_RECORDS, randomizeRowHash, RowRecords } from '../../../src/repl/register/row-records.ts';
 
 /** Names of rows in the slots of the letters that they begin with. */
 const slotOf = (letter: string): number => letter.charCodeAt(0);
@@ -113,7 +113,7 @@ void test('a ballot is handed out once, to the same owners, before it is too old
 void test('with a secret rows have prints of their own too', () => {
   fc.assert(
     fc.property(fc.noBias(fc.uint8Array({ minLength: 16, maxLength: 16 })), (secret) => {
-      keepPrintsSecret({ next: () => 0, bytes: () => secret });
+      randomizeRowHash({ next: () => 0, bytes: () => secret });
       const records = new RowRecords({ limit: 20_000, fields: 1 });
       const places = Array.from({ length: 20_000 }, (_, i) => records.add(rowOf(`k${i}`)));
       assert.ok(places.every((place, i) => records.find(rowOf(`k${i}`)) === place));

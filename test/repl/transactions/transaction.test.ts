@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { EngineError } from '../../../src/engine/engine-error.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
-import { decisionRow } from '../../../src/keyspace/state/row-lock.ts';
+import { transactionRecordRow } from '../../../src/keyspace/state/row-lock.ts';
 import { applyRowOp, type RowOp, type RowOpResult } from '../../../src/repl/transactions/row-op.ts';
 import {
   decodeRowOp,
@@ -358,7 +358,7 @@ void test('another’s lock is waited for up to its deadline, then its transacti
   });
   assert.equal(outcome, 'committed');
   assert.ok(world.timeMs >= theirs.deadlineMs, 'not before its deadline');
-  const late = world.apply(decisionRow(theirs), {
+  const late = world.apply(transactionRecordRow(theirs), {
     kind: 'decide',
     lock: theirs,
     decision: { kind: 'committed', writes: new Map() },
@@ -371,7 +371,7 @@ void test('whoever meets the lock of a committed transaction writes what it deci
   const theirs = lockOf(50);
   world.rows.set(ROW, { version: { stamp: 50, actor: 3 }, state: lockedState(stateOf('old'), theirs) });
   const writes = new Map([[ROW, stateOf('theirs')]]);
-  world.apply(decisionRow(theirs), { kind: 'decide', lock: theirs, decision: { kind: 'committed', writes } });
+  world.apply(transactionRecordRow(theirs), { kind: 'decide', lock: theirs, decision: { kind: 'committed', writes } });
   const seen: string[] = [];
   await new Transactions(world).run({
     rows: new Map([[ROW, []]]),
@@ -395,7 +395,7 @@ void test('a transaction that only reads sees its rows at one moment, though oth
     ended = true;
     const locked = world.rows.get(ROW)?.state as Uint8Array;
     const ours = lockOfState(locked);
-    world.apply(decisionRow(ours), { kind: 'decide', lock: ours, decision: { kind: 'aborted' } });
+    world.apply(transactionRecordRow(ours), { kind: 'decide', lock: ours, decision: { kind: 'aborted' } });
     for (const each of [ROW, OTHER]) {
       world.rows.set(each, { version: { stamp: ++world.stamp, actor: 3 }, state: stateOf('new') });
     }
@@ -427,9 +427,13 @@ void test('a reader whose lane goes on between its two looks shows what was writ
     looked = true;
     // Committed, written and over, and the lane serves the next one already.
     const writes = new Map([[ROW, stateOf('new')]]);
-    world.apply(decisionRow(theirs), { kind: 'decide', lock: theirs, decision: { kind: 'committed', writes } });
+    world.apply(transactionRecordRow(theirs), {
+      kind: 'decide',
+      lock: theirs,
+      decision: { kind: 'committed', writes },
+    });
     world.apply(ROW, { kind: 'apply', lock: theirs, write: { state: stateOf('new') } });
-    world.apply(decisionRow(next), { kind: 'decide', lock: next, decision: { kind: 'aborted' } });
+    world.apply(transactionRecordRow(next), { kind: 'decide', lock: next, decision: { kind: 'aborted' } });
   };
   const outcome = await new Transactions(world).readLocked(ROW, { stamp: 50, actor: 3 }, locked, 2000, () =>
     world.read(ROW),

@@ -117,7 +117,11 @@ scenario('what a table has lost is got back after a crash in the middle, too', a
   machine.end('killed');
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves again', 1);
-  await stage.until(() => stage.suspectSlots(1) === 0 && repairOf(machine).rowsToCopy === 0, 'it has everything', 100);
+  await stage.until(
+    () => stage.recoveringSlots(1) === 0 && repairOf(machine).rowsToCopy === 0,
+    'it has everything',
+    100,
+  );
   await loop.advance(3_000);
   await expectAll(stage, 1);
   assert.deepEqual(await loop.settle(differingRows(machines.map(({ node }) => must(node, 'it serves')))), []);
@@ -154,7 +158,11 @@ scenario('a node starts although a table is damaged that it needs for that', asy
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves again', 1);
   assert.ok(!machine.disk.paths.includes(path), `${path} is replaced`);
-  await stage.until(() => stage.suspectSlots(1) === 0 && repairOf(machine).rowsToCopy === 0, 'it has everything', 100);
+  await stage.until(
+    () => stage.recoveringSlots(1) === 0 && repairOf(machine).rowsToCopy === 0,
+    'it has everything',
+    100,
+  );
   await loop.advance(3_000);
   await expectAll(stage, 1);
   assert.deepEqual(await loop.settle(differingRows(machines.map(({ node }) => must(node, 'it serves')))), []);

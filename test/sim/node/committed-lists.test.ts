@@ -6,7 +6,7 @@ import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { deletedRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
-import { decisionRow } from '../../../src/keyspace/state/row-lock.ts';
+import { transactionRecordRow } from '../../../src/keyspace/state/row-lock.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf, transactionsOf } from './inside.ts';
@@ -38,7 +38,8 @@ async function lockAndDecide(stage: Stage, isCommitted: boolean): Promise<void> 
     [rowOf('{new}2'), value],
   ]);
   for (const row of writes.keys()) await change(row, { kind: 'lock', lock, marks: [], waits: false });
-  if (isCommitted) await change(decisionRow(lock), { kind: 'decide', lock, decision: { kind: 'committed', writes } });
+  if (isCommitted)
+    await change(transactionRecordRow(lock), { kind: 'decide', lock, decision: { kind: 'committed', writes } });
 }
 
 const questions: readonly (readonly [readonly string[], RegExp])[] = [

@@ -13,19 +13,19 @@ scenario('a process that is killed, and a machine that stopped cleanly, have for
   machine.end('killed');
   machine.start();
   await loop.advance(500);
-  assert.equal(stage.suspectSlots(1), 0);
+  assert.equal(stage.recoveringSlots(1), 0);
   await loop.settle(machine.node?.close(0) ?? Promise.reject(new Error('it serves')));
   machine.end('power cut');
   machine.start();
   await loop.advance(500);
-  assert.equal(stage.suspectSlots(1), 0);
+  assert.equal(stage.recoveringSlots(1), 0);
   machine.end('power cut');
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves again');
-  assert.equal(stage.suspectSlots(1), 16_384);
+  assert.equal(stage.recoveringSlots(1), 16_384);
   // Each quick start has put the clock's ceiling three seconds further; the others promise it when their clocks are there.
   await loop.advance(12_000);
-  assert.equal(stage.suspectSlots(1), 0);
+  assert.equal(stage.recoveringSlots(1), 0);
   assert.deepEqual(stage.violations, []);
 });
 
@@ -50,18 +50,18 @@ scenario(
     assert.match(await loop.settle(machine.repair()), /lost: /);
     machine.start();
     await stage.until(() => machine.node !== undefined, 'it serves', 1);
-    assert.equal(stage.suspectSlots(1), 16_384);
+    assert.equal(stage.recoveringSlots(1), 16_384);
     machine.end('killed');
     machine.start();
     await stage.until(() => machine.node !== undefined, 'it serves again', 1);
-    assert.equal(stage.suspectSlots(1), 16_384, 'the mark stays until all is back');
-    await stage.until(() => stage.suspectSlots(1) === 0, 'all is back', 10);
+    assert.equal(stage.recoveringSlots(1), 16_384, 'the mark stays until all is back');
+    await stage.until(() => stage.recoveringSlots(1) === 0, 'all is back', 10);
     for (const key of keys) assert.equal(await stage.ask(1, 'HGETALL', key), expected, key);
     await loop.advance(1_000);
     machine.end('killed');
     machine.start();
     await stage.until(() => machine.node !== undefined, 'it serves once more', 1);
-    assert.equal(stage.suspectSlots(1), 0, 'nothing is missing any more');
+    assert.equal(stage.recoveringSlots(1), 0, 'nothing is missing any more');
     assert.deepEqual(stage.violations, []);
   },
 );

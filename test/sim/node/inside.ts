@@ -68,7 +68,7 @@ export function heldBy(node: Node, key: string): Promise<string> {
 
 /** Slots that this node does not vote on, since it may have forgotten something. */
 export function suspectSlotsOf(node: Node): number {
-  return clusterOf(node)?.owner.recall.suspectSlots ?? 0;
+  return clusterOf(node)?.owner.recall.recoveringSlots ?? 0;
 }
 
 /** Whether this node votes on every slot that it owns. */

@@ -136,8 +136,8 @@ export const mutants = {
   votesThoughItForgot: {
     why: 'an owner whose machine lost power under everysec votes on what it may have forgotten',
     file: 'repl/owner/owner-recall.js',
-    find: 'isSuspect(slot) {\n        return this.count > 0 && this.suspect[slot] === 1;',
-    replace: 'isSuspect(slot) {\n        return false;',
+    find: 'isSlotRecovering(slot) {\n        return this.count > 0 && this.suspect[slot] === 1;',
+    replace: 'isSlotRecovering(slot) {\n        return false;',
     nodes: 3,
     swarm: {},
     schedule: 'forgottenWrites',

@@ -36,7 +36,7 @@ scenario('an owner on an older copy of its directory gets back what it had befor
   assert.notEqual(await stage.ask(third, 'GET', 'k'), '$old', 'an acknowledged write is lost');
   a.start();
   await loop.advance(15_000);
-  assert.equal(stage.suspectSlots(second), 0);
+  assert.equal(stage.recoveringSlots(second), 0);
   a.end('killed');
   await loop.advance(1_000);
   assert.equal(await stage.ask(third, 'GET', 'k'), '$new');

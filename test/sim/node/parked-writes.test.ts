@@ -78,7 +78,7 @@ scenario('a replica that recovers from a power loss alone takes writes at level 
   for (const machine of stage.machines) machine.end('power cut');
   stage.machines[0]?.start();
   await stage.loop.advance(3_000);
-  assert.ok(stage.suspectSlots(0) > 0);
+  assert.ok(stage.recoveringSlots(0) > 0);
   assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'SET', KEY, 'alone'), '+OK');
   await expectAfterHealing(stage, '$alone');
 });

@@ -120,7 +120,7 @@ scenario('an older copy of a directory brings back no row whose deletion is gone
   machine.disk = new SimDisk({ loop, random: new Prng(1), image });
   machine.start();
   await loop.advance(15_000);
-  assert.equal(stage.suspectSlots(1), 0);
+  assert.equal(stage.recoveringSlots(1), 0);
   await expectGone(stage, KEYS);
   assert.equal(stage.violations.length, 1, 'it has ended by itself, once');
 });

@@ -151,7 +151,7 @@ export class Stage {
   }
 
   /** Slots that this machine's node does not vote on, since it may have forgotten something. */
-  suspectSlots(index: number): number {
+  recoveringSlots(index: number): number {
     return suspectSlotsOf(this.nodeOf(index));
   }
 

@@ -154,7 +154,7 @@ scenario(
     const stage = await Stage.open({ nodes: 3, seed });
     const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster').rows;
     let next = 0;
-    const repair = (): void => coordinator.bringTogether(rowOf(`row${next++ % 100}`));
+    const repair = (): void => coordinator.repairByNoOpWrite(rowOf(`row${next++ % 100}`));
     const timers = stage.loop.life();
     const steady = timers.every(1, repair);
     const { writer } = await withJournal(stage);

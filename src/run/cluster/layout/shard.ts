@@ -97,7 +97,7 @@ export function followLayouts(cluster: ClusterFacade): void {
 }
 
 /** Whether a command at this node covers the slot. */
-export type SpeaksFor = (slot: number) => boolean;
+export type CoversSlot = (slot: number) => boolean;
 
 /** Called on CLUSTER NODES. Recognizes `redis-cli --cluster`, which is about to query each node. */
 export function noteNodesAsked({ cluster, commandsRun, libraryName }: Client): void {
@@ -112,7 +112,7 @@ export function asksEveryNode({ cluster, commandsRun, connection }: Client): boo
 }
 
 /** Returns the slots that a command on whole databases covers for this client, or undefined for all slots. */
-export function coverageOf(client: Client, cluster: ClusterFacade | undefined): SpeaksFor | undefined {
+export function coverageOf(client: Client, cluster: ClusterFacade | undefined): CoversSlot | undefined {
   const topology = cluster?.topology;
   if (!asksEveryNode(client) || cluster === undefined || topology === undefined || !cluster.isShared) return undefined;
   const { masters } = layoutOf(cluster, topology);
@@ -120,7 +120,7 @@ export function coverageOf(client: Client, cluster: ClusterFacade | undefined): 
 }
 
 /** Returns the slots that a flush covers for this client, or undefined for all slots. */
-export function flushCoverageOf(client: Client, cluster: ClusterFacade | undefined): SpeaksFor | undefined {
+export function flushCoverageOf(client: Client, cluster: ClusterFacade | undefined): CoversSlot | undefined {
   const covers = coverageOf(client, cluster);
   const leftMs = cluster === undefined ? undefined : seen.get(cluster)?.leftMs;
   if (covers === undefined || cluster === undefined || leftMs === undefined) return covers;

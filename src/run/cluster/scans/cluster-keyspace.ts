@@ -34,7 +34,7 @@ import { View } from '../../../keyspace/rows/view.ts';
 import { must } from '../../../util/assert.ts';
 import { overTurns } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
-import { coverageOf, flushCoverageOf, type SpeaksFor } from '../layout/shard.ts';
+import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
 
 /** How many queries on whole databases one script may make. The script restarts after each of them. */
 const MAX_DATABASE_QUERIES = 1_000;
@@ -88,7 +88,7 @@ export class ClusterKeyspace {
     // Redis Cluster clients send a command to every node if its command tips say so.
     const isOfShard =
       command.slotAt !== undefined || command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
-    const covers = (): SpeaksFor | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
+    const covers = (): CoversSlot | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
     const wallMs = (): number => this.server.following.expiryMs(client, command, env.clock.wallMs());
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
@@ -169,7 +169,7 @@ export class ClusterKeyspace {
   // --- flushes -----------------------------------------------------------------------------------------------------
 
   /** Sets the flush marker of one database, or of all, in every slot that has keys in it. */
-  private async flush(database: number, coverage: () => SpeaksFor | undefined): Promise<Reply> {
+  private async flush(database: number, coverage: () => CoversSlot | undefined): Promise<Reply> {
     const counts = await covered(this.lists.highestCounts(ALL_SLOTS, database), coverage);
     const slots: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) if ((counts[slot] as number) > 0) slots.push(slot);
@@ -208,7 +208,7 @@ export class ClusterKeyspace {
 /** Returns the count of each slot, with 0 for slots that are not covered. Coverage is checked after counting. */
 async function covered(
   counting: Promise<Uint32Array | undefined>,
-  coverage: () => SpeaksFor | undefined,
+  coverage: () => CoversSlot | undefined,
 ): Promise<Uint32Array> {
   const counts = await counting;
   if (counts === undefined) throw new CommandError(UNLISTED);

@@ -25,7 +25,7 @@ import { latin1 } from '../../../util/bytes.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
-import type { SpeaksFor } from '../layout/shard.ts';
+import type { CoversSlot } from '../layout/shard.ts';
 
 /** How many slots a scan lists at first. The number doubles whenever a list reaches the end of its slots. */
 const FIRST_WINDOW_SLOTS = 1_024;
@@ -39,7 +39,7 @@ interface WholeRowsOptions {
   /** The physical number of the database. */
   readonly database: number;
   /** Returns the slots that the command covers, or undefined for all slots. */
-  covers(): SpeaksFor | undefined;
+  covers(): CoversSlot | undefined;
   /** Counts the keys in each covered slot. */
   count(): Promise<Uint32Array>;
   wallMs(): number;
@@ -96,7 +96,7 @@ class ListedRows implements RowScan {
   private readonly source: WholeRowsOptions;
   private readonly options: ScanOptions;
   private readonly endSlot: number;
-  private readonly covers: SpeaksFor | undefined;
+  private readonly covers: CoversSlot | undefined;
   private page: readonly ListedRow[] = [];
   private at = 0;
   private row: RowName = '';
