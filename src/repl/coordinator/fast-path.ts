@@ -6,7 +6,7 @@
  * direct   at any replica: promise a new ballot ─ run on the local copy ─ DIRECT ─ one accepts ─ accept here ─▶ done
  *                                                                                └ all refuse ─▶ to the coordinator
  * cached   at the coordinator, under a cached ballot: run ─ accept here ─ ACCEPT ─ a majority accepts ─▶ done
- * either   outcome unknown, or the coordinator gets another write of the row ─▶ register-core takes over
+ * either   outcome unknown, or the coordinator gets another write of the row ─▶ RegisterCore takes over
  * ```
  *
  * A direct write needs a slot where this node and any other replica are a majority, as with three replicas
@@ -19,11 +19,11 @@
  * 1. A replica accepts a write of a series only if it has just accepted the previous one.
  * 2. This node hides a write's row from readers until the write has ended (owner/hidden-rows.ts). So a reader that has
  *    seen a later write cannot find a majority with the old value of an earlier one.
- * 3. The core never runs such a write again (`RunOnce`). The connection restarts it, in order
+ * 3. `RegisterCore` never runs such a write again (`RunOnce`). The connection restarts it, in order
  *    (run/cluster/pipeline-order.ts).
  *
  * Invariants:
- * - A row has a write in progress here or in the core, never in both.
+ * - A row has a write in progress here or in `RegisterCore`, never in both.
  * - This node accepts its own direct write only after another replica has, because its promise alone is no majority.
  * - A direct write is sent only once. So a replica that has refused it can get it later only if it was chosen.
  * - A ballot is removed from the cache before use, and the next one is cached only after a majority has accepted.
@@ -67,7 +67,7 @@ export interface FastPathOptions {
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   readonly missed: Pick<MissedWrites, 'refused'>;
   readonly links: CoordinatorOptions['links'];
-  /** Schedules anti-entropy repair of the slot, because it is unknown whether the target has a write. */
+  /** Schedules anti-entropy repair of the slot, because it is unknown whether `target` has stored a proposal. */
   readonly giveUp: (target: MemberId, slot: number) => void;
   /** Counters for INFO. */
   readonly counts: { collisions: number };
@@ -75,11 +75,11 @@ export interface FastPathOptions {
   takesSeries(member: MemberId): boolean;
   /** Converts the outcome of a bus request into the replica's answer. */
   answerOf(from: MemberId, outcome: BusOutcome): Answer;
-  /** Sends the request of a write that the core has taken over. */
+  /** Sends the request of a write that `RegisterCore` has taken over. */
   ask(asked: AskedChange, to: readonly MemberId[]): void;
   /** Passes on a replica's answer about a write that has left the fast path. */
   readonly answered: AnsweredChange;
-  /** Passes an answer to the core only. Unlike `answered`, this creates no hint. */
+  /** Passes an answer to `RegisterCore` only. Unlike `answered`, this creates no hint. */
   tellCore(attempt: number, from: MemberId, answer: Answer): void;
   /** Returns a function that expands the row's deltas into complete states. */
   wholeOf(row: RowName): Whole;
@@ -160,8 +160,8 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Calls `next` once the row's current direct write has ended or moved to the core. Returns false if there is no such
-   * write, or if another one is already waiting; a row that busy belongs at its coordinator.
+   * Calls `next` once the row's current direct write has left the fast path. Returns false if there is no such write,
+   * or if a second write already waits for it. The caller then sends its write to the row's coordinator.
    */
   whenRowIsFree(row: RowName, next: () => void): boolean {
     const proposal = this.inProgress.get(row);
@@ -181,8 +181,8 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Starts a write under the row's cached ballot. Returns false if the core must make the write; any earlier write of
-   * the row has then been handed over to the core.
+   * Starts a write under the row's cached ballot. Returns false if `RegisterCore` must make the write; any earlier
+   * write of the row has then been handed over to `RegisterCore`.
    */
   propose(row: RowName, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, ballots, owner } = this.options;
@@ -193,7 +193,7 @@ export class FastPath implements BatchListener {
     const held = owner.held(row);
     if (held === undefined || !equalVersions(held.version, cached.version)) return false;
     const { ballot } = cached;
-    // The core applies the same rule in `startAccept`.
+    // `RegisterCore` applies the same rule in `startAccept`.
     const isOutdated = this.options.links?.needsNewStamp(row, ballot, held.value) === true || isOld(cached, nowMs);
     const modified = isOutdated ? register.newBallot() : ballot;
     const next = isDelta(held.value) ? undefined : register.newBallot();
@@ -434,9 +434,9 @@ export class FastPath implements BatchListener {
     }
   }
 
-  // --- handover to the core ------------------------------------------------------------------------------------------
+  // --- handover to RegisterCore --------------------------------------------------------------------------------------
 
-  /** Hands the row's write over to the core. Returns false if the row has no write in progress here. */
+  /** Hands the row's write over to `RegisterCore`. Returns false if the row has no write in progress here. */
   handOver(row: RowName, nowMs: number): boolean {
     const proposal = this.inProgress.get(row);
     if (proposal === undefined) return false;
@@ -450,11 +450,12 @@ export class FastPath implements BatchListener {
     if (proposal.isInSeries)
       proposal.change = new RunOnce(proposal.change, proposal.direct as DirectTask, () => this.showRow(proposal));
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
-    // The follower starts later, because the caller may still be about to submit its own write to the core.
+    // The write that waits for this row starts only at the end of the tick, because the caller may be about to submit
+    // another write of the row to `RegisterCore`.
     if (proposal.follower !== undefined) this.options.timers.atTurnEnd(proposal.follower);
   }
 
-  /** Hands overdue writes over to the core. */
+  /** Hands overdue writes over to `RegisterCore`. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     this.wakeAtMs = Number.POSITIVE_INFINITY;

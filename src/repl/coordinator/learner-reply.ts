@@ -53,7 +53,10 @@ export interface LearnerNotice {
   readonly start: number;
 }
 
-/** `answer` is valid once the learner accepts `version`. `home` is the journal's anchor slot, for a leased row. */
+/**
+ * Encodes an early reply. The client's node may give `answer` to its client once its own replica has accepted
+ * `version`. If the row is under a lease, `home` is the slot that stores the lease's journal.
+ */
 export function encodeLearnerReply(version: Version, answer: Uint8Array, home?: number): Uint8Array {
   const start = AFTER_VERSION + (home === undefined ? 0 : 2);
   const bytes = pooledBytes(start + answer.length);
@@ -152,7 +155,7 @@ export class LearnerReply {
 
   /**
    * Sends a learner reply, unless one was sent already. `answered` builds the answer that is valid once the learner has
-   * accepted `version`. `home` is the journal's anchor slot, for a leased row.
+   * accepted `version`. If the row is under a lease, `home` is the slot that stores the lease's journal.
    */
   tellLearner(version: Version, answered: () => Uint8Array, home?: number): void {
     if (this.told !== undefined) return;

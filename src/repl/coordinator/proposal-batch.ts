@@ -25,7 +25,7 @@ import type { DirectTask, RowTask } from './row-tasks.ts';
 /** The longest ACCEPT in a batch. A batch counts as full when one more of this size would not fit. */
 const MAX_REQUEST_BYTES = 2_048;
 
-/** The attempt id of a proposal that the core has not taken over. No real attempt has it. */
+/** The attempt id of a proposal that `RegisterCore` has not taken over. No real attempt has it. */
 export const NO_ATTEMPT = 0;
 
 const RESULT_REPLIES = [undefined] as const;
@@ -57,7 +57,7 @@ export class Proposal
   refused = 0;
   unable = 0;
   isChosen = false;
-  /** Set when the core takes the write over. */
+  /** Set when `RegisterCore` takes the write over. */
   attempt = NO_ATTEMPT;
   /** Starts the row's next write, which is waiting for this one. */
   follower: (() => void) | undefined = undefined;

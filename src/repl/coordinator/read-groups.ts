@@ -11,10 +11,10 @@
  * Pipelined reads of one client form a *series* if they are adjacent in one group. The other replica answers a read of
  * a series only if it has just answered the previous one. If the local copy has the same version before and after, a
  * majority had that version at that moment, which is when the read takes effect. Otherwise the read and all later ones
- * in the series end with `collided`. Only the first read of a series may fall back to the core.
+ * in the series end with `collided`. Only the first read of a series may fall back to `ReadCore`.
  *
  * Invariants:
- * - A read ends here exactly once: with `done`, with `collided`, or by falling back to the core (`left`).
+ * - A read ends here exactly once: with `done`, with `collided`, or by falling back to `ReadCore` (`left`).
  * - A read joins only a group that has not been sent, so both replicas are consulted after the read began.
  */
 
@@ -50,7 +50,7 @@ export interface Read {
   readonly done: ReadDone;
 }
 
-/** The digest request that a read has already sent when it falls back to the core. */
+/** The digest request that a read has already sent when it falls back to `ReadCore`. */
 export interface Asked {
   readonly owner: MemberId;
   readonly epoch: number;
@@ -78,11 +78,11 @@ class GroupedRead implements Read {
   readonly elements: ElementsSent;
   readonly deadlineMs: number;
   readonly done: ReadDone;
-  /** The local copy; undefined once the read has ended or fallen back to the core. */
+  /** The local copy; undefined once the read has ended or fallen back to `ReadCore`. */
   own: Held<Uint8Array> | undefined = undefined;
   /** The log sequence number that must be durable before `own` may be returned. */
   sequence = 0;
-  /** Receives the other replica's answer after the read has fallen back to the core. */
+  /** Receives the other replica's answer after the read has fallen back to `ReadCore`. */
   ended: Ended | undefined = undefined;
   task: SeriesRead | undefined = undefined;
   /** Whether this read follows another one in a series, and the read that follows it. */
@@ -163,7 +163,7 @@ class ReadGroup extends Bundle {
   }
 }
 
-/** A row with a longer name goes to the core, because it would take up too much of a batch. */
+/** A row with a longer name goes to `ReadCore`, because it would take up too much of a batch. */
 const MAX_NAME_BYTES = 1_024;
 
 /** Multiplies the hedging delay of a group with a series, because all reads of an overdue series are sent again. */
@@ -185,7 +185,7 @@ export class ReadGroups {
     this.options = options;
   }
 
-  /** Starts the read in a group. Returns false, with nothing sent, if it needs the core or cannot join its series. */
+  /** Starts the read in a group. Returns false, with nothing sent, if it needs `ReadCore` or cannot join its series. */
   add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const { view, owner } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
@@ -308,7 +308,7 @@ export class ReadGroups {
     this.pending--;
   }
 
-  /** Hands overdue reads to the core. */
+  /** Hands overdue reads to `ReadCore`. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;
     const { sent } = this;

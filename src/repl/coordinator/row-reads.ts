@@ -99,14 +99,14 @@ export class RowReads {
     return true;
   }
 
-  /** Starts a read in the core. A read that comes from a group reuses its request and start time (`asked`). */
+  /** Starts a read in `ReadCore`. A read that comes from a group reuses its request and start time (`asked`). */
   private startInCore(read: Read, asked?: Asked): void {
     const { row, deadlineMs } = read;
     let id = this.freeReaders.pop();
     if (id === undefined) id = this.readers.push(read) - 1;
     else this.readers[id] = read;
     const nowMs = this.options.nowMs();
-    // The core counts the replicas of the current epoch, so a request from an earlier epoch cannot be reused.
+    // `ReadCore` counts the replicas of the current epoch, so a request from an earlier epoch cannot be reused.
     const begun = asked?.epoch === this.options.view.topology?.epoch ? asked : undefined;
     const start = { kind: 'start', id, row, deadlineMs, byReference: read.elements === 'none' } as const;
     this.carryOut(this.core.step(start, begun?.sentMs ?? nowMs), nowMs, begun);

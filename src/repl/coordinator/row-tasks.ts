@@ -45,7 +45,7 @@ export interface RowTask extends Receipted {
   readonly learners?: readonly MemberId[];
   /**
    * Requests an early reply. Once the learner accepts `version`, the write has succeeded with the reply of the last
-   * `nextState`. If `home` is given, the version is that of the journal in this anchor slot. This may be called more
+   * `nextState`. If `home` is given, the version is that of the journal in this home slot. This may be called more
    * than once.
    */
   tellLearner?(version: Version, learner: MemberId, home?: number): void;
@@ -109,7 +109,7 @@ export function learnersOf({ learners }: RowTask): readonly MemberId[] {
   return learners ?? NO_LEARNERS;
 }
 
-/** Tasks store their own replies, so the core only gets placeholders. */
+/** Tasks store their own replies, so `RegisterCore` only gets placeholders. */
 const ONE_REPLY = [undefined] as const;
 
 /** Runs a batch of writes in order, with no-op writes last. Throws `Miss`. */
@@ -167,7 +167,7 @@ export class NoOpWrite implements RowTask {
 }
 
 /**
- * Wraps a write of a series that the register core has taken over. The core runs a write again if its proposal was not
+ * Wraps a write of a series that `RegisterCore` has taken over. That class runs a write again if its proposal was not
  * chosen, which could break the order of the series. So the second run changes nothing, and the task gets `collided`.
  */
 export class RunOnce implements RowTask {

@@ -1,5 +1,5 @@
 /**
- * Coordinates reads at consistency levels other than `quorum`, and eventual writes. See docs/design/eventual-writes.md.
+ * Runs reads at consistency levels other than `quorum`, and eventual writes. See docs/design/eventual-writes.md.
  *
  * ```
  * read     Ask as many replicas as the level needs, and the others after the hedging delay. The highest version wins.
@@ -43,7 +43,7 @@ const MAX_LEVEL_RUNS = 100_000;
 /** How often timeouts are checked while an operation is in progress. */
 const TICK_MS = 4;
 
-/** A write gives up after this many refused attempts. They mean that another coordinator keeps writing the row. */
+/** A write gives up after this many refused attempts. They mean that another node keeps writing the row. */
 const MAX_TRIES = 8;
 
 export interface WriteTask {

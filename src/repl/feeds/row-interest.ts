@@ -1,6 +1,6 @@
 /**
  * Wakes blocked clients (BLPOP, XREAD BLOCK) across nodes. A node whose clients wait for a row subscribes at the row's
- * replicas for a limited time, and a replica notifies the subscribers when it has coordinated a write of that row. A
+ * replicas for a limited time, and a replica notifies the subscribers when it has proposed a write of that row. A
  * notice is only a wake-up call: the waiting node runs the command itself, and polls in case a notice is lost.
  *
  * ```

@@ -216,7 +216,7 @@ export class Outcomes {
 
   // --- as the coordinator ------------------------------------------------------------------------------------------
 
-  /** Returns the slot that holds the journal of the multi-slot lease that may cover the key. */
+  /** Returns the slot that holds the journal of the wide lease that may cover the key. */
   anchorOf(row: RowName): number {
     return this.spans.of([slotOfRow(row)])?.home ?? NO_ANCHOR;
   }

@@ -24,14 +24,14 @@ export const ENVELOPE_BYTES = 23;
 const POSTPONED = 7;
 const POSTPONED_BYTES = 9;
 
-/** The anchor for a slot that no multi-slot lease could cover. */
+/** The value of `anchor` if no wide lease could cover the key's slot. */
 export const NO_ANCHOR = 0xffff;
 
 export interface TrackedRequest {
   readonly origin: MemberId;
   readonly id: number;
   readonly expiry: number;
-  /** For a transaction, the slot that holds the journal of the multi-slot lease that may run it (owner/span.ts). */
+  /** For a transaction, the slot that holds the journal of the wide lease that may run it (owner/span.ts). */
   readonly anchor: number;
 }
 

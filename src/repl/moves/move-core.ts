@@ -43,7 +43,7 @@ import { equalVersions, type Version } from '../../keyspace/versions/version.ts'
 /** The number of rows in one page of a list. */
 const LIST_LIMIT = 256;
 
-/** Limits the rows that are settled concurrently, to leave capacity for clients. */
+/** How many rows a move copies or rewrites at once. The limit leaves capacity for clients. */
 const SETTLE_WINDOW = 16;
 
 /** How long to wait for a replica's answer. `MOVE_RETRY_MS` is the delay after a failure. */
@@ -257,7 +257,10 @@ export class MoveCore {
     }
   }
 
-  /** Advances the horizon as far as the lists allow, and decides what each row that it passes needs. */
+  /**
+   * Advances the horizon, the row up to which enough replicas have listed their rows. For each row that the horizon
+   * passes, this method decides whether the row needs a copy, a no-op write or nothing.
+   */
   private advance(nowMs: number): void {
     const maxSilenceMs = MAX_SILENT_TIMEOUTS * this.limits.timeoutMs;
     const isAwaited = ({ member, wantedMs = nowMs }: Source): boolean =>

@@ -50,7 +50,7 @@ import { maxVersion, readVersion, VERSION_BYTES, ZERO_VERSION } from '../../keys
 const MAX_BATCH_SLOTS = 1_024;
 
 /**
- * The rows that are settled concurrently: enough to hide the network's latency, but not so many as to starve clients.
+ * How many rows are copied or rewritten at once: enough to hide the network's latency, but too few to starve clients.
  */
 const BATCH_SETTLE_WINDOW = 64;
 

@@ -158,8 +158,9 @@ export class AcceptRequests {
   }
 
   /**
-   * Whether this state of a journal can be decided now. If not, this method has answered or deferred the request, or
-   * left it to the caller that passed `group`.
+   * Whether the acceptor can decide this ACCEPT of a lease's journal now. If the replica lacks a delta's base, this
+   * method answers NEED. If the request must wait, this method defers it, unless the caller passed `group` and so wants
+   * only an immediate answer.
    */
   private isJournalReady(
     request: AcceptRequest<Uint8Array>,

@@ -157,7 +157,7 @@ export class OwnerRecall {
   }
 
   /**
-   * Restores a journal from the other replicas' copies (journal-recall.ts). If its anchor slot `home` is not
+   * Restores a journal from the other replicas' copies (journal-recall.ts). If its home slot is not
    * recovering, only the rows of chosen entries are written. `anew` is passed on to `restore`. `isWritten` says whether
    * this replica has written a row of the journal's last entry, which proves that the entry is chosen. Returns false if
    * the caller must try again.

@@ -71,7 +71,10 @@ export class OwnerSlots {
     this.drop = new SlotDrop({ env, store, state });
   }
 
-  /** The topology that has been applied. It lags behind the current one only until `emptied` has been read. */
+  /**
+   * The topology that this replica acts on. It is the current one, except at startup, while the replica is still
+   * reading from disk which slots it has emptied.
+   */
   get topology(): Topology | undefined {
     return this.followed;
   }

@@ -7,7 +7,7 @@
  *               u8 4 raise | the same fields                   the same | u64 purge watermark of each slot in order
  *               u8 2 list | a LIST request                     a LIST answer
  *               u8 3 read | name of the row                    the answer to an OWNER read: held, or amnesia
- * RECALL_HELD   u8 5 journals | slots                          slots: the anchor slots of their open journals
+ * RECALL_HELD   u8 5 journals | slots                          slots: the home slots of their open journals
  *               u8 2 list, u8 3 read                           as above
  * ```
  *

@@ -109,7 +109,7 @@ export class SlotQueries {
     return encodeRaised(isTrusted, floors);
   }
 
-  /** Returns the anchor slots of the open journals of these slots, and of all open multi-slot journals. */
+  /** Returns the home slots of the open journals of these slots, and of all open wide journals. */
   private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
     const { journals } = this.owner;
     // No entry is older than the stamp -1, so this waits for no entry and only loads the journals' states.

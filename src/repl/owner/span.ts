@@ -1,6 +1,6 @@
 /**
  * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide*
- * span). The lease's journal is stored in the span's lowest slot, which is called its *home* or anchor slot.
+ * span). The lease's journal is stored in the span's lowest slot, which is called its *home* (`anchor` in forwarding/).
  *
  * Only the first few slots can be the home of a wide span, so a starting node finds all wide journals by reading those.
  * A replica set that has none of these slots has no wide span.

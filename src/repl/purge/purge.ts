@@ -297,7 +297,7 @@ export class Purge {
     return aligned;
   }
 
-  /** Sends a step to all reachable members. Returns whether every one has carried it out. */
+  /** Sends one step of the purge to the round's members. Returns whether all of them have carried it out. */
   private async all({ members, epoch }: Round, request: PurgeRequest): Promise<boolean> {
     const payload = encodePurgeRequest(request);
     const timeoutMs = request.step === 'floor' ? FLOOR_TIMEOUT_MS : TIMEOUT_MS;

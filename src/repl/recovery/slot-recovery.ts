@@ -130,7 +130,7 @@ interface Source {
 interface Attempt {
   readonly epoch: number;
   readonly sources: readonly Source[];
-  /** The journals that have been fetched or are being fetched, by anchor slot. */
+  /** The journals that have been fetched or are being fetched, by home slot. */
   readonly journals: Map<number, Promise<boolean>>;
 }
 
@@ -186,7 +186,7 @@ export class SlotRecovery {
       if (this.isClosed) break;
       if (postponed.has(batch.name)) continue;
       if (await this.recover(batch)) isAnyDone = true;
-      // Promising for the anchor slot of a multi-slot journal stops its entries. Until that has worked, they may change
+      // Promising for the home slot of a wide journal stops its entries. Until that has worked, they may change
       // any slot with the same replicas, so the other batches of these replicas must wait.
       else if (batch.slots.some((slot) => slot < HOMES)) postponed.add(batch.name);
     }
@@ -307,7 +307,7 @@ export class SlotRecovery {
     const attempt: Attempt = { epoch, sources, journals: new Map() };
     for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
       if (!slots.includes(home)) {
-        // This is a multi-slot journal, which covers all slots with the same replicas as its anchor slot.
+        // This is a wide journal, which covers all slots with the same replicas as its home slot.
         if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
         if (owner.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
       }

@@ -33,12 +33,12 @@ export interface TransactionRun {
   /** The client's node, if it may get an early reply as a Paxos learner (coordinator/learner-reply.ts). */
   readonly learner?: MemberId | undefined;
   /**
-   * Requests an early reply. Once the learner accepts `version` of the journal in the anchor slot `home`, the last run
+   * Requests an early reply. Once the learner accepts `version` of the journal in the slot `home`, the last run
    * of the body is committed and its rows have the version `written`. This may be called more than once.
    */
   tellLearner?(version: Version, home: number, written: Version): void;
   /**
-   * Called when the last run of the body is proposed in the journal of the anchor slot `home`, where its rows get the
+   * Called when the last run of the body is proposed in the journal of the slot `home`, where its rows get the
    * version `written`. Returns the transaction's receipt if it was forwarded (lineage/link.ts).
    */
   proposedIn?(home: number, written: Version): RunReceipt | undefined;

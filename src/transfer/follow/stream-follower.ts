@@ -262,13 +262,13 @@ export class StreamFollower {
         const holder = master.has(slot) ? slots.holderOf(slot) : undefined;
         if (holder !== undefined && gone.delete(holder)) former = holder;
       }
-      log.info('the source has a new master', { master: formatHostPort(master) });
+      log.info('the Redis Cluster that this node follows has a new master', { master: formatHostPort(master) });
       // PSYNC finds out whether the new master really continues the history of the former one.
       if (former !== undefined) former.moveTo(master);
       else this.newcomers.add(this.addFeed(master));
     }
     for (const feed of gone) {
-      log.info('a master has left the source', { master: formatHostPort(feed.address) });
+      log.info('a master has left the Redis Cluster that this node follows', { master: formatHostPort(feed.address) });
       feed.close();
       this.newcomers.delete(feed);
       // Its last commands may never arrive.

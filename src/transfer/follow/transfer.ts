@@ -268,7 +268,7 @@ export class Transfer implements TransferControl {
       throw error;
     }
     this.resign();
-    log.info('this node no longer follows a source, and accepts writes');
+    log.info('this node no longer follows a Redis server, and accepts writes');
   }
 
   /** Applies everything that was received. Rejects if that fails, which the operator could not have seen before. */

@@ -30,8 +30,8 @@ import type { ClusterFacade } from './cluster-facade.ts';
 import { rangesOf, type SlotRange } from './cluster-layout.ts';
 
 /**
- * How long a slot must have had its master before clients are redirected to it. By then all nodes show the same master,
- * even though a lost member is still shown for two seconds.
+ * How long a slot must have had the same master before this node redirects clients there with MOVED. Nodes go on
+ * showing an unreachable master for two seconds (cluster-facade.ts), so the delay lets them agree on the new one.
  */
 const MOVED_DELAY_MS = 4_000;
 

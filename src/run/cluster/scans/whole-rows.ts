@@ -27,7 +27,7 @@ import { CommandError } from '../../../commands/errors.ts';
 import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
 import type { CoversSlot } from '../layout/shard.ts';
 
-/** How many slots a scan lists at first. The number doubles whenever a list reaches the end of its slots. */
+/** How many slots a scan's first request covers. Once the scan has listed all their keys, it asks for twice as many. */
 const FIRST_WINDOW_SLOTS = 1_024;
 
 /** The smallest page size. It doubles after each page, since most of the listed keys may be tombstones. */
