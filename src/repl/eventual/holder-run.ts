@@ -1,5 +1,6 @@
 /**
- * Polls the replicas of a row for which of them have a version. Levels above `quorum` confirm their writes this way.
+ * Polls the replicas of a row to find out which of them have a given version or a newer one. Consistency levels above
+ * `quorum` confirm their writes this way.
  */
 
 import { priority } from '../../cluster/frame.ts';
@@ -76,7 +77,8 @@ export class HolderRun implements Run {
   }
 
   /**
-   * Checks the row's modification version, because a write may be stored under a ballot that is older than the write.
+   * Asks a replica whose row has too old a version for the row's modification version. The replica may have the write
+   * after all, because a write can be stored under a ballot that is older than the write's own timestamp.
    */
   private askWhenModified(to: MemberId, bit: number): void {
     const { deps, row } = this;

@@ -10,8 +10,8 @@
  * confirm  Poll the replicas until enough have a given version or a newer one.
  * ```
  *
- * Below `quorum` the last write wins, by the nodes' hybrid logical clocks, which are at most 500 ms apart. An
- * acknowledged write may therefore lose to one with a higher stamp.
+ * Below `quorum` the last write wins. The order of writes comes from the nodes' hybrid logical clocks, which may be up
+ * to 500 ms apart. An acknowledged write may therefore lose to an earlier write that got a higher timestamp.
  *
  * Invariants: each operation ends exactly once, at the latest soon after its deadline. The number of reads and writes
  * in progress is bounded. Each attempt of a write has a new, higher stamp.
@@ -43,14 +43,14 @@ const MAX_LEVEL_RUNS = 100_000;
 /** How often timeouts are checked while an operation is in progress. */
 const TICK_MS = 4;
 
-/** A write gives up after this many refused attempts. They mean that another node keeps writing the row. */
+/** A write gives up after this many refused attempts. So many refusals mean that another node keeps writing the row. */
 const MAX_TRIES = 8;
 
 export interface WriteTask {
   /** Returns the state to write under this version. It is called again, with a higher version, for each retry. */
   stateFor(version: Version): Uint8Array | undefined;
   written(version: Version): void;
-  /** The reason is `uncertain` if some replica has the write or may have it. */
+  /** Reports that the write has failed. The reason is `uncertain` if some replica has the write or may have it. */
   failed(reason: ReadFailure | 'uncertain'): void;
 }
 
@@ -67,12 +67,12 @@ export interface LevelOptions {
   centreOf(id: MemberId): string;
   /** Whether a replica of the slot is so new that it may still lack rows (new-owners.ts). */
   hasNewOwner?(slot: number): boolean;
-  /** Called for each eventual write, so that purges learn of them (purge/weak-writes.ts). */
+  /** Called for each eventual write. The tombstone purge must know whether there are any (purge/weak-writes.ts). */
   readonly onWrite?: () => void;
   /** Sends a request to a replica. The default is `Coordinator.deliver`. */
   readonly deliver?: Deliver;
   readonly keepHint?: KeepHint;
-  /** Calls `run` once all hints stored so far are durable. It is required if `keepHint` is given. */
+  /** Calls `run` once all hints stored so far are durable. This option is required if `keepHint` is given. */
   whenKept?(run: () => void): void;
 }
 
@@ -123,7 +123,7 @@ export class LevelRun {
     new ReadRun(this, row, level, elements, deadlineMs, done).start();
   }
 
-  /** Makes an eventual write. Requires: the level needs fewer replicas than a majority. */
+  /** Makes an eventual write. `level` must be one that needs fewer replicas than a majority. */
   write(row: RowName, level: Level, task: WriteTask, deadlineMs: number): void {
     if (this.runs.size >= MAX_LEVEL_RUNS) {
       task.failed('overloaded');
@@ -158,8 +158,8 @@ export class LevelRun {
   }
 
   /**
-   * Polls which replicas have `version` or a newer one. After each round `report` gets their bit mask, and returns true
-   * to stop. At the deadline it is called with `isLast` set.
+   * Polls which replicas have `version` or a newer one. After each round of polling, `report` is called with a bit mask
+   * of those replicas, and can return true to stop. At the deadline, `report` is called with `isLast` set.
    */
   holders(
     row: RowName,
@@ -193,7 +193,8 @@ export class LevelRun {
   }
 
   /**
-   * Returns a new version, or undefined if the clock has run out of stamps because the disk refuses its next ceiling.
+   * Returns a new version, or undefined if the clock has run out of timestamps. The clock issues timestamps only up to
+   * a ceiling that is stored on disk, so it runs out when the disk refuses to store a higher ceiling.
    */
   tryVersion(): Version | undefined {
     try {
@@ -278,7 +279,8 @@ class ReadRun implements Run {
       return;
     }
     const missing = this.ranked.length - this.asked;
-    // At `available` any answer is enough once the delay has passed, even if a slower replica has a newer version.
+    // At level `available`, any one answer is enough once the hedging delay has passed, even if a slower replica has a
+    // newer version.
     if (this.level.name === 'available' && this.answered !== 0) this.finish();
     else if (this.level.isEnoughToRead(this.tally, this.answered, this.levels.centres)) this.finish();
     else if (missing > 0) {
@@ -292,7 +294,8 @@ class ReadRun implements Run {
     this.round++;
     const owners = levels.view.owners(slotOfRow(this.row));
     const tally = (this.tally = tallyOf(owners));
-    // An incoming replica of a moving slot may lack rows, so it is asked only if the level needs it.
+    // A replica to which the slot is still moving may lack rows. It is asked only if the current replicas are not
+    // enough for the consistency level.
     const isEnough = this.level.isEnoughToRead(tally, tally.currentMask, levels.centres);
     this.ranked = levels.coordinator.rank(isEnough ? owners.current : tally.members);
     this.spared = isEnough ? ~tally.currentMask : 0;
@@ -350,7 +353,11 @@ class ReadRun implements Run {
     }
   }
 
-  /** Returns whether no answer so far has the row, while a new replica may lack it and others have yet to answer. */
+  /**
+   * Returns whether the read must wait for more answers before it concludes that the row does not exist. That is the
+   * case if no answer so far has the row, the slot has a new replica that may still lack rows, and some replicas have
+   * yet to answer.
+   */
   private mayBeElsewhere(): boolean {
     if (this.best.stamp !== 0 || !this.levels.hasNewOwner(slotOfRow(this.row))) return false;
     return !this.tally.isAll(this.answered | this.failed | this.spared);
@@ -389,7 +396,7 @@ class WriteRun implements Run {
   private request!: AcceptRequest<Uint8Array>;
   private tries = 0;
   private written = 0;
-  /** The part of `written` for which a hint took the place of the replica. */
+  /** A bit mask of the replicas that count as written only because a durable hint is stored for them. */
   private hinted = 0;
   /** A bit mask of the replicas that refused the current attempt. */
   private refused = 0;
@@ -489,8 +496,8 @@ class WriteRun implements Run {
   }
 
   /**
-   * Ends the write, and stores hints for the replicas that lack it. If no replica can have accepted it, the write has
-   * not happened, and leaves no hint.
+   * Ends the write, and stores hints for the replicas that lack it. If no replica can have accepted the write, no hint
+   * is stored, so that the failed write never takes effect.
    */
   private end(): void {
     const { levels, tally } = this;
@@ -504,7 +511,10 @@ class WriteRun implements Run {
     return this.levels.keepHint?.(target, this.row, this.request.ballot, this.request.value, true) === true;
   }
 
-  /** Handles a replica that is unreachable or cannot write. At level `available` a durable hint counts in its place. */
+  /**
+   * Handles a replica that is unreachable or cannot write. At level `available`, a durable hint for that replica counts
+   * as its acknowledgement.
+   */
   private miss(target: MemberId, bit: number): void {
     const { levels, request } = this;
     const isKept = (this.isOver || this.level.name === 'available') && this.leaveHint(target);
@@ -523,8 +533,9 @@ class WriteRun implements Run {
   }
 
   /**
-   * Records that a newer version has won over this write. That version may only be the repair of an older write, so a
-   * hint is stored too, and its delivery decides (handoff/late-hints.ts).
+   * Records in the ledger of discarded writes that `holder` has a newer version than this write. The newer version may
+   * only be a repair of an older value, in which case this write should still win. So a hint is stored too, and its
+   * delivery decides which write wins (handoff/late-hints.ts).
    */
   private discard(newer: Version, holder: MemberId): void {
     const { levels, request, row } = this;
@@ -540,7 +551,8 @@ class WriteRun implements Run {
     const { levels, tally } = this;
     const isAnswered = tally.isAll(this.written | this.refused | this.missed);
     const mayRetry = this.refused !== 0 && this.tries < MAX_TRIES;
-    // No read sees a hint. So hints alone end the write only if no reachable replica takes it in time.
+    // Reads do not see hints. So a write that is so far stored only in hints keeps waiting for a replica to accept it,
+    // until every replica has failed or the time is up.
     const awaitsReplica = this.written === this.hinted && !isLate && (!isAnswered || mayRetry);
     if (!awaitsReplica && this.level.isEnoughToWrite(tally, this.written, levels.centres)) {
       this.end();

@@ -1,15 +1,16 @@
 /**
- * Finds the writes that lose under last-write-wins after a partition, and records them in the ledger. They are detected
- * while hints are delivered, in two ways:
+ * Finds the writes that lose under last-write-wins after a partition, and records them in the ledger of discarded
+ * writes (ledger.ts). An *isolated* write is an eventual write whose proposer could not reach a majority of the key's
+ * replicas. Lost writes are detected while hints are delivered, in two ways:
  *
  * - A hint meets a later write at its target. The hint's write has lost if it was below quorum, or if the later write
  *   was isolated.
- * - The hint of an isolated write overwrites a write that was made during the partition. That other write has lost.
+ * - The hint of an isolated write overwrites a write that was made during the partition. The overwritten write has
+ *   lost.
  *
- * An *isolated* write is an eventual write whose coordinator could not reach a majority of the key's replicas. The
- * coordinator remembers such writes in memory, and records each write that loses to one of them once. Any other
+ * The proposer of an isolated write remembers it in memory, and records each write that loses to it, once. Any other
  * eventual write that loses is recorded by the node that stored its hint. A quorum write that is overwritten by a later
- * quorum write has not lost.
+ * quorum write does not count as lost.
  *
  * ```
  * LOST_WRITE   version of the winner | u32 length, row name | u8 1 if the loser was below quorum | start of its state
@@ -34,7 +35,9 @@ import type { Answered } from '../coordinator/owner-asks.ts';
 /** The most isolated writes that are remembered. The oldest are forgotten first. */
 const MAX_ISOLATED = 100_000;
 
-/** A partition is assumed to begin this long before it is detected. This also allows for clock skew between nodes. */
+/**
+ * A partition is assumed to begin this long before it is detected. The margin also allows for clock skew between nodes.
+ */
 const UNNOTICED_MS = 1_000;
 
 type Hint = AcceptRequest<Uint8Array>;
@@ -57,14 +60,20 @@ export interface LostWritesDeps {
    * replica has no such row or does not answer.
    */
   stateAt(member: MemberId, row: RowName): Promise<Uint8Array | undefined>;
-  /** Sends LOST_WRITE. Returns undefined if there is no answer, or the member is of an earlier release. */
+  /**
+   * Reports a lost write to the member that made the winning write (LOST_WRITE). Resolves to undefined if there is no
+   * answer, or if the member runs an earlier release that does not know the request.
+   */
   ask(member: MemberId, payload: Uint8Array): Promise<Uint8Array | undefined>;
   send(to: MemberId, hint: Hint, answered: Answered): void;
 }
 
 export class LostWrites {
   private readonly deps: LostWritesDeps;
-  /** Maps the stamp of each isolated write to the time at which its partition began, in Unix milliseconds. */
+  /**
+   * The eventual writes that this node made while it could not reach a majority. Maps the timestamp of each write to
+   * the time at which the partition began, in Unix milliseconds.
+   */
   private readonly isolated = new Map<number, number>();
   private readonly downSinceMs = new Map<string, number>();
   private readonly startMs: number;
@@ -79,7 +88,10 @@ export class LostWrites {
     this.downSinceMs.set(name, this.deps.wallMs());
   }
 
-  /** Records that an eventual write missed this replica. The write is isolated if no majority is reachable. */
+  /**
+   * Records that an eventual write missed the replica `target`. If this node made the write and cannot reach a majority
+   * of the replicas, the write is remembered as isolated.
+   */
   noteMissed(target: MemberId, row: RowName, version: Version): void {
     const { view, actor } = this.deps;
     if (version.actor !== actor || view.isHealthy(target)) return;
@@ -102,7 +114,10 @@ export class LostWrites {
     else void this.checkOverwritten(to, hint, sinceMs).then(send);
   }
 
-  /** Answers LOST_WRITE. Throws a `DamagedError` if the request is malformed. */
+  /**
+   * Answers a LOST_WRITE request, which reports a write that lost to one of this node's writes. Throws a `DamagedError`
+   * if the request is malformed.
+   */
   answer(payload: Uint8Array): Uint8Array {
     const reader = new ByteReader(payload);
     const winner = takeVersion(reader);
@@ -125,8 +140,8 @@ export class LostWrites {
   }
 
   /**
-   * Checks whether a refused hint has lost. It compares modification versions, since a no-op write also raises a
-   * version.
+   * Checks whether the write of a hint that its target refused has lost to a later write. The check compares
+   * modification versions, because a no-op write raises a row's ordinary version without changing its value.
    */
   private async checkRefused(to: MemberId, { row, value: state }: Hint, isWeak: boolean): Promise<void> {
     const { view, ledger, stateAt, ask } = this.deps;

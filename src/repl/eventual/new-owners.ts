@@ -1,9 +1,10 @@
 /**
  * Tracks the slots that have recently gained a replica. A move ends when a majority has each row, so the new replica
- * may still lack some. A read below `quorum` must not conclude from its answer alone that a row does not exist.
+ * may still lack some rows. A read below `quorum` must not conclude from the new replica's answer alone that a row does
+ * not exist.
  *
- * Each node derives this from the topologies that it has seen. A replica counts as new for a minute, by which time
- * hints and anti-entropy have delivered nearly all missing rows.
+ * Each node finds the new replicas by comparing the topologies that it has seen. A replica counts as new for a minute,
+ * by which time hints and anti-entropy have delivered nearly all missing rows.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -16,7 +17,7 @@ export class NewOwners {
   private readonly nowMs: () => number;
   /** For each slot, the time until which one of its replicas counts as new. */
   private readonly untilMs = new Float64Array(SLOT_COUNT);
-  /** The latest of those times, or 0 if no slot has gained a replica. */
+  /** The latest time in `untilMs`, or 0 if no slot has gained a replica. */
   private lastMs = 0;
 
   constructor(options: { readonly view: Pick<ClusterView, 'onTopology'>; nowMs(): number }) {

@@ -10,10 +10,12 @@
  *
  * A token is valid if and only if its format and checksum match and no bytes are left over.
  *
- * Invariant: if the session has seen a version of a row, then the token lists the row with at least that version, or
- * `floor` is at least that version. In the latter case `weakFloor` is too, if fewer replicas than a majority may have
- * the version. So for a row that is not listed, one replica's answer is enough if it is not older than `floor`. A
- * majority's answer is enough if it is not older than `weakFloor`, and the answer of all replicas always is.
+ * Invariant: if the session has seen a version of a row, then either the token lists the row with at least that
+ * version, or `floor` is at least that version. `weakFloor` is a second watermark, for those unlisted versions that may
+ * be on fewer replicas than a majority. So for a row that is not listed:
+ * - One replica's answer is enough if it is not older than `floor`.
+ * - A majority's answer is enough if it is not older than `weakFloor`.
+ * - The answer of all replicas is always enough.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -34,20 +36,21 @@ const FORMAT = 1;
 const BODY_AT = 5;
 
 /**
- * The most rows that a token lists. Beyond that, the row that was recorded longest ago is merged into the watermark.
+ * The most rows that a token lists. Beyond that, the row that was recorded longest ago is dropped from the list, and
+ * its version raises `floor`, the watermark for all unlisted rows.
  */
 export const MAX_SESSION_ROWS = 512;
 
 /** How many replicas were asked for a row: fewer than a majority, a majority, or all. */
 export type Reach = 'few' | 'majority' | 'all';
 
-/** A row with a longer name is not listed, and only raises the watermark. */
+/** A row with a longer name is not listed in the token. Its version only raises the watermark for unlisted rows. */
 const MAX_NAME_BYTES = 1_024;
 
 export class SessionToken {
   private floor: Version = ZERO_VERSION;
   private weakFloor: Version = ZERO_VERSION;
-  /** The highest version that the session has seen. Its writes must get a higher one. */
+  /** The highest version that the session has seen. The session's next write must get a higher version. */
   highest: Version = ZERO_VERSION;
   private readonly rows = new Map<RowName, Version>();
 
@@ -65,7 +68,10 @@ export class SessionToken {
     if (this.rows.size > MAX_SESSION_ROWS) this.forgetOldest();
   }
 
-  /** Returns whether a row with this modification version is at least as new as what the session has seen of it. */
+  /**
+   * Returns whether a read that found this modification version of the row is at least as new as what the session has
+   * already seen of the row. `reach` says how many replicas the read asked.
+   */
   isCovered(row: RowName, version: Version, reach: Reach = 'few'): boolean {
     const known = this.rows.get(row);
     if (known !== undefined) return compareVersions(version, known) >= 0;

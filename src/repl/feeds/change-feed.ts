@@ -33,7 +33,7 @@ export interface ChangeFeedDeps {
   /** Returns a feed id that has never been used. */
   newFeed(): number;
   tell(name: string, method: number, payload: Uint8Array): void;
-  /** Reports a row to this node itself, synchronously. `row` is undefined for a flush. */
+  /** Reports a written row directly to this node, without the bus. `row` is undefined for FLUSHALL or FLUSHDB. */
   tellSelf(row: RowName | undefined, version: Version): void;
 }
 
@@ -44,7 +44,7 @@ interface Follower {
 }
 
 export class ChangeFeed implements RowListener {
-  /** Whether any node follows, including this one. */
+  /** Whether any node, including this one, subscribes to this replica's writes. */
   isListening = false;
   private readonly deps: ChangeFeedDeps;
   private readonly followers = new Map<string, Follower>();
@@ -57,13 +57,16 @@ export class ChangeFeed implements RowListener {
     this.deps = deps;
   }
 
-  /** Starts or stops reporting to this node itself. */
+  /** Starts or stops reporting this replica's writes to this node's own `ChangeFollower`. */
   followSelf(follows: boolean): void {
     this.followsSelf = follows;
     this.isListening = follows || this.followers.size > 0;
   }
 
-  /** Handles the request FOLLOW and returns the answer. Throws `DamagedError`. */
+  /**
+   * Starts or renews another node's subscription (the request FOLLOW), and returns the answer. Throws `DamagedError` if
+   * the request is malformed.
+   */
   onFollow(from: string, request: Uint8Array): Uint8Array {
     const reader = new ByteReader(request);
     const untilMs = this.deps.nowMs() + reader.u32();
@@ -117,7 +120,10 @@ export class ChangeFeed implements RowListener {
   }
 }
 
-/** Whether readers see the same value as before. Locks, no-op writes and moves keep the modification version. */
+/**
+ * Whether readers see the same value after a write as before it. Taking a lock, a no-op write and a slot move all leave
+ * the row's modification version unchanged, so they do not count as changes.
+ */
 function looksAsBefore(before: Head | undefined, after: Head): boolean {
   if ((before?.type ?? rowType.DELETED) !== after.type) return false;
   if (before === undefined || after.type === rowType.DELETED) return true;

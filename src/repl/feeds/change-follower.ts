@@ -1,15 +1,17 @@
 /**
  * Subscribes to the change feed of every other member (change-feed.ts), for client-side caching (CLIENT TRACKING).
  *
- * No change is missed, because only a majority of a row's replicas can overwrite the value that a quorum read returned.
- * That majority includes a replica that answered the read, and this node follows every member that it can read from.
+ * Following every member catches every change. Only a majority of a row's replicas can overwrite the value that a
+ * quorum read returned. That majority includes a replica that answered the read, and this node follows every member
+ * that it can read from.
  *
- * A change may have been missed when a member starts or stops reporting, or when a notice is lost. Clients are then
- * told to drop their whole cache (`anyChanged`). While a member is unreachable from this node, other nodes may still
- * write to it, so the caches are dropped again every `INVALIDATE_INTERVAL_MS`.
+ * A change may still be missed when a member starts or stops reporting, or when a notice is lost. Clients are then told
+ * to drop their whole cache (`anyChanged`). While a member is unreachable from this node, other nodes may still write
+ * to that member, so the caches are dropped again every `INVALIDATE_INTERVAL_MS`.
  *
- * Several replicas report the same change. If this node is a replica too, it ignores their reports once its own copy
- * has that version, because later reads return at least that version.
+ * Several replicas report the same change. If this node is a replica too, it ignores the other replicas' reports once
+ * its own copy has the reported version. Its clients were notified when its own copy was written, and later reads
+ * return at least that version.
  *
  * ```
  * silent ── answer to FOLLOW ─▶ reporting ── no answer for TRUST_MS ─▶ silent
@@ -27,7 +29,10 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 /** How often the subscriptions are renewed. */
 const ASK_MS = 1_000;
 
-/** How long this node relies on a member's feed, counted from the last FOLLOW request that the member answered. */
+/**
+ * How long this node relies on a member to report its writes, counted from the last renewal of the subscription
+ * (FOLLOW) that the member answered.
+ */
 const TRUST_MS = 3_000;
 
 /** How long a member keeps reporting without a renewal. This must be longer than TRUST_MS. */
@@ -36,13 +41,16 @@ const SUBSCRIPTION_MS = 10_000;
 /** How often all caches are invalidated while a member is unreachable. */
 const INVALIDATE_INTERVAL_MS = 30_000;
 
-/** A flush is reported slot by slot, so reports that any row may have changed are coalesced for this long. */
+/**
+ * How long reports that any row may have changed are collected into one invalidation of all caches. One FLUSHALL or
+ * FLUSHDB causes many such reports, because it is reported slot by slot.
+ */
 const GATHER_MS = 20;
 
 /** The length of an answer to FOLLOW. */
 const ANSWER_BYTES = 16;
 
-/** The maximum number of entries in `own`. */
+/** The most rows for which `own` remembers the version that was last written to this node's own copy. */
 const MAX_OWN = 100_000;
 
 export interface ChangeFollowerDeps {
@@ -51,7 +59,7 @@ export interface ChangeFollowerDeps {
   nowMs(): number;
   /** Returns the bus names of the other members. */
   members(): readonly string[];
-  /** Calls `answered(undefined)` if there is no answer in time. */
+  /** Sends a request to a member. `answered` receives undefined if there is no answer in time. */
   ask(name: string, method: number, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
   /** Starts or stops the reports of this node's own feed. */
   followSelf(follows: boolean): void;
@@ -73,7 +81,10 @@ interface Source {
 export class ChangeFollower {
   private readonly deps: ChangeFollowerDeps;
   private readonly sources = new Map<string, Source>();
-  /** The versions written to this node's own copies since the last renewal. `ownBefore` covers the period before. */
+  /**
+   * The versions written to this node's own copies of rows since the subscriptions were last renewed. `ownBefore` holds
+   * those of the preceding interval.
+   */
   private own = new Map<RowName, Version>();
   private ownBefore = new Map<RowName, Version>();
   private timer: Timer | undefined = undefined;
@@ -86,8 +97,8 @@ export class ChangeFollower {
   }
 
   /**
-   * Starts following. Resolves once every member has answered or timed out, and the resulting invalidation has been
-   * sent to clients. Later calls return the same promise.
+   * Subscribes to the writes of all members. Resolves once every member has answered or timed out, and clients have
+   * been told to drop their caches as a result. Later calls return the same promise.
    */
   start(): Promise<void> {
     this.started ??= this.begin();
@@ -112,7 +123,9 @@ export class ChangeFollower {
     this.deps.followSelf(false);
   }
 
-  /** Handles the notice ROWS_WRITTEN. Throws `DamagedError`. */
+  /**
+   * Handles a member's notice of the rows that it has written (ROWS_WRITTEN). Throws `DamagedError` if it is malformed.
+   */
   onWritten(from: string, payload: Uint8Array): void {
     if (this.timer === undefined) return;
     const reader = new ByteReader(payload);
@@ -130,7 +143,7 @@ export class ChangeFollower {
     });
   }
 
-  /** Called when this node has written a row itself. `row` is undefined for a flush. */
+  /** Called when this node's own copy of a row has been written. `row` is undefined for FLUSHALL or FLUSHDB. */
   onOwn(row: RowName | undefined, version: Version): void {
     if (row === undefined) this.invalidateAll();
     else {
@@ -190,7 +203,8 @@ export class ChangeFollower {
       this.invalidateAll();
       return;
     }
-    // A notice that was sent before the previous answer and has not arrived by now is lost.
+    // `source.sent` counts the notices that the member had sent by its previous answer. If one of those has still not
+    // arrived, it is lost.
     if (source.next < source.sent) {
       source.next = sent;
       this.invalidateAll();

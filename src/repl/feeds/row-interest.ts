@@ -83,7 +83,7 @@ export class RowInterest {
     for (const [owner, notice] of byOwner) send(owner, notice);
   }
 
-  /** Handles the notice WANT_ROWS. Throws `DamagedError`. */
+  /** Handles another node's subscription to rows (WANT_ROWS). Throws `DamagedError` if the message is malformed. */
   onWant(from: string, payload: Uint8Array): void {
     const reader = new ByteReader(payload);
     const durationMs = reader.u32();
@@ -94,7 +94,7 @@ export class RowInterest {
     }
   }
 
-  /** Handles the notice ROW_CHANGED. Throws `DamagedError`. */
+  /** Handles the notice that a subscribed row has changed (ROW_CHANGED). Throws `DamagedError` if it is malformed. */
   onChanged(payload: Uint8Array): void {
     const reader = new ByteReader(payload);
     const type = reader.u8();

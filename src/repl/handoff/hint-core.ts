@@ -11,12 +11,13 @@
  * Invariants:
  * - There is at most one hint for each target and row, and it has the newest version.
  * - The size of the hints is bounded, in total and for each target. Beyond that, new hints are refused, and the target
- *   is marked incomplete until anti-entropy has compared it. Only at level `available` does a hint count as an
- *   acknowledgement, so refusing one loses no acknowledged write.
+ *   is marked incomplete until anti-entropy has compared it. Refusing a hint loses no acknowledged write: a hint counts
+ *   as an acknowledgement only at level `available`, and only if it was stored.
  * - Hints are delivered only to a reachable target, in the order in which they were stored, and a bounded number at a
  *   time.
- * - A hint is removed only when the target has its version or a newer one, or no longer owns the row. In the latter
- *   case the new replicas already have a chosen version, and a loose hint is first stored again for them.
+ * - A hint is removed only when the target has its version or a newer one, or no longer owns the row. If the target no
+ *   longer owns the row, the new replicas already have every chosen version, and a loose hint is first stored again for
+ *   them. (When late-hints.ts has applied or discarded a hint, the shell reports the hint as accepted.)
  */
 
 import { assert } from '../../util/assert.ts';
@@ -27,8 +28,8 @@ import type { OwnerAnswer } from '../register/owner-message.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /**
- * Limits on the size of hints, in total and for one target. They fit ten minutes of 2,000 writes a second to 100,000
- * keys.
+ * Limits on the size of hints, in total and for one target. They leave room for a ten-minute outage under 2,000 writes
+ * a second that are spread over 100,000 keys.
  */
 const MAX_HINT_BYTES = 1024 * 1024 * 1024;
 const MAX_TARGET_BYTES = 256 * 1024 * 1024;
@@ -36,10 +37,10 @@ const MAX_TARGET_BYTES = 256 * 1024 * 1024;
 /** The size of a hint besides its value: its key, its version and its entry in the index. */
 export const HINT_OVERHEAD_BYTES = 200;
 
-/** The most hints in flight to one target. It is enough to keep a LAN busy, and leaves room for clients. */
+/** The most hints in flight to one target. This many keep a LAN busy, and still leave room for client traffic. */
 const DELIVERY_WINDOW = 64;
 
-/** A queue is compacted when it has this many delivered entries. */
+/** A target's delivery queue is compacted when this many of its entries have been sent. */
 const QUEUE_SLACK = 8_192;
 
 /** The wait before a hint is sent again after a temporary refusal. */
@@ -56,7 +57,7 @@ export type HintEvent =
       readonly row: RowName;
       readonly version: Version;
       readonly bytes: number;
-      /** Whether the version is not known to be chosen. */
+      /** True if the version is not known to be chosen, so that the hint may be the only copy of the write. */
       readonly loose: boolean;
     }
   /** A hint that is already on disk. It is reported once, when the node starts. */
@@ -70,7 +71,10 @@ export type HintEvent =
     }
   | { readonly kind: 'reachable'; readonly target: MemberId }
   | { readonly kind: 'unreachable'; readonly target: MemberId }
-  /** The target is no longer a member. Requires: its loose hints have been redirected by `displaced`. */
+  /**
+   * The target is no longer a member. Its loose hints (those not known to be chosen) must already have been stored for
+   * other replicas, by way of the event `displaced`.
+   */
   | { readonly kind: 'gone'; readonly target: MemberId }
   /** The target may have lost slots. `owns` says whether it still owns a row. */
   | { readonly kind: 'displaced'; readonly target: MemberId; readonly owns: (row: RowName) => boolean }
@@ -90,14 +94,17 @@ export type HintEffect =
   | { readonly kind: 'store'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
   /** Remove the hint stored under (target, row). */
   | { readonly kind: 'remove'; readonly target: MemberId; readonly row: RowName }
-  /** Send the stored state to the target as an ACCEPT of this version. Report `answer`, with `unable` if none came. */
+  /**
+   * Send the stored state to the target as an ACCEPT of this version. Then report the event `answer`, with the answer
+   * `unable` if the target did not respond.
+   */
   | { readonly kind: 'deliver'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
   /** Store the hint again for the row's current replicas. Report `answer` with `accepted`, or `unable` on failure. */
   | { readonly kind: 'redirect'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
   /**
    * Make a no-op write of the row, because the target lacks the hint's version but has promised a higher ballot. The
-   * target may refuse that write too, since its promises are ahead of the clocks after a restart. So the hint stays
-   * until the target has its version or a newer one.
+   * target may refuse the no-op write too, because after a restart it has promised ballots that are ahead of the
+   * clocks. So the hint stays until the target has the hint's version or a newer one.
    */
   | { readonly kind: 'settle'; readonly row: RowName }
   /** A hint was refused for lack of room, so the target needs anti-entropy when it is back. */
@@ -117,10 +124,12 @@ interface Target {
   queue: RowName[];
   first: number;
   bytes: number;
-  /** The number of loose hints. */
+  /** The number of loose hints, which are those whose version is not known to be chosen. */
   loose: number;
   sent: number;
-  /** The number of consecutive refusals, and the end of the backoff that applies when there are many. */
+  /**
+   * How many hints in a row the target has refused. From `MAX_REFUSALS` on, it is sent none before `backoffUntilMs`.
+   */
   refusals: number;
   backoffUntilMs: number;
   reachable: boolean;
@@ -165,7 +174,9 @@ export class HintCore {
     return this.targets.get(target)?.hints.size ?? 0;
   }
 
-  /** Returns the number of loose hints stored for a target. */
+  /**
+   * Returns the number of a target's hints that are loose, which means that their version is not known to be chosen.
+   */
   looseCount(target: MemberId): number {
     return this.targets.get(target)?.loose ?? 0;
   }
@@ -194,7 +205,10 @@ export class HintCore {
     return hint !== undefined && compareVersions(hint.version, version) >= 0;
   }
 
-  /** Returns the version of the loose hint for this target and row, or undefined if there is none. */
+  /**
+   * Returns the version of the hint for this target and row if that hint is loose (not known to be chosen). Returns
+   * undefined otherwise.
+   */
   looseVersion(target: MemberId, row: RowName): Version | undefined {
     const hint = this.targets.get(target)?.hints.get(row);
     return hint?.loose === true ? hint.version : undefined;

@@ -9,8 +9,10 @@
  * A record is valid if its value has at least the version and the flags. Any other record is ignored.
  *
  * Invariants:
- * - A hint is removed only when its target has the version or a newer one, or no longer owns the row's slot. A loose
- *   hint may be the only copy of an eventual write, so it is first stored again for the slot's current replicas.
+ * - A hint is removed only when its target has the version or a newer one, when its target no longer owns the row's
+ *   slot, or when late-hints.ts has applied or discarded it. A loose hint, whose version is not known to be chosen, may
+ *   be the only copy of an eventual write. If its target has lost the slot, it is first stored again for the slot's
+ *   current replicas.
  * - If a hint cannot be written, `keep` returns false.
  * - The timer that checks whether targets are reachable runs only while some target has hints or is incomplete.
  */
@@ -43,7 +45,7 @@ const REACH_INTERVAL_MS = 100;
 /** The number of stored hints that are loaded in one tick of the event loop at startup. */
 const LOADED_PER_TICK = 2_000;
 
-/** The most hints that `hasUpTo` scans, since it blocks the event loop. */
+/** The most hints that `hasUpTo` scans. The number is limited because the scan blocks the event loop. */
 const MAX_SCANNED = 20_000;
 
 const PREFIX = localKey('hint:');
@@ -53,7 +55,7 @@ const VALUE_HEADER = VERSION_BYTES + 1;
 export interface HintsOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly store: Store;
-  /** Replaces the store's own `write`. */
+  /** If given, hints are written through this function instead of `store.write`. */
   readonly write?: (batch: Batch) => void;
   readonly view: Pick<ClusterView, 'topology' | 'owners' | 'isHealthy' | 'onTopology'>;
   /** Sends the request at a lower priority than client traffic. Calls `answered` once, with `unable` on a timeout. */
@@ -61,14 +63,14 @@ export interface HintsOptions {
   /** Makes a no-op write of the row. */
   settle(row: RowName): void;
   /**
-   * Applies a loose hint that its target has refused, unless a later write exists (late-hints.ts). Calls `done` once,
-   * with true if the hint may be removed.
+   * Applies the hint of an eventual write that its target has refused, unless the row has a later write
+   * (late-hints.ts). Calls `done` once, with true if the hint may be removed.
    */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void;
   readonly limits?: Partial<HintLimits>;
 }
 
-/** A loose hint that its target has refused. */
+/** The hint of an eventual write that its target has refused, because the target has promised a higher ballot. */
 export interface LateHint {
   readonly row: RowName;
   readonly version: Version;
@@ -87,7 +89,7 @@ export class Hints {
   private readonly batch: Batch;
   private readonly found = new Found();
   private readonly targets = new Map<MemberId, boolean>();
-  /** Targets that may no longer own the rows of some loose hints. */
+  /** Targets that may have lost slots, so that their hints of eventual writes may have to go to other replicas. */
   private readonly displaced = new Set<MemberId>();
   private timer: Timer | undefined = undefined;
   private isClosed = false;
@@ -139,15 +141,16 @@ export class Hints {
 
   /**
    * Stores a hint for a target that missed this version of the row, unless a newer hint exists. `loose` means that the
-   * version is not known to be chosen. Returns false if the hint cannot be stored. Otherwise the hint is durable once
-   * the engine's latest sequence number is.
+   * version is not known to be chosen. Returns false if the hint cannot be stored. A stored hint is durable as soon as
+   * all of the engine's writes so far are durable.
    */
   keep(target: MemberId, row: RowName, version: Version, state: Uint8Array | undefined, loose = false): boolean {
     if (this.store.refusal !== undefined || this.isClosed) {
       this.counts.dropped++;
       return false;
     }
-    // A repair gives an older write a newer version. Its hint must not replace the only copy of a later write.
+    // A repair gives an old value a new version. So the hint of a repair could replace a loose hint that is the only
+    // copy of a later write. Comparing the modification version of `state` prevents that.
     const waiting = loose ? undefined : this.core.looseVersion(target, row);
     if (waiting !== undefined && compareVersions(modifiedOf(state), waiting) < 0) return false;
     this.watch(target);
@@ -158,7 +161,10 @@ export class Hints {
     return isKept;
   }
 
-  /** Returns the version of the loose hint for this target and row, or undefined if there is none. */
+  /**
+   * Returns the version of the hint for this target and row if that hint is loose (not known to be chosen). Returns
+   * undefined otherwise.
+   */
   looseVersion(target: MemberId, row: RowName): Version | undefined {
     return this.core.looseVersion(target, row);
   }
@@ -212,7 +218,8 @@ export class Hints {
   // --- effects -----------------------------------------------------------------------------------------------------
 
   /**
-   * Steps the core and carries out its effects. `state` belongs to a `keep` event. Returns false if the write failed.
+   * Gives an event to the core and carries out the effects. For a `keep` event, `state` is the row's state to store.
+   * Returns false if the write to the engine failed.
    */
   private step(event: HintEvent, state?: Uint8Array): boolean {
     if (this.isClosed) return false;
@@ -230,7 +237,10 @@ export class Hints {
     return isWritten;
   }
 
-  /** If the write fails, a new hint is lost, and a delivered one is delivered again after a restart. */
+  /**
+   * Writes the batch, and returns false on failure. After a failure, a hint that was to be stored is lost, and a hint
+   * that was to be removed is delivered again after a restart.
+   */
   private write(): boolean {
     try {
       this.writeBatch(this.batch);
@@ -277,12 +287,14 @@ export class Hints {
         this.later(() => answered(stored === undefined ? ACCEPTED : REFUSED));
         return;
       }
-      // If a newer hint has replaced this one, the newer one is delivered now, and the core sends it once more.
+      // The stored hint may be newer than `version`. In that case the newer hint is delivered now, and the core, which
+      // asked for the older one, will have it sent once more.
       const { version: ballot, state: value } = stored;
       let isAsking = true;
       this.send(target, { kind: 'accept', row, ballot, value, next: ballot }, (answer) => {
         if (answer.kind === 'accepted' || answer.kind === 'conflict') this.counts.delivered++;
-        // The core has marked the target unreachable. This makes the next check report it again when it is back.
+        // The core marks the target unreachable on `unsent`. Record the same here, so that `checkTargets` tells the
+        // core when the target is reachable again.
         if (answer.kind === 'unsent') this.targets.set(target, false);
         if (answer.kind === 'conflict' && stored.loose) {
           const hint = { row, version: ballot, state: value };
@@ -296,7 +308,10 @@ export class Hints {
     });
   }
 
-  /** Handles a hint whose target no longer owns the row. A loose hint is stored again for the current replicas. */
+  /**
+   * Handles a hint whose target no longer owns the row. If the hint is loose (not known to be chosen), it is stored
+   * again for the row's current replicas. Any other hint is just removed.
+   */
   private redirect(target: MemberId, row: RowName, version: Version): void {
     this.read(target, row, (stored) => {
       let answer: OwnerAnswer<Uint8Array> = ACCEPTED;

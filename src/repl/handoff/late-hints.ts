@@ -13,8 +13,9 @@
  * otherwise                             Written at a quorum, under a new version.
  * ```
  *
- * Which write is later is decided by the row's modification version. Its ordinary version would not do, because the
- * no-op writes of repair and of moves give an older write a newer version.
+ * The row's modification version, which changes only when the value is written, decides which write is later. The row's
+ * ordinary version would not do, because the no-op writes of repair and of slot moves give an old value a newer
+ * version.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';

@@ -1,9 +1,10 @@
 /**
  * Lets a replica serve reads and writes below quorum while it cannot change its rows without a majority.
  *
- * That happens in two cases: the row's slot is under a lease, whose journal only a majority can close, or the replica
- * is recovering the slot. An eventual write must still succeed, so the replica *parks* it: it stores the write as a
- * hint addressed to itself. Hinted handoff applies it later, like any delayed write.
+ * A replica needs a majority to change its rows in two cases: the row's slot is under a lease, whose journal only a
+ * majority can close, or the replica is recovering the slot. An eventual write must still succeed, so the replica
+ * *parks* the write, by storing it as a hint addressed to itself. Hinted handoff applies the parked write later, like
+ * any delayed write.
  *
  * ```
  * write   there is no journal, or it closes in time          The replica accepts the write as usual.
@@ -12,8 +13,8 @@
  *         the row is in a journal entry of unknown outcome   If one replica is enough, it returns the row without it.
  * ```
  *
- * Invariant: only requests marked `isEventual` see a parked write or cause one. The leaseholder and all quorums work on
- * the rows alone, so their rules hold unchanged.
+ * Invariant: only requests marked `isEventual` see a parked write or cause one. The leaseholder and all quorum
+ * operations use only the rows, so parked writes do not affect their guarantees.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -29,7 +30,9 @@ import { compareVersions } from '../../keyspace/versions/version.ts';
 import type { Hints } from './hints.ts';
 import type { KeepHint } from '../coordinator/missed-writes.ts';
 
-/** How long a request waits for a journal to close, which takes about three round trips if a majority is reachable. */
+/**
+ * How long a request waits for a journal to close. Closing takes about three round trips if a majority is reachable.
+ */
 const JOURNAL_WAIT_MS = 100;
 
 const ACCEPTED = { kind: 'accepted' } as const;
@@ -51,7 +54,10 @@ export class ParkedWrites {
     this.options = options;
   }
 
-  /** Returns whether the request must go through `ask`. If not, the replica answers it like any other. */
+  /**
+   * Returns whether the request may see or cause a parked write, and so must go through `ask`. Otherwise the replica
+   * answers the request in the ordinary way.
+   */
   concerns(request: OwnerRequest<Uint8Array>): boolean {
     if (request.isEventual !== true) return false;
     const { owner, hints, view } = this.options;
@@ -60,7 +66,9 @@ export class ParkedWrites {
     return request.kind === 'read' && hints.looseVersion(view.self, request.row) !== undefined;
   }
 
-  /** Calls `answer` once. The request's bytes need to be valid only during the call. */
+  /**
+   * Handles a request below quorum, and calls `answer` once. The request's bytes need to be valid only during the call.
+   */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
     assert(request.isEventual === true, 'only a request below quorum may see or cause a parked write');
     if (request.kind === 'accept') this.write(request, epoch, answer);

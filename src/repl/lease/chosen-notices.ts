@@ -1,16 +1,19 @@
 /**
  * Decides when the leaseholder sends a commit notice (CHOSEN), which tells the other replicas that an entry is chosen.
  *
- * The next entry implies the same, and a notice costs each replica a wake-up and a log write, as much as a small entry
- * does. So the notice of a small entry is delayed briefly, in the hope that another entry follows. A read of the
- * entry's rows at another replica has to wait just as long. That replica then sends AWAITED, and the delay is off for a
- * while.
+ * The next entry also tells the replicas that its predecessor is chosen. A notice costs each replica a wake-up and a
+ * log write, which is as much as a small entry costs. So the notice of a small entry is delayed briefly, in the hope
+ * that another entry follows. The delay also holds up any read of the entry's rows at another replica. That replica
+ * then sends AWAITED, and the leaseholder stops delaying notices for a while.
  */
 
 import type { Version } from '../../keyspace/versions/version.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
-/** The notice of an entry with more rows is not delayed, so that replicas write them before the next entry arrives. */
+/**
+ * The commit notice of an entry with more rows than this is sent at once, so that the replicas can write those rows
+ * before the next entry arrives.
+ */
 const MAX_ROWS = 8;
 
 export interface NoticeDeps {
@@ -39,12 +42,12 @@ export class ChosenNotices {
     else this.sendLater();
   }
 
-  /** Reports that the next entry has been proposed, which makes the notice unnecessary. */
+  /** Reports that the next entry has been proposed, which makes the commit notice of the previous entry unnecessary. */
   followed(): void {
     this.unsent = undefined;
   }
 
-  /** Reports that a read waits at another replica. */
+  /** Reports that a read at another replica is waiting for a commit notice. */
   awaited(): void {
     this.awaitedMs = this.deps.nowMs();
     this.send();
@@ -56,7 +59,10 @@ export class ChosenNotices {
     if (unsent !== undefined) this.deps.tell(unsent);
   }
 
-  /** One timer serves a run of entries. If a newer entry was chosen meanwhile, the timer is set again for that one. */
+  /**
+   * Sends the pending commit notice after a delay. Successive entries share one timer: if a newer entry was chosen
+   * while the timer ran, the timer is set again for the newer entry.
+   */
   private sendLater(): void {
     if (this.isTimerSet) return;
     this.isTimerSet = true;

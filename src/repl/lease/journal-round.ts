@@ -2,9 +2,10 @@
  * One round of a leaseholder (leaseholder.ts): the work that runs together, and its results. To the coordinator, a
  * round is a single write to the journal's register.
  *
- * A replica that has forwarded work need not wait for the leaseholder's answer. Once only its vote is missing from a
- * majority, it becomes a learner: it receives the reply in advance, and passes it to its client when it has accepted
- * the entry itself (coordinator/learner-reply.ts).
+ * A replica that has forwarded work need not wait for the leaseholder's answer. Once the entry lacks only that
+ * replica's vote for a majority, the replica becomes a learner. The leaseholder sends a learner the reply in advance.
+ * The learner passes the reply to its client as soon as it has accepted the entry itself
+ * (coordinator/learner-reply.ts).
  *
  * Invariant: a version that was announced to a learner is either chosen for this round or recorded in `notChosen`.
  */
@@ -29,9 +30,9 @@ export interface JournaledTransaction {
   readonly fail: (thrown: unknown) => void;
   /** The transaction could not finish in a batch, so it needs a round without other transactions. */
   isAlone: boolean;
-  /** How often it has started again after a read from disk. */
+  /** How often the transaction has started again after a read from disk. */
   loads: number;
-  /** The time at which it stops waiting for locked rows; 0 if it has met none. */
+  /** The time at which the transaction stops waiting for locked rows; 0 if it has not met a lock. */
   lockedUntilMs: number;
 }
 
@@ -56,7 +57,7 @@ interface Blockers {
 interface RoundDeps {
   /** The slot that stores the journal. */
   readonly home: number;
-  /** Records the versions that were announced to learners but were not chosen. */
+  /** Records the versions for which another node got an early reply (a learner), but which were not chosen. */
   readonly notChosen: NotChosen;
   nowMs(): number;
   wallMs(): number;
@@ -70,7 +71,10 @@ interface RoundRunner {
 
 export const NO_WRITES: Writes = new Map();
 
-/** A larger round has no learners. Early replies would spread out the next requests, and so make rounds smaller. */
+/**
+ * A round with more transactions and writes than this sends no early replies to the nodes that forwarded them. Early
+ * replies would spread the clients' next requests out in time, and so make the following rounds smaller.
+ */
 const MAX_WITH_LEARNERS = 4;
 
 export class JournalRound implements RowTask {
@@ -80,18 +84,24 @@ export class JournalRound implements RowTask {
   readonly batch: TransactionBatch | undefined;
   readonly blockers: Blockers = { isElsewhere: false, isLocked: false, rows: new Set() };
   private readonly runner: RoundRunner;
-  /** What the round's last run found in the journal (see `LeaseCore.standingOf`). */
+  /** What the round may do with the journal, as decided when the round last ran (see `LeaseCore.standingOf`). */
   standing: 'ours' | 'lost' | 'behind' = 'ours';
   /** The version of the entry to apply when the round is chosen; zero if there is none. */
   version: Version = ZERO_VERSION;
   writes: Writes = NO_WRITES;
-  /** What the last run did to each row, for that row's lineage (lineage/link.ts). */
+  /**
+   * What the round did to each row when it last ran. This goes into the row's lineage, the record from which a node
+   * finds out whether a write with an uncertain outcome took effect (lineage/link.ts).
+   */
   rowRuns = new Map<RowName, ProposedRun>();
-  /** For a transaction that ran alone: the data that it needs from disk, or the error that it threw. */
+  /**
+   * The function that loads the data from disk for which a transaction that ran alone had to stop. If such a
+   * transaction threw an error instead, `thrown` holds the error.
+   */
   load: (() => Promise<void>) | undefined = undefined;
   thrown: { readonly thrown: unknown } | undefined = undefined;
   isTooLarge = false;
-  /** The version that was announced to learners. */
+  /** The version for which this round has sent early replies to other nodes (learners); undefined if there is none. */
   private announced: Version | undefined = undefined;
 
   constructor(runner: RoundRunner, transactions: readonly JournaledTransaction[], changes: readonly JournaledChange[]) {
@@ -120,7 +130,10 @@ export class JournalRound implements RowTask {
 
   // --- lineage -----------------------------------------------------------------------------------------------------
 
-  /** The outcome of a forwarded transaction is looked up in the lineage of the journal's register. */
+  /**
+   * Returns a receipt for each forwarded transaction that commits with this round. The receipts go into the lineage of
+   * the journal's register (lineage/link.ts), where a node that got no answer looks up its transaction's outcome.
+   */
   receipts(): readonly RunReceipt[] {
     const receipts: RunReceipt[] = [];
     if (!this.isProposed) return receipts;
@@ -161,7 +174,7 @@ export class JournalRound implements RowTask {
     }
   }
 
-  /** Whether the transaction commits if the round's last run is chosen. */
+  /** Whether the transaction commits if the round's latest proposal is chosen. */
   private isMade(run: TransactionRun): boolean {
     const { batch, blockers, thrown, load } = this;
     if (batch !== undefined) return batch.isMade(run);

@@ -7,8 +7,8 @@
  * ```
  *
  * `TRANSITIONS` has the remaining arrows, which are those of failures. In every state but `closed`, writes to the
- * lease's slots queue at this node (leaseholder.ts). They leave the queue in rounds while the lease is open, or return
- * to the coordinator when it ends.
+ * lease's slots queue at this node (leaseholder.ts). The writes leave the queue in rounds while the lease is open. When
+ * the lease ends, the remaining writes go back to this node's `Coordinator`, which proposes them without a lease.
  *
  * Invariants, which are asserted here and checked with random events in test/repl/lease/lease-core.test.ts:
  * - The journal is opened only after this node's writes in flight have ended.
@@ -27,15 +27,15 @@ import { type Tally, tallyOf } from '../register/quorum.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
 export type LeaseState =
-  /** There is no lease. This is the first state and the last; a core is used once. */
+  /** There is no lease. This is both the first state and the last, because a `LeaseCore` serves only one lease. */
   | 'closed'
   /** Another node is acquiring the lease, and this node holds its own writes back meanwhile. */
   | 'holding'
-  /** This node waits for its writes in flight to end, and for the other replicas to hold theirs back. */
+  /** This node waits for its writes in flight to end, and for the other replicas to hold their own writes back. */
   | 'acquiring'
   /** The write that opens the journal is in flight. */
   | 'opening'
-  /** The journal is open. The replicas compare their rows, to prove that this node has the newest. */
+  /** The journal is open. The replicas compare their rows, to prove that this node has the newest version of each. */
   | 'comparing'
   /** This node is the leaseholder and runs rounds. */
   | 'open'
@@ -55,10 +55,13 @@ const TRANSITIONS: Readonly<Record<LeaseState, readonly LeaseState[]>> = {
   closing: ['closed'],
 };
 
-/** Where the current round is. After `proposed` its entry is chosen, and has yet to reach this node's rows. */
+/**
+ * The progress of the leaseholder's current round. In `applying` and `awaiting-replica`, the round's entry is chosen
+ * but has not yet been written to this node's rows.
+ */
 type RoundState = 'none' | 'proposed' | 'applying' | 'awaiting-replica';
 
-/** The answer of a replica that has the journal open. */
+/** The result of comparing this node's rows with those of another replica that has the journal open. */
 export interface Comparison {
   readonly member: MemberId;
   readonly hasSameRows: boolean;
@@ -67,26 +70,35 @@ export interface Comparison {
 export type LeaseEvent =
   /** The first event: this node wants the lease, or another node has sent HOLD. */
   | { readonly kind: 'acquire' | 'hold' }
-  /** The node that sent HOLD has sent RELEASE. */
+  /** The node that asked this node to hold its writes back (HOLD) has ended the hold (RELEASE). */
   | { readonly kind: 'release' }
   /** The lease has to end. */
   | { readonly kind: 'close' }
-  /** The periodic check that the lease is still useful. `isAllowed` reflects `cluster-journals`. */
+  /**
+   * The periodic check that the lease is still useful. `isAllowed` says whether the setting `cluster-journals` still
+   * permits the lease.
+   */
   | { readonly kind: 'review'; readonly isAllowed: boolean }
   /** The time `wakeAtMs` has come. */
   | { readonly kind: 'wake' }
   | { readonly kind: 'drained' }
   | { readonly kind: 'holds-answered'; readonly areAllHolding: boolean }
-  /** `id` is the ballot that opened the journal; undefined if the write failed or the journal was open already. */
+  /**
+   * The write that opens the journal has ended. `id` is the ballot of that write. `id` is undefined if the write
+   * failed, or if it could not open the journal, for example because the journal was open already.
+   */
   | { readonly kind: 'journal-opened'; readonly id: Version | undefined }
   | { readonly kind: 'compared'; readonly answers: readonly Comparison[] }
   | { readonly kind: 'round-started' }
-  /** `entry` is the version of the entry in the chosen state, or zero if the round wrote nothing. */
+  /** The round's write to the journal is chosen. `entry` is the entry's version, or zero if the round wrote no row. */
   | { readonly kind: 'round-chosen'; readonly entry: Version }
   | { readonly kind: 'round-failed'; readonly isUncertain: boolean }
   /** The round proposed nothing, because another node has taken the journal over or the entry was too large. */
   | { readonly kind: 'round-abandoned' }
-  /** `missing` means that this node's replica has not accepted the entry yet. */
+  /**
+   * The attempt to write the chosen entry to this node's rows has ended. `missing` means that this node's replica has
+   * not accepted the entry yet.
+   */
   | { readonly kind: 'applied'; readonly outcome: 'written' | 'missing' | 'failed' }
   /** This node's replica has accepted a new state of the journal. */
   | { readonly kind: 'replica-updated' }
@@ -96,18 +108,21 @@ export type LeaseEvent =
 export type LeaseEffect =
   /** Report `drained` once this node has no write to the slots in flight. */
   | { readonly kind: 'drain' }
-  /** Send HOLD to the other replicas, and report `holds-answered`. */
+  /** Send HOLD, which asks the other replicas to hold their writes back, and report `holds-answered`. */
   | { readonly kind: 'request-holds' }
   | { readonly kind: 'answer-hold'; readonly isHolding: boolean }
-  /** Send RELEASE to the other replicas. */
+  /** Send RELEASE, which lets the other replicas resume their writes. */
   | { readonly kind: 'release-holds' }
   /** Open the journal, and report `journal-opened`. */
   | { readonly kind: 'open-journal' }
-  /** Send SAME to the other replicas, and report `compared`. */
+  /** Ask the other replicas for a digest of their rows (the SAME request), and report `compared`. */
   | { readonly kind: 'compare'; readonly id: Version }
-  /** Have anti-entropy repair the slot at this replica. */
+  /** Have anti-entropy repair the lease's slot at `member`. */
   | { readonly kind: 'repair'; readonly member: MemberId }
-  /** Start running rounds. If every replica has the journal, its record of earlier journals can be dropped. */
+  /**
+   * Start running rounds. `isAtAllReplicas` means that every replica has this journal open, so the journal no longer
+   * needs to carry the history of the slot's earlier journals.
+   */
   | { readonly kind: 'serve'; readonly isAtAllReplicas: boolean }
   /** Write the chosen entry to this node's rows, and report `applied`. */
   | { readonly kind: 'apply'; readonly entry: Version }
@@ -117,9 +132,9 @@ export type LeaseEffect =
   | { readonly kind: 'close-journal' }
   /** Do not try to acquire this lease again soon. */
   | { readonly kind: 'back-off' }
-  /** Forget the lease, and return the queued writes to the coordinator. */
+  /** Forget the lease, and give the queued writes back to this node's `Coordinator`. */
   | { readonly kind: 'end' }
-  /** Close the journal as any other node would (lease-revoker.ts). */
+  /** Close the journal by revoking it, in the same way as a node that is not the leaseholder (lease-revoker.ts). */
   | { readonly kind: 'revoke' };
 
 export interface LeaseCoreLimits {
@@ -128,7 +143,10 @@ export interface LeaseCoreLimits {
   readonly ownReplicaMs: number;
   readonly minAgeMs: number;
   readonly idleMs: number;
-  /** A wide lease is closed when it gets more plain writes per transaction. Without it all replicas share that work. */
+  /**
+   * A wide lease is closed when it gets more than this many single-key writes per transaction. The leaseholder has to
+   * coordinate all those writes, whereas without the lease all replicas share that work.
+   */
   readonly maxWritesPerTransaction: number;
 }
 
@@ -137,7 +155,7 @@ const DEFAULT_LIMITS: LeaseCoreLimits = { ...LEASE_LIMITS, maxWritesPerTransacti
 export interface LeaseCoreOptions {
   readonly self: MemberId;
   readonly owners: Owners;
-  /** The lease covers all slots with these replicas, and not just one. */
+  /** True if the lease covers all slots that have the replicas `owners`; false if it covers a single slot. */
   readonly isWide: boolean;
   /** The previous leaseholder of the slot has offered the lease to this node. */
   readonly isTransfer: boolean;
@@ -160,10 +178,16 @@ export class LeaseCore {
   private deadlineMs = NEVER;
   private drain: 'waiting' | 'done' | 'timed-out' = 'waiting';
   private holds: 'waiting' | 'granted' | 'refused' = 'waiting';
-  /** `close` came before the journal was open. The journal is then closed as soon as the comparison has ended. */
+  /**
+   * Whether a `close` event arrived before the journal was open. The journal is then closed as soon as the replicas
+   * have compared their rows.
+   */
   private isCancelled = false;
   private journalId: Version | undefined = undefined;
-  /** The entry in the last chosen state of the journal, once it is in this node's rows; zero if that state has none. */
+  /**
+   * The version of the entry in the journal's last chosen state, or zero if that state has no entry. It is updated
+   * after this node has tried to write the entry to its rows.
+   */
   private applied: Version = ZERO_VERSION;
   /** The entry of the current round, once it is chosen. */
   private chosen: Version = ZERO_VERSION;
@@ -191,12 +215,12 @@ export class LeaseCore {
     return this.deadlineMs;
   }
 
-  /** The ballot that opened the journal; undefined until then. */
+  /** The id of the journal, which is the ballot that opened it. It is undefined until the journal has been opened. */
   get id(): Version | undefined {
     return this.journalId;
   }
 
-  /** When the last transaction arrived, or else when the lease began. */
+  /** When the last transaction arrived. If none has arrived yet, this is when the lease began. */
   get usedMs(): number {
     return this.lastTransactionMs;
   }
@@ -221,10 +245,11 @@ export class LeaseCore {
   }
 
   /**
-   * Decides what the current round may do with the journal that its PREPARE found.
-   * - `ours`: append an entry.
-   * - `behind`: the last entry is not the one that this node has applied. The round only makes sure that it is chosen.
-   * - `lost`: nothing. The journal is closed or has another leaseholder, or this lease is ending.
+   * Decides what the current round may do, given the state of the journal that the round's PREPARE found.
+   * - `ours`: the round may append an entry.
+   * - `behind`: the journal's last entry is not the one that this node has applied. The round only makes sure that the
+   *   last entry is chosen.
+   * - `lost`: the round may do nothing. The journal is closed or has another leaseholder, or this lease is ending.
    */
   standingOf(journal: Journal | undefined): 'ours' | 'behind' | 'lost' {
     if (this.current !== 'open' || !isJournalOf(journal, must(this.journalId, 'an open lease has a journal'))) {
@@ -234,8 +259,8 @@ export class LeaseCore {
   }
 
   /**
-   * Returns the state that closes the journal. Returns undefined if the journal is no longer this lease's, or if its
-   * last entry is not known to be chosen: only the revoker can close it then.
+   * Returns the state that closes the journal. Returns undefined if the journal no longer belongs to this lease, or if
+   * its last entry is not known to be chosen. In those cases only a revocation (lease-revoker.ts) can close it.
    */
   closedJournal(journal: Journal | undefined): Journal | undefined {
     assert(this.round === 'none', 'a journal is closed only when no round is in flight');
@@ -247,13 +272,13 @@ export class LeaseCore {
 
   // --- events ------------------------------------------------------------------------------------------------------
 
-  /** Counts a transaction for the next review. This is not an event, so that it allocates nothing. */
+  /** Counts a transaction for the periodic review of the lease. It bypasses `step` to avoid allocating an event. */
   countTransaction(nowMs: number): void {
     this.lastTransactionMs = nowMs;
     this.transactions++;
   }
 
-  /** Counts a plain write for the next review. */
+  /** Counts a single-key write for the periodic review of the lease. */
   countWrite(): void {
     this.writes++;
   }
@@ -346,9 +371,12 @@ export class LeaseCore {
   // --- opening -----------------------------------------------------------------------------------------------------
 
   /**
-   * Whether the other replicas must hold their writes back. They coordinate keys of a wide lease, and one of them
-   * coordinated the slot before a transfer. Otherwise they make only fast-path writes. If one of those slips through,
-   * the comparison fails and the lease is tried again later.
+   * Whether the journal may be opened only if the other replicas hold their writes back. This is so for a wide lease,
+   * because the other replicas coordinate some of its keys. It is also so for a transfer, because another replica has
+   * coordinated the slot until now.
+   *
+   * In all other cases the other replicas make only fast-path writes to the slot. If such a write slips through, the
+   * comparison of rows fails, and the lease is tried again later.
    */
   private get needsHolds(): boolean {
     return this.options.isWide || this.options.isTransfer;
@@ -370,7 +398,8 @@ export class LeaseCore {
       this.deadlineMs = must(this.startedMs, 'a hold has a start') + this.limits.holdMs;
       this.effects.push({ kind: 'answer-hold', isHolding: true });
     } else if (this.holds !== 'waiting') this.openOrGiveUp();
-    // HOLD requests have a timeout of their own. Holds that are optional are awaited for a shorter time.
+    // Required holds need no deadline here, because HOLD requests have a timeout of their own. Optional holds are
+    // awaited only for `drainMs`, which is shorter than that timeout.
     else this.deadlineMs = this.needsHolds ? NEVER : nowMs + this.limits.drainMs;
   }
 
@@ -406,7 +435,8 @@ export class LeaseCore {
   }
 
   /**
-   * No older write can be chosen once the journal is open, and every write that was chosen is at a majority. So if a
+   * Starts running rounds if a majority of the replicas has the same rows as this node, and otherwise closes the
+   * journal. No earlier write can be chosen once the journal is open, and every chosen write is at a majority. So if a
    * majority has the same rows as this node, this node has all chosen writes.
    */
   private onCompared(answers: readonly Comparison[]): void {
@@ -417,7 +447,7 @@ export class LeaseCore {
     for (const { member, hasSameRows } of answers) {
       following |= tally.bitOf(member);
       if (hasSameRows) same |= tally.bitOf(member);
-      // The replicas of a wide lease are compared anyway when its journal is closed.
+      // A wide lease needs no repair here, because anti-entropy compares its replicas when its journal is closed.
       else if (!options.isWide) this.effects.push({ kind: 'repair', member });
     }
     if (this.current !== 'comparing') return;
@@ -453,7 +483,10 @@ export class LeaseCore {
     } else this.answerRound(outcome === 'written');
   }
 
-  /** A chosen entry is committed even if it is not in this node's rows, but no further round can run on those rows. */
+  /**
+   * Answers the clients of a round whose entry is chosen. The entry is committed even if this node could not write it
+   * to its own rows. In that case the lease closes, because the next round would read stale rows.
+   */
   private answerRound(isInRows: boolean): void {
     this.applied = this.chosen;
     this.effects.push({ kind: 'answer-round' });

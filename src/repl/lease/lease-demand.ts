@@ -1,4 +1,7 @@
-/** Counts transactions for each span, to decide where a lease pays off and which node should hold it. */
+/**
+ * Counts the transactions on each span, to decide where a lease pays off and which node should hold it. A span is the
+ * set of slots that one lease covers (owner/span.ts).
+ */
 
 import type { MemberId } from '../../cluster/member.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
@@ -6,26 +9,31 @@ import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versio
 import type { Span } from '../owner/span.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
-/** When leases start and move. Simulations change these values, so that both happen often. */
+/**
+ * The thresholds at which a lease starts or moves to another node. Simulations change them, so that both happen often.
+ */
 export const thresholds = {
-  /** This many frequent transactions on one slot start a lease on it. */
+  /** A lease on one slot starts after this many transactions on the slot in quick succession. */
   oneSlot: 4,
-  /** This many frequent transactions across slots start a wide lease. */
+  /** A wide lease starts after this many multi-slot transactions in quick succession. */
   wide: 32,
-  /** The lead over all other nodes at which a node is offered the lease of a slot. */
+  /** A node is offered the lease of a slot when its clients have built up this lead in transactions (`Demand.lead`). */
   transferLead: 16,
   /** How long a lease stays in place after a transfer, so that it does not bounce between nodes. */
   transferCooldownMs: 10_000,
 };
 
-/** What a transaction of another node takes off the lead. Only a node with over three quarters of them gains ground. */
+/**
+ * A node's lead grows by 1 with each transaction of its own clients, and shrinks by this much with each transaction
+ * from another node. So the lead grows only if the node sends over three quarters of the transactions.
+ */
 const LEAD_LOST = 3;
 
 /** The number of spans that are tracked. When it is reached, all counts start again. */
 const MAX_TRACKED = 4_096;
 
 interface Demand {
-  /** The number of consecutive transactions without a long gap, and the time of the last one. */
+  /** The number of consecutive transactions without a long gap. `lastMs` is the time of the last of them. */
   count: number;
   lastMs: number;
   /** Until this time a single transaction is enough to start a lease. */
@@ -35,18 +43,18 @@ interface Demand {
   backoffMs: number;
   /** The id of the last journal that had to be closed for a waiting request. */
   revoked: Version;
-  /** The node whose clients have lately sent most transactions, and its lead over the others. */
+  /** The node whose clients have lately sent most transactions. `lead` measures how far it is ahead of the others. */
   mainOrigin: MemberId;
   lead: number;
   noTransferUntilMs: number;
-  /** When this node last sent AWAITED to the leaseholder. */
+  /** When this node last told the leaseholder that a read waits for a commit notice (the message AWAITED). */
   awaitedMs: number;
 }
 
 type SpanKey = Pick<Span, 'home' | 'isWide'>;
 
 export class LeaseDemand {
-  /** The key is the home slot, or −1 − home for a wide span. */
+  /** The key is the home slot for a single-slot lease, and `-1 - home` for a wide lease. */
   private readonly demands = new Map<number, Demand>();
 
   /** Counts a transaction that has run without a lease. Returns true if a lease should be acquired now. */
@@ -57,14 +65,15 @@ export class LeaseDemand {
     const isWanted =
       demand.count >= (span.isWide ? thresholds.wide : thresholds.oneSlot) || nowMs < demand.eagerUntilMs;
     if (!isWanted || nowMs < demand.backoffUntilMs) return false;
-    // If this attempt fails, the next one has to wait.
+    // Start the backoff now, so that the next attempt to acquire the lease has to wait if this attempt fails.
     demand.backoffUntilMs = nowMs + demand.backoffMs;
     return true;
   }
 
   /**
-   * Records that a lease has ended, with the time of its last transaction. Unless it was idle, the next transaction
-   * starts a new one. Transactions with locks are too slow to prove the demand again quickly.
+   * Records that a lease has ended. `lastMs` is the time of its last transaction. A single transaction within `idleMs`
+   * of that time starts a new lease. Without a lease, transactions use locks and are slow, so counting them up to the
+   * threshold again would take too long.
    */
   noteEnded(span: SpanKey, lastMs: number): void {
     this.demandOf(span, lastMs).eagerUntilMs = lastMs + LEASE_LIMITS.idleMs;
@@ -82,7 +91,7 @@ export class LeaseDemand {
     return demand.lead === thresholds.transferLead && nowMs >= demand.noTransferUntilMs;
   }
 
-  /** Records that this node has offered the lease, or has been offered it. */
+  /** Records that this node has offered the lease or has been offered it, and starts the cooldown between transfers. */
   noteTransfer(span: SpanKey, nowMs: number): void {
     this.demandOf(span, nowMs).noTransferUntilMs = nowMs + thresholds.transferCooldownMs;
   }
@@ -96,8 +105,9 @@ export class LeaseDemand {
   }
 
   /**
-   * Records that the journal `id` has to be closed for a waiting request. This doubles the backoff once for each
-   * journal, however many requests wait. A journal that has lasted long resets the backoff instead.
+   * Records that the journal `id` has to be closed because a request waits for its rows. The backoff before the next
+   * lease doubles once for each such journal, however many requests wait. If the journal has been open for at least
+   * `maxBackoffMs`, the backoff is reset to its minimum instead.
    */
   noteRevoked(span: SpanKey, id: Version, wallMs: number, nowMs: number): void {
     const { minBackoffMs, maxBackoffMs } = LEASE_LIMITS;

@@ -23,25 +23,30 @@ export interface LeaseDeps {
   readonly coordinator: Coordinator;
   readonly owner: Owner;
   readonly trees: HashTrees;
-  /** Whether `cluster-journals` allows a lease on this span. */
+  /** Whether the setting `cluster-journals` allows a lease on the slots of `span`. */
   isAllowed(span: Span): boolean;
-  /** Computes the slot's Merkle hashes if they are unknown. Also resolves if that fails. */
+  /** Computes the slot's Merkle hashes if they are unknown. The promise resolves even if the computation fails. */
   know(slot: number): Promise<void>;
   /** Whether this node is the slot's coordinator. */
   coordinates(slot: number): boolean;
-  /** Sends a request. The answer is undefined after a timeout or a failure, and is valid only during the callback. */
+  /**
+   * Sends a request. `answered` receives undefined after a timeout or a failure. The bytes of an answer are valid only
+   * during the callback.
+   */
   ask(to: MemberId, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void, timeoutMs: number): void;
   /** Sends a message that has no answer. */
   tell(to: MemberId, payload: Uint8Array): void;
   /** Reports to anti-entropy that the member may lack rows of these slots. */
   suspect(member: MemberId, slots: readonly number[]): void;
-  /** Wraps a write so that blocked clients hear of it (feeds/row-interest.ts). */
+  /** Wraps a write so that clients that are blocked on the row are notified of the write (feeds/row-interest.ts). */
   watched(row: RowName, task: RowTask): RowTask;
   /** Reports a row's new state to blocked clients. */
   changed(row: RowName, state: Uint8Array | undefined): void;
 }
 
-/** Computes the next state of a journal's register. It runs again for each attempt, with that attempt's ballot. */
+/**
+ * Computes the next state of a journal's register. The function is called once per attempt, with that attempt's ballot.
+ */
 export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
 
 /** Makes one write to the register of the journal at `home`. */
@@ -50,7 +55,8 @@ export async function writeJournal(
   home: number,
   change: JournalChange,
 ): Promise<ChangeOutcome<undefined>> {
-  // The caller may be in the middle of a request at this node's replica, which the write would enter again.
+  // Yield first. The caller may be in the middle of a request at this node's replica, and the write must not re-enter
+  // the replica's code.
   await Promise.resolve();
   return await new Promise((done) => {
     const task = { elements: 'here', nextState: change, done } as const;

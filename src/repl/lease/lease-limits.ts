@@ -13,18 +13,27 @@ export const LEASE_LIMITS = {
   maxGapMs: 1_000,
   /** A lease without a transaction for this long is closed, so that plain writes can use the fast path again. */
   idleMs: 5_000,
-  /** The pause before the next attempt after a lease failed to open or was revoked. It doubles with each revocation. */
+  /**
+   * The initial pause before a node tries again to acquire a lease that failed to open or was revoked. The pause
+   * doubles with each revocation.
+   */
   minBackoffMs: 100,
-  /** The longest such pause. A lease that has lasted this long resets the backoff. */
+  /** The longest pause between two attempts to acquire a lease. A lease that lasts this long resets the backoff. */
   maxBackoffMs: 10_000,
 
   // --- opening (lease-core.ts) ---
 
   /** How long a node waits for its writes in flight to end. New writes queue meanwhile, so this must be short. */
   drainMs: 50,
-  /** How long a replica holds its writes back if RELEASE does not arrive, because the candidate may have died. */
+  /**
+   * How long a replica holds its writes back for a node that is acquiring a lease. That node normally ends the hold
+   * earlier with RELEASE, but it may have died.
+   */
   holdMs: 300,
-  /** How long a replica delays its answer to SAME while it computes the hashes of a slot. Writes queue meanwhile. */
+  /**
+   * How long a replica may spend computing a slot's Merkle hashes before it answers a request for their digest (SAME).
+   * Writes queue meanwhile.
+   */
   hashWaitMs: 50,
   /** The timeout of HOLD and SAME requests, a little above the 400 ms after which a silent peer counts as unhealthy. */
   requestTimeoutMs: 500,
@@ -36,38 +45,48 @@ export const LEASE_LIMITS = {
   /** How often the leaseholder checks that the lease is still worth having. */
   reviewMs: 1_000,
   /**
-   * A younger lease is not reviewed. Transactions that began before it still finish with locks, and their steps would
-   * count as plain writes.
+   * A lease is not reviewed until it is this old. Transactions that began before the lease still finish with locks.
+   * Their steps would count as single-key writes, and could make the lease look like a bottleneck.
    */
   minAgeMs: 2_000,
-  /** How long a chosen entry waits for the leaseholder's own replica, which may be reading its disk. */
+  /**
+   * How long the leaseholder waits for its own replica to accept a chosen entry. The replica may be reading its disk.
+   */
   ownReplicaMs: 100,
   /**
-   * How long a transaction waits in the queue for a locked key. It then continues with two-phase commit, which can
-   * remove the locks of a dead node and needs most of the transaction's time for that.
+   * How long a transaction waits in the leaseholder's queue for a locked key. The transaction then continues with
+   * two-phase commit, which can remove the locks of a dead node. The wait is short because removing such locks takes
+   * most of the time that a transaction is allowed.
    */
   lockWaitMs: 100,
   /**
-   * The pause before a forwarded write is passed on to the leaseholder. Two nodes may disagree briefly on who that is.
+   * The pause before a forwarded write is passed on to the leaseholder. Two nodes may briefly disagree on who the
+   * leaseholder is, and would otherwise pass the write back and forth at full speed.
    */
   passOnMs: 1,
 
   // --- commit notices (chosen-notices.ts) ---
 
-  /** How long the notice of a small entry waits for the next entry, which would make the notice unnecessary. */
+  /** How long the leaseholder delays the commit notice of a small entry. A next entry makes the notice unnecessary. */
   noticeDelayMs: 2,
-  /** For how long notices are sent without delay after a read has had to wait for one. */
+  /** For how long commit notices are sent without delay after a read has had to wait for one. */
   promptNoticesMs: 1_000,
-  /** How often a replica repeats that reads are waiting. It is well below `promptNoticesMs`, so there is no gap. */
+  /**
+   * How often a replica tells the leaseholder again that reads are waiting for commit notices. The interval is well
+   * below `promptNoticesMs`, so that notices stay prompt for as long as reads keep waiting.
+   */
   awaitedRepeatMs: 250,
 
   // --- closing (leases.ts, lease-revoker.ts) ---
 
   /** How long a leaseholder has to close its journal on request before the requesting node closes it. */
   revokeAfterMs: 60,
-  /** The pause between two revocations of one journal. It doubles while the journal is found closed already. */
+  /**
+   * The shortest pause between two revocations of one journal. The pause doubles each time that a revocation finds the
+   * journal closed already.
+   */
   minRevokePauseMs: 50,
-  /** The longest such pause. */
+  /** The longest pause between two revocations of one journal. */
   maxRevokePauseMs: 1_000,
   /** How long a stopping node waits for other leaseholders to close their journals. */
   shutdownMs: 200,

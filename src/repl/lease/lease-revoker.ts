@@ -10,13 +10,15 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { JournalChange } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
-/** The number of journals whose pause is remembered. When it is reached, all are forgotten. */
+/**
+ * The most journals for which the revoker remembers a pause between revocations. At this limit it forgets all pauses.
+ */
 const MAX_PAUSES = 4_096;
 
 /** The most writes, failed ones included, that one revocation makes. */
 const MAX_STEPS = 12;
 
-/** After this many failed writes in a row, every second attempt goes without this node's own vote. */
+/** After this many failed writes in a row, every second attempt to close a journal leaves out this node's own vote. */
 const STEPS_WITH_SELF = 3;
 
 export interface RevokerDeps {
@@ -34,8 +36,9 @@ export class LeaseRevoker {
   private readonly deps: RevokerDeps;
   private readonly closing = new Set<number>();
   /**
-   * Journals that are left alone for a while. Each write to a journal's register invalidates the ballots of all rows in
-   * its slot, and retrying at once is useless while a restarted replica refuses everything.
+   * The journals that this node does not revoke again for a while, by home slot. Revoking too often does harm, because
+   * each write to a journal's register invalidates the ballots of all rows in its slot. An immediate retry is also
+   * useless while a restarted replica refuses every request.
    */
   private readonly pauses = new Map<number, { readonly untilMs: number; readonly pauseMs: number }>();
 
@@ -59,9 +62,9 @@ export class LeaseRevoker {
   }
 
   /**
-   * Proposes the last entry again under a new version, so that it is certainly chosen, and then closes the journal. A
-   * journal that is closed already is proposed unchanged, for replicas that have missed that. Returns false in that
-   * case.
+   * Proposes the journal's last entry again under a new version, so that the entry is certainly chosen, and then closes
+   * the journal. If the journal is closed already, its state is proposed unchanged, for the sake of replicas that
+   * missed the closing. Returns false if the journal was never found open.
    */
   private async closeJournal(home: number): Promise<boolean> {
     let wasOpen = false;
@@ -92,9 +95,10 @@ export class LeaseRevoker {
   }
 
   /**
-   * Leaves this node's replica out of the next attempt. It may be the only one that has accepted a repeated entry,
-   * which the others will always refuse because they have since written its rows (`EntryRows.canRepeat`). That state
-   * has the highest version, so only a majority without this node can find the closed journal.
+   * Leaves this node's replica out of the next attempt to close the journal. This replica may be the only one that has
+   * accepted an entry that a revocation proposed again. The other replicas refuse that entry for good if they have
+   * since written its rows (`EntryRows.canRepeat`). The refused state has the highest version, so every majority that
+   * includes this node would adopt it. Only a majority without this node can find the closed journal.
    */
   private abstain(home: number): void {
     const { view, abstaining } = this.deps;

@@ -14,7 +14,7 @@ import { kind } from './lease-message.ts';
 import { Leaseholder, type LeaseholderDeps } from './leaseholder.ts';
 import { compareRows } from './same-rows.ts';
 
-/** The part of the work that concerns all leases of the node (leases.ts). */
+/** What one lease needs from `Leases` (leases.ts), which manages all leases of the node. */
 export interface LeaseTable {
   mayOpen(span: Span, owners: Owners): boolean;
   /** Reports `drained` to the lease once this node has no write to its slots in flight. */
@@ -41,9 +41,12 @@ export class Lease {
   readonly holder: Leaseholder;
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
-  /** Sends the answer to the HOLD request that started this lease, if one did. */
+  /**
+   * Answers the HOLD request for which this node holds its writes back. It is undefined if this node wants the lease
+   * itself.
+   */
   private answerHold: ((answer: Uint8Array) => void) | undefined = undefined;
-  /** The entries that earlier journals of the slot have discarded. */
+  /** The versions of the entries that were proposed in earlier journals of the slot but were not chosen. */
   private discarded: readonly Version[] = [];
   private whenEnded: (() => void) | undefined = undefined;
   private timer: Timer | undefined = undefined;
@@ -73,7 +76,10 @@ export class Lease {
     this.step({ kind: 'hold' });
   }
 
-  /** Closes the lease. If this call starts to close a journal, the promise resolves when that is done; else at once. */
+  /**
+   * Closes the lease. If this call starts to close a journal, the promise resolves when the lease has ended. Otherwise
+   * the promise resolves at once.
+   */
   close(): Promise<void> {
     const { state } = this.core;
     return new Promise((resolve) => {
@@ -143,7 +149,8 @@ export class Lease {
     const { deps, span } = this;
     const request = { kind: span.isWide ? kind.HOLD : kind.HOLD_SLOT, slot: span.home, version: ZERO_VERSION };
     const answers = await Promise.all(otherReplicas(deps, this.owners).map((to) => askReplica(deps, to, request)));
-    // The journal's ballot must be above all earlier writes, so this node's clock catches up with those of the others.
+    // The journal's ballot must be above all earlier writes, so this node advances its clock to the newest timestamp
+    // that each replica reports.
     const areAllHolding = answers.every(
       (answer) => answer?.[0] === 1 && deps.coordinator.observe(new ByteReader(answer.subarray(1)).u64()),
     );

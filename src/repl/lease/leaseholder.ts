@@ -9,7 +9,7 @@
  * ```
  *
  * A transaction ends with `elsewhere` if it needs keys outside the lease, or a key that stays locked by a two-phase
- * commit. It has then had no effect, and the caller runs it with locks.
+ * commit. Such a transaction has had no effect, and the caller runs it with locks.
  *
  * Invariant: a transaction neither reads nor writes a row that another transaction has locked.
  */
@@ -61,7 +61,7 @@ export interface LeaseholderDeps extends NoticeDeps {
   /** The lease's state. Events must go through `step`, which also carries out their effects. */
   readonly core: Omit<LeaseCore, 'step'>;
   step(event: LeaseEvent): void;
-  /** Records the versions that were announced to learners but were not chosen. */
+  /** Records the versions for which another node got an early reply (journal-round.ts), but which were not chosen. */
   readonly notChosen: NotChosen;
   /** Whether the lease covers this slot. */
   covers(slot: number): boolean;
@@ -72,11 +72,11 @@ export interface LeaseholderDeps extends NoticeDeps {
   load(row: RowName): Promise<void>;
   /** Expands a delta of a large collection into the row's full state. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
-  /** Gives a write to the coordinator. */
+  /** Gives a write to this node's `Coordinator`, which proposes it. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void;
   wallMs(): number;
   atTurnEnd(run: () => void): void;
-  /** Wraps a write so that blocked clients hear of it. */
+  /** Wraps a write so that clients that are blocked on the row are notified of the write. */
   watched(row: RowName, task: RowTask): RowTask;
   /** Reports a row's new state to blocked clients. */
   changed(row: RowName, state: Uint8Array | undefined): void;
@@ -92,13 +92,13 @@ export class Leaseholder {
   private transactions: JournaledTransaction[] = [];
   /** Transactions that wait for a lock to be released. */
   private locked: JournaledTransaction[] = [];
-  /** When the next of those stops waiting; Infinity if no timer is set. */
+  /** When the first transaction in `locked` stops waiting for its lock; Infinity if no timer is set. */
   private lockTimerAtMs = Number.POSITIVE_INFINITY;
   private changes: JournaledChange[] = [];
   private round: JournalRound | undefined = undefined;
   /** Entries that were proposed but not chosen. A replica that accepted one of them must not apply it. */
   private discarded: Version[] = [];
-  /** Every replica has this journal, so none needs the record of earlier journals. */
+  /** Whether every replica has this journal. If so, the journal need not carry the history of earlier journals. */
   private isAtAllReplicas = false;
   private isScheduled = false;
 
@@ -114,8 +114,9 @@ export class Leaseholder {
   }
 
   /**
-   * Starts running rounds. `discarded` lists the entries that earlier journals discarded. It is undefined if every
-   * replica has this journal, and therefore has no earlier entry left to resolve.
+   * Starts running rounds. `discarded` lists the entries that were proposed in earlier journals but were not chosen.
+   * The argument is undefined if every replica has this journal, because no replica then has an earlier entry left to
+   * resolve.
    */
   begin(discarded: readonly Version[] | undefined): void {
     this.discarded = [...(discarded ?? [])];
@@ -132,13 +133,17 @@ export class Leaseholder {
   }
 
   change(row: RowName, task: RowTask, deadlineMs: number): void {
-    // The no-op writes of repair come in bursts that end by themselves, so they are no reason to close a wide lease.
+    // `looks` marks the no-op writes of repair. They come in bursts that end by themselves, so they are not counted
+    // towards the load at which a wide lease is closed.
     if (task.looks !== true) this.deps.core.countWrite();
     this.changes.push({ row, task: this.deps.watched(row, task), deadlineMs, version: ZERO_VERSION });
     this.schedule();
   }
 
-  /** Empties the queue when the lease has ended. Transactions continue with locks, and writes go to their registers. */
+  /**
+   * Empties the queue when the lease has ended. The queued transactions continue with locks, and each queued single-key
+   * write is proposed in its own key's register.
+   */
   end(): void {
     assert(this.round === undefined, 'a lease ends only when no round is in flight');
     const { changes, deps } = this;
@@ -199,7 +204,7 @@ export class Leaseholder {
     const taken: JournaledChange[] = [];
     for (const change of this.changes.splice(0, MAX_CHANGES)) {
       if (change.deadlineMs > nowMs) taken.push(change);
-      // The callback could close the lease, which must not happen while a round is being put together.
+      // `task.done` is deferred because it could close the lease, which must not happen while a round is being built.
       else this.deps.atTurnEnd(() => change.task.done({ kind: 'no-quorum' }));
     }
     return taken;
@@ -212,7 +217,8 @@ export class Leaseholder {
     assert(round === this.round, 'only the current round runs');
     const journal = decodeJournal(state);
     const last = versionOfEntry(journal?.last);
-    // The coordinator runs a round again only if its previous proposal can never be chosen.
+    // The `Coordinator` runs a round again only if the round's previous proposal can never be chosen. So the entry of
+    // that proposal is recorded as discarded.
     const hasProposed = round.standing === 'ours' && round.version.stamp !== 0;
     if (hasProposed && !equalVersions(round.version, last)) this.discarded.push(round.version);
     round.writes = NO_WRITES;
@@ -230,7 +236,7 @@ export class Leaseholder {
     return encodeJournal({ ...journal, chosen, discarded: this.discarded, past, last: entry }, ballot);
   }
 
-  /** Runs the round's handlers, and returns the new states of all rows that they have written. */
+  /** Runs the round's transactions and single-key writes, and returns the new states of all rows that they wrote. */
   private collect(round: JournalRound, ballot: Version): Writes {
     const { deps } = this;
     const writes = new Map<RowName, Uint8Array | undefined>();
@@ -266,8 +272,9 @@ export class Leaseholder {
     const before = writes.has(row) ? writes.get(row) : held.value;
     const tasks = changes.map(({ task }) => task);
     const { value: after } = runTasks(tasks, before, ballot, whole);
-    // A no-op write means that the replicas disagree on the row, so the entry gives all of them this version. A replica
-    // that must first copy a large collection refuses the whole entry, so those are skipped while every vote is needed.
+    // A no-op write means that the replicas disagree on the row, so the row goes into the entry even if unchanged. The
+    // exception is a large collection (a delta) while a replica is unhealthy. A replica that must first copy the
+    // collection refuses the whole entry, and the majority may then need that replica's vote.
     const isRepair = tasks.some((task) => task.looks === true) && (!isDelta(after) || deps.areAllHealthy());
     if (after !== before || isRepair) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
@@ -297,7 +304,7 @@ export class Leaseholder {
     return NO_WRITES;
   }
 
-  /** Returns the states of the rows that the transactions WATCH. Throws `Miss`. */
+  /** Returns the states of the rows that the transactions WATCH. Throws `Miss` if such a row is not in memory. */
   private marked(transactions: readonly JournaledTransaction[]): Writes {
     let states: Map<RowName, Uint8Array | undefined> | undefined;
     for (const { run } of transactions) {
@@ -312,7 +319,10 @@ export class Leaseholder {
     return states ?? NO_WRITES;
   }
 
-  /** Returns the function through which transactions read rows. It records why a row is unavailable. */
+  /**
+   * Returns the function through which transactions read rows. If a row is unavailable, the function returns undefined
+   * and records the reason in `blockers`.
+   */
   private guessFor(blockers: JournalRound['blockers']): Guess {
     return (row) => {
       if (!this.deps.covers(slotOfRow(row))) {
@@ -386,12 +396,13 @@ export class Leaseholder {
       return;
     }
     const answers: (() => void)[] = [];
-    // Under a lease, a lock is released by a single-key write in a round.
+    // Under a lease, a lock is released by a single-key write. So any round with such writes may have released one.
     const mayHaveUnlocked = round.changes.length > 0;
     if (mayHaveUnlocked) this.retryLocked();
     for (const row of round.writes.keys()) round.batch?.run.locked?.(row, round.version);
     for (const each of round.transactions) this.answer(round, each, answers);
-    // The transactions of this round ran before its writes, so a lock that they have met may be gone too.
+    // Retry again for the transactions that `answer` has just added to `locked`. They ran before the round's single-key
+    // writes, which may have released the locks that they met.
     if (mayHaveUnlocked) this.retryLocked();
     for (const { task, version } of round.changes) {
       answers.push(() => task.done({ kind: 'done', reply: undefined, version }));
@@ -399,7 +410,10 @@ export class Leaseholder {
     this.continueAfter(answers, round);
   }
 
-  /** Answers a transaction of a chosen round. One that could not finish waits for a lock, the disk or another round. */
+  /**
+   * Answers a transaction of a chosen round. If the transaction could not finish, it instead waits for a lock to be
+   * released, for a read from disk, or for another round.
+   */
   private answer(round: JournalRound, transaction: JournaledTransaction, answers: (() => void)[]): void {
     const { run, end } = transaction;
     const { batch, thrown, load, blockers } = round;
@@ -491,8 +505,9 @@ export class Leaseholder {
 }
 
 /**
- * Gives a state that a transaction has written the entry's ballot as its modification version, which WATCH compares. A
- * state that still has the row's previous modification version was not modified, and keeps it.
+ * Sets the modification version, which WATCH compares, of a state that a transaction has written. The new modification
+ * version is the entry's ballot. A state that still carries the row's previous modification version was not modified,
+ * and is returned unchanged.
  */
 function stamped(state: Uint8Array, before: Uint8Array | undefined, ballot: Version): Uint8Array {
   const was = modifiedOf(before);

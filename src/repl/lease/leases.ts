@@ -1,7 +1,7 @@
 /**
- * All leases of this node. This class routes transactions and writes into them, starts one where transactions are
- * frequent, and handles the messages of other nodes. Each lease then runs by itself (lease-core.ts, lease.ts). The
- * protocol is described in docs/design/lease.md.
+ * All leases of this node. This class routes transactions and writes into the leases, starts a lease where transactions
+ * are frequent, and handles the lease messages of other nodes. Each lease then runs by itself (lease-core.ts,
+ * lease.ts). The protocol is described in docs/design/lease.md.
  *
  * Invariant: the leases of one node never overlap, so a write has at most one queue to join.
  */
@@ -34,9 +34,9 @@ export class Leases implements RowLeases {
   private readonly table: LeaseTable;
   private readonly revoker: LeaseRevoker;
   private readonly spans: WideSpans;
-  /** The leases in any state but `closed`, by the home slot of their span. */
+  /** This node's leases in any state but `closed`, by home slot. */
   private readonly leases = new Map<number, Lease>();
-  /** Those of them that are wide. */
+  /** The wide leases among `leases`. */
   private wide: readonly Lease[] = [];
   private readonly demand = new LeaseDemand();
   private readonly reviewTimer: Timer;
@@ -74,7 +74,8 @@ export class Leases implements RowLeases {
     owner.journals.onCloseWanted = (home, id) => this.requestClose(home, id);
     owner.journals.onEntryAwaited = (home) => this.requestNotice(home);
     owner.journals.onUpdated = (home) => this.onJournalUpdated(home);
-    // A replica that has missed an entry gets at best a hint with the journal's last state, and none for the rows.
+    // A replica that has missed an entry gets no hints for the entry's rows, only at best a hint with the journal's
+    // last state. So anti-entropy compares the slots with every other replica when a wide journal is closed.
     owner.journals.onWideClosed = (home, slots) => {
       for (const member of view.owners(home).current) if (member !== view.self) deps.suspect(member, slots);
     };
@@ -100,8 +101,8 @@ export class Leases implements RowLeases {
 
   /**
    * Prepares a shutdown. This node closes its own journals, so that other nodes need not revoke them. It also asks
-   * other leaseholders to close theirs, because it may restart with an earlier release that cannot resolve a pending
-   * entry.
+   * other leaseholders to close their journals. The reason is that this node may be restarted with an earlier release
+   * of Kvorum, which could not resolve an entry that is pending at its replica.
    */
   async finish(): Promise<void> {
     const { owner, env } = this.deps;
@@ -131,8 +132,8 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Reports that a member has become healthy or unhealthy. A returning replica may have missed the opening of a
-   * journal, so its leases are closed. It takes part in the next ones.
+   * Reports that a member has become healthy or unhealthy. A replica that comes back may have missed the opening of a
+   * journal. So this node closes its leases on that replica's slots, and the replica takes part in the next leases.
    */
   met(name: string, isHealthy: boolean): void {
     if (this.isClosed || !isHealthy) return;
@@ -163,11 +164,13 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Takes a single-key write to a leased slot: queues it here, or has it passed on to the leaseholder. Returns false if
-   * the coordinator must make the write itself, which closes another node's lease if there is one.
+   * Takes over a single-key write to a leased slot: queues the write here, or has it passed on to the leaseholder.
+   * Returns false if the `Coordinator` must propose the write itself. If another node has a lease on the slot, that
+   * proposal causes the lease to be closed.
    */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean {
-    // System rows are never part of an entry. The PREPARE of a flush marker closes the journal instead.
+    // System rows are never part of a journal entry. A flush marker is such a row, and stays ordered with the entries
+    // because its PREPARE closes the journal.
     if (isInSystem(row)) return false;
     const slot = slotOfRow(row);
     const lease = this.leases.size === 0 ? undefined : this.leaseAt(slot);
@@ -183,12 +186,12 @@ export class Leases implements RowLeases {
     return true;
   }
 
-  /** Whether writes to the slot queue for a lease at this node, which may also be a hold for another node. */
+  /** Whether writes to the slot queue at this node, either for its own lease or while another node acquires one. */
   keeps(slot: number): boolean {
     return this.leases.size > 0 && this.leaseAt(slot) !== undefined;
   }
 
-  /** Reports that a member has declined a forwarded write. If it is the leaseholder, its journal has to be closed. */
+  /** Reports that `member` has declined a forwarded write. If `member` is the leaseholder, its journal gets closed. */
   declined(slot: number, member: MemberId): void {
     if (this.leaseholderOf(slot) === member) this.deps.owner.journals.end(slot);
   }
@@ -224,8 +227,9 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Offers the lease of one slot to the replica whose clients send most of its transactions, which saves forwarding
-   * them. This requires every member to be a replica of the slot, because only replicas learn who the leaseholder is.
+   * Offers the lease of one slot to the replica whose clients send most of the slot's transactions, so that those
+   * transactions need not be forwarded. The offer is made only if every member is a healthy replica of the slot,
+   * because only replicas learn who the leaseholder is.
    */
   private offerTransfer({ span, owners, core: { id } }: Lease, origin: MemberId): void {
     const { view } = this.deps;
@@ -247,7 +251,9 @@ export class Leases implements RowLeases {
     this.add({ span, owners, isTransfer })?.step({ kind: 'acquire' });
   }
 
-  /** Answers a HOLD request. */
+  /**
+   * Answers a HOLD request, with which another node asks this node to hold its writes back while it opens a journal.
+   */
   private async hold(span: Span | undefined, answer: (bytes: Uint8Array) => void): Promise<void> {
     let lease: Lease | undefined;
     if (span !== undefined) {
@@ -275,7 +281,8 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Adds a lease, which makes writes to its slots queue. Returns undefined if it may not open or would overlap another.
+   * Adds a lease, which makes writes to its slots queue at this node. Returns undefined if the lease may not open, or
+   * if it would overlap another lease.
    */
   private add(terms: LeaseTerms): Lease | undefined {
     const { span, owners } = terms;
@@ -304,8 +311,8 @@ export class Leases implements RowLeases {
       lease.step({ kind: 'drained' });
       return;
     }
-    // Many writes can end in one tick, and `isAtWork` walks over all that remain. So it runs once, at the end of the
-    // tick.
+    // Check again when a write ends. Many writes can end in one tick, and `isAtWork` walks over all remaining writes,
+    // so the check runs only once, at the end of the tick.
     coordinator.onChangeEnded = () => {
       coordinator.onChangeEnded = undefined;
       env.timers.atTurnEnd(() => {
@@ -321,7 +328,8 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Gets the journal `id` closed because a request waits for its rows: by its leaseholder if possible, else by force.
+   * Gets the journal `id` closed, because a request waits for rows that the journal covers. The leaseholder is asked
+   * first. If it is unreachable or does not close the journal in time, this node revokes the lease.
    */
   private requestClose(home: number, id: Version): void {
     const { view, env, owner } = this.deps;
@@ -394,7 +402,10 @@ export class Leases implements RowLeases {
     }
   }
 
-  /** Writes another leaseholder's chosen entry to this node's rows. Each repetition follows a read from disk. */
+  /**
+   * Writes another leaseholder's chosen entry to this node's rows. The loop repeats whenever a row first had to be read
+   * from disk.
+   */
   private async applyChosen(home: number, version: Version): Promise<void> {
     for (;;) {
       const applied = this.deps.owner.journals.chosen(home, version);

@@ -1,8 +1,9 @@
 /**
- * Compares the rows of a span between replicas by their Merkle hashes (the SAME request). A node that has opened a
- * journal does this to prove that its own rows are the newest.
+ * Compares the rows of a lease's slots between replicas by their Merkle hashes (the SAME request). A node that has
+ * opened a journal uses the comparison to prove that its own rows are the newest.
  *
- * Each replica is asked once. The replicas that opened the journal are a majority, and their rows no longer change.
+ * Each replica is asked only once. That is enough because a majority of the replicas has accepted the opening of the
+ * journal, and the rows of those replicas no longer change.
  */
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
@@ -15,14 +16,17 @@ import { askReplica, type LeaseDeps, otherReplicas } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, type LeaseMessage } from './lease-message.ts';
 
-/** A wide lease computes the hashes of at most this many slots. With more it waits for the background build. */
+/**
+ * Before it acquires a wide lease, a node computes the missing Merkle hashes of at most this many slots. If more are
+ * missing, the node does not acquire the lease until the background build has caught up.
+ */
 const MAX_UNKNOWN = 256;
 
 export function hasHashes({ trees }: LeaseDeps, { slots }: Span): boolean {
   return slots.every((slot) => trees.isKnown(slot));
 }
 
-/** Computes the missing hashes of the span. Returns false if there are too many, or if that fails. */
+/** Computes the missing Merkle hashes of a lease's slots. Returns false if too many are missing, or on a failure. */
 export async function computeHashes(deps: LeaseDeps, { slots }: Span): Promise<boolean> {
   const unknown = slots.filter((slot) => !deps.trees.isKnown(slot));
   if (unknown.length > MAX_UNKNOWN) return false;
@@ -47,7 +51,7 @@ export async function compareRows(
   return results;
 }
 
-/** Answers a SAME request. */
+/** Answers a SAME request, with which a new leaseholder asks for the digest of this node's rows in the leased slots. */
 export async function answerComparison(
   deps: LeaseDeps,
   { slot, version }: LeaseMessage,

@@ -3,13 +3,15 @@
  * the watermark (`floor`). This node compares itself with each other replica:
  *
  * 1. If the digests of a slot are equal at any of a few attempts, the slot has converged.
- * 2. A slot that is written constantly may never have equal digests. Then both replicas list its rows. Where they
- * differ, each version at or below the watermark must have been overwritten when it is read again.
+ * 2. A slot that is written constantly may never have equal digests, so both replicas list its rows instead. Each
+ *    listed version that differs and is at or below the watermark is then read again. The slot has converged if all
+ *    those versions have been overwritten by then.
  *
- * The lists need not be snapshots. All replicas are fenced, so every new write has a version above the watermark, and a
- * replica's rows at or below it only become fewer. After the comparison, each such row is either identical at the other
- * replica, or has been overwritten at one of the two. So no replica is left with a live row of which another has a
- * later tombstone at or below the watermark.
+ * The lists need not be snapshots. All replicas have promised to refuse ballots at or below the watermark (the step
+ * FENCE). So every new write has a version above the watermark, and a replica's rows at or below the watermark only
+ * become fewer. After the comparison, each such row is either identical at the other replica, or has been overwritten
+ * at one of the two. So no replica is left with a live row of which another replica has a later tombstone at or below
+ * the watermark.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -21,30 +23,40 @@ import { LEAVES } from '../owner/hash-trees.ts';
 import { compareLists } from '../repair/list-comparison.ts';
 import { isUnknownAt, type TreeRequest, unequalSlots } from '../repair/tree-answers.ts';
 
-/** How often digests are compared. If a slot is written only occasionally, they are equal between two writes. */
+/**
+ * How many times the digests are compared. If a slot is written only occasionally, some attempt falls between two
+ * writes and finds the digests equal.
+ */
 const ATTEMPTS = 5;
 const RETRY_MS = 100;
 
-/** The most slots that are listed for one replica. If more differ, the replica is lagging and not just busy. */
+/**
+ * The most slots whose rows are compared one by one with one replica. If more slots differ, the replica is taken to be
+ * lagging rather than busy, and none of those slots is purged in this round.
+ */
 const MAX_LISTED = 64;
 
 const ALL_LEAVES = 2 ** LEAVES - 1;
 const LIST_ROWS = 256;
 
 /**
- * The number of rows that are read again concurrently, and the wait for writes that were in flight during the listing.
+ * The number of differing rows whose versions are read again concurrently. Before the first of these reads, the check
+ * waits `IN_FLIGHT_MS` for writes that were in flight while the rows were listed.
  */
 const ASKED_AT_A_TIME = 64;
 const IN_FLIGHT_MS = 20;
 
-/** If more rows than this differ in a slot, the replica is lagging. */
+/** If more rows than this differ in a slot, the replica is taken to be lagging, and the slot is not purged for now. */
 const MAX_ASKED = 100_000;
 
 export interface ConvergenceOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly self: MemberId;
   readonly floor: number;
-  /** Sends a TREE request in the epoch of the purge, possibly to this node. Resolves to undefined without an answer. */
+  /**
+   * Sends a TREE request, which reads Merkle trees, under the topology epoch of the purge. `owner` may be this node.
+   * Resolves to undefined if there is no answer.
+   */
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Reads a replica's version of a row. Resolves to undefined if the replica does not answer. */
   versionAt(owner: MemberId, row: RowName): Promise<Version | undefined>;
@@ -57,7 +69,7 @@ export class Convergence {
     this.options = options;
   }
 
-  /** Returns those of the slots that have converged at all these replicas. */
+  /** Returns those of `slots` in which all of `owners` agree on the versions at or below the purge watermark. */
   async among(owners: readonly MemberId[], slots: readonly number[]): Promise<number[]> {
     const converged = new Set(slots);
     for (const owner of owners) {
@@ -71,7 +83,8 @@ export class Convergence {
   }
 
   /**
-   * Returns the slots whose digests were never equal. `busy` are those of them whose trees both replicas have built.
+   * Compares the slots' digests with those at `owner` several times. `unequal` are the slots whose digests were never
+   * equal. `busy` are the slots in `unequal` for which both replicas have built their Merkle trees.
    */
   private async byDigests(
     owner: MemberId,

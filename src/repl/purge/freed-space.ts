@@ -27,8 +27,8 @@ export interface FreedSpaceOptions {
 export class FreedSpace {
   private readonly options: FreedSpaceOptions;
   /**
-   * The peaks since the last full compaction. They start at 1, so that a store that an earlier run emptied is
-   * compacted.
+   * The highest row counts since the last full compaction, without and with tombstones. They start at 1 rather than 0,
+   * so that a store that was emptied before this node started also gets compacted.
    */
   private peakLive = 1;
   private peakStored = 1;

@@ -1,10 +1,10 @@
 /**
- * Removes the rows that are *gone*: tombstones at or below their slot's purge watermark (purge.ts). It deletes them one
- * by one. Consecutive slots that contain nothing else get a single range delete, so that compaction can drop SSTables
- * without reading them.
+ * Removes the rows that are *gone*: tombstones at or below their slot's purge watermark (purge.ts). Such rows are
+ * normally deleted one by one. Consecutive slots that contain only gone rows get a single range delete, so that
+ * compaction can drop SSTables without reading them.
  *
- * Invariants: a head is deleted only if it is found to be gone in the same tick of the event loop. A range is deleted
- * only if none of its slots was written after it was read.
+ * Invariants: a head is deleted only in the same tick in which it was found to be gone. A range is deleted only if none
+ * of its slots has been written since the slot was scanned.
  */
 
 import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
@@ -21,13 +21,13 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
 
-/** The number of heads that are read before they are removed. */
+/** The number of purgeable tombstones that a scan collects before it removes them. */
 const BATCH_ROWS = 1_024;
 
 /** A range delete is used only if it removes at least this many tombstones. */
 const MIN_EMPTIED_ROWS = 64;
 
-/** The most slots in one range delete. The longer the run, the more likely a concurrent write interrupts it. */
+/** The most slots in one range delete. The more slots it spans, the more likely one of them is written meanwhile. */
 const MAX_RUN_SLOTS = 1_024;
 
 /** A pause lasts this many times as long as the work before it. */
@@ -43,7 +43,10 @@ export interface GoneRowsOptions {
   readonly trees: HashTrees;
   /** Whether a large collection is being copied into the slot, so that it may have elements without a head. */
   isFilling(slot: number): boolean;
-  /** Resolves a lock that a transaction left on a tombstone. No client may ever access that row and resolve it. */
+  /**
+   * Resolves a lock that a transaction left on a tombstone. Normally the next client to access a row resolves such a
+   * lock, but a deleted row may never be accessed again.
+   */
   endLock(row: RowName, lock: RowLock): void;
   /** Flushes the deletions to an SSTable, where compaction can see them. */
   flush(): Promise<void>;
@@ -63,7 +66,7 @@ export class GoneRows implements RowListener {
   private isRunning = false;
   private isClosed = false;
   private beganMs = 0;
-  /** The total since this node started. */
+  /** The number of tombstones removed since this node started. */
   removedRows = 0;
 
   constructor(options: GoneRowsOptions) {
@@ -79,7 +82,10 @@ export class GoneRows implements RowListener {
     this.written[slot] = 1;
   }
 
-  /** Schedules the removal of the tombstones in these slots. Requires: all replicas have stored the watermarks. */
+  /**
+   * Schedules the removal of the tombstones in these slots. All replicas must already have stored the slots' purge
+   * watermarks.
+   */
   add(slots: readonly SlotRange[]): void {
     for (const { from, end } of slots) this.waits.fill(1, from, end);
     if (!this.isRunning && !this.isClosed) void this.run();
@@ -109,7 +115,8 @@ export class GoneRows implements RowListener {
   }
 
   /**
-   * Flushes now, because an idle node might not flush for a long time. After a failure, later writes cause the flush.
+   * Flushes the deletions to an SSTable now, because an idle node might not flush for a long time. A failure is
+   * ignored, because later writes will cause another flush.
    */
   private async flush(): Promise<void> {
     try {
@@ -139,7 +146,7 @@ export class GoneRows implements RowListener {
     if (run !== undefined && !this.isClosed) await this.end(run);
   }
 
-  /** Returns the number of gone rows in the slot, or undefined if the slot contains anything else. */
+  /** Returns the number of purgeable tombstones in the slot, or undefined if the slot contains anything else. */
   private async rowsToEmpty(slot: number): Promise<number | undefined> {
     const { store, state, isFilling } = this.options;
     let gone = 0;
@@ -158,7 +165,7 @@ export class GoneRows implements RowListener {
     else for (let slot = run.from; slot < run.end; slot++) await this.removeOneByOne(slot);
   }
 
-  /** Empties the run with range deletes. Slots that were written meanwhile are left for the next pass. */
+  /** Empties consecutive slots with range deletes. Slots written since they were scanned are left for the next pass. */
   private empty(run: Run): void {
     const { store, trees, isFilling } = this.options;
     let from = run.from;
@@ -205,8 +212,8 @@ export class GoneRows implements RowListener {
   }
 
   /**
-   * Removes those rows from `names[from]` on that are still gone. Stops at a cache miss, and returns the index to
-   * resume at.
+   * Removes the rows in `names`, from index `from` on, that are still purgeable tombstones. Stops at the first row that
+   * is not in the cache, and returns the index at which to resume.
    */
   private async remove(slot: number, names: readonly Uint8Array[], from: number, trees: HashTrees): Promise<number> {
     const { store, state } = this.options;

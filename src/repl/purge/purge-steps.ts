@@ -1,6 +1,6 @@
 /**
- * A member's side of a purge: it carries out the steps that the driver (purge.ts) sends. Every member takes part, since
- * a member that is no replica of the slots may still store hints for them.
+ * A member's side of a purge: it carries out the steps that the driver (purge.ts) sends. Every member takes part,
+ * because even a member that is not a replica of the slots may store hints for them.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -22,7 +22,7 @@ export interface PurgeStepsDeps {
   readonly floors: SlotFloors;
   readonly trees: Pick<HashTrees, 'upset'>;
   readonly gone: Pick<GoneRows, 'add'>;
-  /** Whether this node stores a hint for one of the slots with a stamp at or below `floor`. */
+  /** Whether this node stores a hint for one of the slots with a timestamp at or below the purge watermark `floor`. */
   hasHints(floor: number, slots: readonly SlotRange[]): boolean;
   /** Whether hints, repairs or copies of large collections are still due to arrive at this node. */
   isBehind(): boolean;
@@ -37,11 +37,14 @@ export class PurgeSteps {
     this.deps = deps;
   }
 
-  /** Carries out FENCE, FLOOR or PURGE, provided that this node has the same topology epoch as the driver. */
+  /**
+   * Carries out one step of a purge (FENCE, FLOOR or PURGE; see purge.ts), provided that this node has the same
+   * topology epoch as the node that drives the purge.
+   */
   async take({ step, floor, slots }: PurgeRequest, epoch: number): Promise<StepAnswer> {
     const { env, view, owner, floors, trees, gone, hasHints, flush } = this.deps;
     if (view.epoch !== epoch) return stepAnswer.NOT_NOW;
-    // All slots of a request have the same replicas.
+    // All slots of a request have the same replicas, so it is enough to check the first slot of each range.
     const isReplica = slots.some(({ from }) => distinctOwners(view.owners(from)).includes(view.self));
     const mayAnswer = (): boolean => !isReplica || ownsAll(owner, view.topology, slots, epoch);
     if (!mayAnswer()) return stepAnswer.NOT_NOW;
@@ -67,7 +70,10 @@ export class PurgeSteps {
     }
   }
 
-  /** Adopts the watermarks, by slot, that the other replicas reported while this node recovered those slots. */
+  /**
+   * Adopts the purge watermarks that the other replicas reported while this node recovered slots. `reported` maps each
+   * slot to its watermark.
+   */
   async adopt(reported: ReadonlyMap<number, number>): Promise<void> {
     const { floors, trees } = this.deps;
     const byFloor = new Map<number, number[]>();

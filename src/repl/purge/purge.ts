@@ -1,7 +1,7 @@
 /**
  * Tombstone garbage collection. A tombstone is removed once every replica provably has the deletion and no older
- * version can come back. There is no grace period, because a replica may be down for longer than any. See
- * docs/design/purge.md.
+ * version can come back. There is no grace period, because a replica may stay down for longer than any fixed period.
+ * See docs/design/purge.md.
  *
  * This file is the driver, which runs at the first replica of a slot; purge-steps.ts is the side of the other members.
  * The *purge watermark* of a slot, `floor` in the code, is the stamp at or below which its tombstones are removed.
@@ -16,24 +16,27 @@
  * PURGE     F takes effect: tombstones at or below it count as absent, and are removed (gone-rows.ts).
  * ```
  *
- * If the last step misses a replica, its Merkle trees differ from the others' from then on. So each round first reads
- * the watermarks in effect, and raises those of replicas that lag behind, including new replicas.
+ * If the last step misses a replica, that replica's Merkle trees differ from those of the other replicas from then on.
+ * So each round first reads the watermarks in effect, and raises the watermarks of replicas that lag behind, including
+ * new replicas.
  *
  * An old version could come back in only these ways, and each is prevented:
  * - *A delayed message* is an ACCEPT under an old ballot, which the replica refuses. If the slot has moved meanwhile,
  *   the replica refuses the message's epoch.
  * - *A hint* of a chosen version is such an ACCEPT too. A hint of an eventual write may be the only copy of that write,
- *   and any member may store it. So the purge skips an unreachable member that is no replica only if the cluster has
+ *   and any member may store it. So the purge skips an unreachable member that is not a replica only if the cluster has
  *   never had eventual writes (weak-writes.ts). If a hint at or below F still appears, for example after a crash, it
  *   creates no row (handoff/late-hints.ts).
- * - *A former replica* could regain the slot without ever learning that it had lost it. So a member is skipped only if
- *   it has reported a topology with the slot's current replicas, which makes it drop its old rows.
+ * - *A former replica* could regain the slot without ever learning that it had lost the slot. So a member is skipped
+ *   only if it has reported a topology with the slot's current replicas. That topology makes the member drop its old
+ *   rows.
  * - *A new member that the driver does not know* could store hints. But members answer only if they have the driver's
  *   epoch, and the member that admitted the new one has a later epoch.
  * - *A journal entry* may have a ballot from before the fence. So the journal's register is fenced too, and a replica
  *   confirms the fence only after any earlier entry has been applied or discarded.
  * - *A replica restored from a copy* made before the deletion does not vote until it has recovered. Recovery removes
- *   its rows at or below the others' watermark that the others do not have (recovery/slot-recovery.ts).
+ *   each of its rows that is at or below the other replicas' watermark and that those replicas do not have
+ *   (recovery/slot-recovery.ts).
  * - *A transaction that is applied late* writes only rows that carry its lock, and a locked row is never removed.
  *
  * ```
@@ -62,15 +65,19 @@ import type { HashTrees } from '../owner/hash-trees.ts';
 import { encodeTreeRequest, type TreeRequest } from '../repair/tree-answers.ts';
 import type { WeakWrites } from './weak-writes.ts';
 
-/** How far the watermark stays behind the clock. A write under an older ballot must start again with PREPARE. */
+/**
+ * How far the purge watermark stays behind the clock. Replicas refuse ballots at or below the watermark, so a write
+ * under a ballot that is older than this margin must start again with PREPARE.
+ */
 const MARGIN_MS = 60_000;
 
 /** The time between two checks for slots to purge. */
 const CHECK_MS = 30_000;
 
 /**
- * Purging a slot reads the heads of all its rows. So the purge waits until the slot has this many tombstones for each
- * live row, or until `MAX_DELAY_MS` have passed since the last purge with the same replicas.
+ * Purging a slot is costly, because it reads the heads of all the slot's rows. So the purge waits until the slot has
+ * this many tombstones per live row, or until `MAX_DELAY_MS` have passed since the last purge of slots with the same
+ * replicas.
  */
 const DELETED_PART = 0.1;
 const MAX_DELAY_MS = 6 * 3_600_000;
@@ -79,7 +86,7 @@ const MAX_DELAY_MS = 6 * 3_600_000;
 const GROUPS_AT_A_TIME = 16;
 
 const TIMEOUT_MS = 5_000;
-/** The step FLOOR takes longer, because it waits for a memtable flush. */
+/** The timeout of the step FLOOR is longer than that of the other steps, because FLOOR waits for a memtable flush. */
 const FLOOR_TIMEOUT_MS = 60_000;
 
 export type PurgeStep = 'fence' | 'floor' | 'purge' | 'floors';
@@ -126,13 +133,13 @@ export interface PurgeOptions {
   /** Returns the number of live rows in the slot. */
   rowsIn(slot: number): number;
   readonly ask: AskMember;
-  /** Answers a TREE request locally. Resolves to undefined if this node cannot answer now. */
+  /** Answers a TREE request from this node's own Merkle trees. Resolves to undefined if this node cannot answer now. */
   askSelf(request: TreeRequest): Promise<Uint8Array | undefined>;
   readonly versionAt: ConvergenceOptions['versionAt'];
   /** Returns the latest topology epoch that the member is known to have stored durably, or 0. */
   epochOf(member: MemberId): number;
   readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
-  /** Returns the slot's watermark in effect at this node. */
+  /** Returns the slot's purge watermark that is in effect at this node. */
   floorOf(slot: number): number;
   /** Carries out a step at this node. */
   stepHere(request: PurgeRequest): Promise<StepAnswer>;
@@ -162,8 +169,8 @@ export class Purge {
   /** For each replica set, when its slots were last purged. */
   private readonly purgedMs = new Map<string, number>();
   /**
-   * Since when each slot has had enough tombstones for a purge, or NaN. The purge waits for the margin from then on,
-   * because it could not remove younger tombstones.
+   * For each slot, the time since which it has had enough tombstones for a purge, or NaN if it has too few. The purge
+   * waits for `marginMs` after that time, because it cannot remove tombstones that are younger than `marginMs`.
    */
   private readonly worthSinceMs = new Float64Array(SLOT_COUNT).fill(Number.NaN);
   /** The members that blocked the latest round, with the reasons. */
@@ -190,7 +197,7 @@ export class Purge {
     return [...this.blockers].map(([member, why]) => ({ member, why }));
   }
 
-  /** Runs one round for the slots that are due. With `atOnce`, every slot that has a tombstone is due. */
+  /** Runs one round of the purge for the slots that are due. With `atOnce`, every slot that has a tombstone is due. */
   async look(atOnce = false): Promise<void> {
     const { env, view, weakWrites } = this.options;
     const { topology } = view;
@@ -213,7 +220,7 @@ export class Purge {
     }
   }
 
-  /** Returns the groups without the slots that this unreachable member owns, or may still believe that it owns. */
+  /** Returns `groups` without the slots that the unreachable `member` owns, or may still believe that it owns. */
   private notHeldBy(member: MemberId, topology: Topology, groups: readonly Group[]): Group[] {
     const epoch = this.options.epochOf(member);
     return groups.flatMap(({ owners, slots }) => {
@@ -224,8 +231,8 @@ export class Purge {
   }
 
   /**
-   * Returns the due slots whose first replica is this node, grouped by replica set. With `all`, one tombstone is
-   * enough.
+   * Returns the slots that are due for a purge and whose first replica is this node, grouped by replica set. If `all`
+   * is true, every slot that has a tombstone is due.
    */
   private groups(topology: Topology, all: boolean): Iterable<Group> {
     const { env, view, trees, rowsIn } = this.options;
@@ -267,8 +274,8 @@ export class Purge {
   }
 
   /**
-   * Raises the watermarks of lagging replicas to the highest in effect. Returns the slots whose watermarks were already
-   * equal, or undefined if a replica did not answer.
+   * Raises each slot's purge watermark at lagging replicas to the highest watermark that is in effect at any replica.
+   * Returns the slots whose watermarks were already equal at all replicas, or undefined if a replica did not answer.
    */
   private async alignFloors(round: Round): Promise<number[] | undefined> {
     const { owners, slots, epoch } = round;
@@ -336,7 +343,7 @@ export class Purge {
   }
 }
 
-/** Encodes the answer to the request `floors`. */
+/** Encodes the answer to the request `floors`: the purge watermark of each slot, in order. */
 export function encodeFloors(floors: Float64Array, slots: readonly SlotRange[]): Uint8Array {
   const writer = new ByteWriter();
   for (const { from, end } of slots) for (let slot = from; slot < end; slot++) writer.u64(floors[slot] as number);

@@ -1,9 +1,9 @@
 /**
  * Stores the purge watermark (`floor`) of each slot; see purge.ts. A watermark passes through these stages:
  *
- * - *fenced*: this node stores no new hint at or below it. The fence is kept only in memory, since the writes in flight
- *   that it holds back do not survive a restart either.
- * - *agreed*: this node has made all its rows at or below it durable.
+ * - *fenced*: this node stores no new hint at or below the watermark. The fence is kept only in memory. It guards
+ *   against hints from writes that are still in flight, and those writes do not survive a restart either.
+ * - *agreed*: this node has made all its rows at or below the watermark durable.
  * - *confirmed*: all members have agreed.
  * - *in force*: the confirmation is durable here, and `KeyspaceState.floors` has the watermark.
  *
@@ -27,7 +27,7 @@ export class SlotFloors {
   private readonly fences = new Float64Array(SLOT_COUNT);
   private readonly agreed = new Float64Array(SLOT_COUNT);
   private readonly inForce: Float64Array;
-  /** The watermarks to which all members have agreed. They come into force once they are durable here. */
+  /** Each slot's purge watermark to which all members have agreed. It comes into force once it is durable here. */
   private readonly confirmed = new Float64Array(SLOT_COUNT);
   private readonly values: DurableValues;
   private clusterId = '';
@@ -38,7 +38,10 @@ export class SlotFloors {
     this.values = options.values;
   }
 
-  /** Loads the watermarks when this node's cluster changes. `clusterId` is undefined while it belongs to none. */
+  /**
+   * Loads the purge watermarks when this node's cluster changes. `clusterId` is undefined while the node is in no
+   * cluster.
+   */
   follow(clusterId: string | undefined): void {
     if (clusterId === undefined || clusterId === this.clusterId) return;
     this.clusterId = clusterId;
@@ -54,7 +57,7 @@ export class SlotFloors {
     }
   }
 
-  /** From now on, this node stores no hint for these slots at or below this stamp. */
+  /** From now on, this node stores no hint for these slots with a timestamp at or below `floor`. */
   fence(slots: readonly SlotRange[], floor: number): void {
     raise(this.fences, slots, floor);
   }
@@ -67,7 +70,7 @@ export class SlotFloors {
     return slots.every(({ from, end }) => this.agreed.subarray(from, end).every((each) => each >= floor));
   }
 
-  /** Records that all rows at or below this watermark are durable at this node. */
+  /** Records that all rows of these slots at or below the purge watermark `floor` are durable at this node. */
   async agree(slots: readonly SlotRange[], floor: number): Promise<void> {
     raise(this.agreed, slots, floor);
     await this.write();

@@ -1,16 +1,18 @@
 /**
  * Records whether the cluster has ever had an eventual write, which is a write below quorum. A hint may be the only
- * copy of such a write, and any member may store that hint, so a purge (purge.ts) must then wait for every member.
- * Otherwise it waits only for the replicas. One register decides:
+ * copy of such a write, and any member may store that hint. So once there has been an eventual write, a purge
+ * (purge.ts) must wait for every member. Until then a purge waits only for the replicas. One register, with the fields
+ * `isUsed` and `passed`, decides which case applies:
  *
  * ```
  * a member makes an eventual write   It sets `isUsed` permanently, and retries until that succeeds.
  * a purge wants to skip a member     If `isUsed` is set, it waits. Otherwise it raises `passed` to its watermark.
  * ```
  *
- * The write does not wait for the register, since it must succeed without a majority. So a purge may skip a member that
- * was partitioned before it could report the cluster's first eventual writes. handoff/late-hints.ts recognises those
- * writes by `passed`, which no longer changes once `isUsed` is set.
+ * An eventual write does not wait for the register to be updated, because the write must succeed without a majority. So
+ * a purge may skip a member that was partitioned before it could report the cluster's first eventual writes.
+ * handoff/late-hints.ts recognises those writes by comparing their timestamps with `passed`, which no longer changes
+ * once `isUsed` is set.
  *
  * The register is the string "weak-writes" in the system database: `u8 isUsed | u64 BE passed`. If it does not exist,
  * both are 0.
@@ -43,7 +45,10 @@ export interface WeakWritesOptions {
 }
 
 export class WeakWrites {
-  /** The highest watermark of a purge that skipped a member. It is undefined until this node has seen `isUsed` set. */
+  /**
+   * The highest watermark of any purge that skipped an unreachable member. It is undefined until this node has read
+   * from the register that the cluster has had an eventual write (`isUsed`).
+   */
   passed: number | undefined = undefined;
   private readonly options: WeakWritesOptions;
   private isAnnouncing = false;
@@ -60,7 +65,9 @@ export class WeakWrites {
     void this.setUsed();
   }
 
-  /** Returns whether a purge with this watermark may skip unreachable members that own none of its slots. */
+  /**
+   * Returns whether a purge with the watermark `floor` may skip unreachable members that own none of the purged slots.
+   */
   async mayPass(floor: number): Promise<boolean> {
     if (this.passed !== undefined) return false;
     const use = await this.change(({ passed }) => ({ isUsed: false, passed: Math.max(passed, floor) }));

@@ -1,7 +1,8 @@
 /**
  * Anti-entropy: makes all replicas of a slot hold the same rows. A write or a slot move is complete once a majority has
  * it. Hints deliver it to the other replicas, but a hint can be dropped, or lost with its node. Replicas are therefore
- * compared after such events, at an operator's request, and periodically. See docs/design/repair.md.
+ * compared after an event that may have lost a write (an *event job*), at an operator's request, and periodically. See
+ * docs/design/repair.md.
  *
  * ```
  * open-slots  ─┐                   ┌─▶ list-job ─┐
@@ -9,7 +10,8 @@
  * range-table ─┘                   └─▶ tree-job ─┘
  * ```
  *
- * This file is the scheduler's shell. It supplies the events, runs the jobs, and stores the open slots at a clean stop.
+ * This file is the scheduler's shell. It supplies the events and runs the jobs. At a clean stop it stores the *open
+ * slots*, which are the slots that still await an event job.
  *
  * Invariant: `lackingHere` is 0 only if this node is not known to lack a row, no slot is moving to it, and no event job
  * with a reachable member is pending.
@@ -40,16 +42,22 @@ import {
 } from './scheduler-core.ts';
 import { runTreeJob } from './tree-job.ts';
 
-/** The name of the durable value whose format open-slots.ts describes. */
+/**
+ * The name under which a clean stop stores the slots that still await a comparison. See open-slots.ts for the format.
+ */
 const OPEN_SLOTS = 'open-slots';
 
 /**
- * The delay of event jobs after a crash. Until the clocks of all nodes have passed the ceilings stored by their
- * previous runs, several nodes may coordinate one row and outbid each other's ballots.
+ * How long the first comparisons are delayed after a crash. Each node stores a ceiling that its timestamps do not
+ * exceed. Until the clocks of all nodes have passed the ceilings of their previous runs, several nodes may coordinate
+ * one row, and the writes of a repair would outbid each other's ballots.
  */
 const CRASH_DELAY_MS = 4_000;
 
-/** An event job waits while more hints than this are pending, since they will remove most differences anyway. */
+/**
+ * The comparison of a member that may have missed writes waits while more hints than this are pending between that
+ * member and this node. Delivering the hints will remove most differences anyway.
+ */
 const MANY_HINTS = 1_000;
 
 /** How long a stopping node waits for a disk that may not respond. */
@@ -59,7 +67,7 @@ export interface AntiEntropyOptions
   extends Pick<JobDeps, 'ask' | 'askTrees'>, Pick<RowRepairDeps, 'env' | 'versionAt' | 'writeNoOp'> {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'onTopology'>;
   readonly values: DurableValues;
-  /** The number of hints that this node stores for the member, or the member for this node. */
+  /** Returns the number of hints that this node stores for `member`, or that `member` stores for this node. */
   hintsBetween(member: MemberId): number;
   /** How long the storage engine asks writers to wait. */
   writeDelayMs(): number;
@@ -107,14 +115,17 @@ export class AntiEntropy {
     this.stopFollowing = view.onTopology((next, previous) => this.follow(next, previous));
   }
 
-  /** Call once, before the first write. It erases the stored open slots, so that the next start can detect a crash. */
+  /**
+   * Starts anti-entropy. Call it once, before this node's first write. It erases the stored list of slots that await a
+   * comparison. Only a clean stop stores the list again, so the next start can detect a crash.
+   */
   async start(): Promise<void> {
     await this.options.values.setValue(OPEN_SLOTS, EMPTY);
     if (this.state === 'new') this.state = 'started';
     this.wake();
   }
 
-  /** Stops all jobs, and stores the open slots for the next start. */
+  /** Stops all jobs, and stores the list of slots that still await a comparison for the next start. */
   async close(): Promise<void> {
     const { env, view, values } = this.options;
     const { pair } = this.core;
@@ -123,7 +134,7 @@ export class AntiEntropy {
     this.timer.cancel();
     this.repair.close();
     if (pair !== undefined) this.open.openOwned(pair.member, pair.slots, view.topology);
-    // If the write fails or is too slow, the next start opens every slot.
+    // If storing the list fails or is too slow, the next start assumes a crash and compares every slot.
     await new Promise<void>((resolve) => {
       const timer = env.timers.after(STOP_WAIT_MS, resolve);
       values
@@ -138,21 +149,21 @@ export class AntiEntropy {
 
   // --- sources of work -----------------------------------------------------------------------------------------------
 
-  /** Schedules an event job for a member that may have missed writes in these slots, as when a hint was dropped. */
+  /** Schedules a comparison of a member that may have missed writes in these slots, as when a hint was dropped. */
   suspect(member: MemberId, slots: readonly number[]): void {
     const wasEmpty = this.open.isEmpty;
     this.open.openOwned(member, slots, this.options.view.topology);
     if (wasEmpty) this.wake();
   }
 
-  /** Schedules event jobs for all other replicas, because the hints that this node stored for them may be lost. */
+  /** Schedules comparisons of all other replicas, because the hints that this node stored for them may be lost. */
   suspectAll(): void {
     const { topology, self } = this.options.view;
     if (topology !== undefined) this.open.openAll(topology, self);
     this.wake();
   }
 
-  /** KV.REPAIR START. It also ends a pause. */
+  /** Requests a comparison of these slots (KV.REPAIR START), and resumes repair if it is paused. */
   request(slots: readonly SlotRange[]): void {
     this.ranges.request(slots, monotonicMs(this.options.env.clock));
     this.pause(false);
@@ -209,7 +220,7 @@ export class AntiEntropy {
       ask,
       askTrees,
       found: (row) => this.repair.add(row),
-      // After `close` the scheduler grants no more steps, so the job ends here.
+      // After `close` the scheduler grants no more steps, so this promise never resolves and the job goes no further.
       yieldStep: (workedMs, waitMs = 0) =>
         new Promise((resume) => {
           assert(!this.suspended.has(job.priority), 'two comparison jobs have the same priority');
@@ -251,7 +262,10 @@ export class AntiEntropy {
     return this.core.isPaused;
   }
 
-  /** The age of the oldest comparison. A range that was never compared counts from the start of this node. */
+  /**
+   * The time since the least recently compared range of slots was compared. A range that was never compared counts from
+   * the start of this node.
+   */
   get oldestMs(): number {
     const nowMs = monotonicMs(this.options.env.clock);
     const times = this.ranges.all.map(({ comparedMs }) => Math.max(comparedMs, this.createdMs));
@@ -263,12 +277,15 @@ export class AntiEntropy {
     return { slotsCompared: this.core.slotsCompared, rowsBrought: this.repair.rowsRepaired };
   }
 
-  /** The number of slots that wait for an event job, counted once for each member. */
+  /** The number of slots that await a comparison because a member may have missed writes, summed over the members. */
   get slotsToCompare(): number {
     return this.open.size + (this.core.pair?.slots.length ?? 0);
   }
 
-  /** The slots that are moving to this node or wait for an event job with a reachable member, in ascending order. */
+  /**
+   * The slots in which this node's rows may be incomplete, in ascending order. Each is either moving to this node, or
+   * awaits a comparison with a reachable member after writes may have been missed.
+   */
   get unverifiedSlots(): readonly number[] {
     const { view } = this.options;
     const { topology, self } = view;
@@ -281,7 +298,10 @@ export class AntiEntropy {
     return topology.slots.flatMap((_, slot) => (isUnverified(slot) ? [slot] : []));
   }
 
-  /** The number of rows that this node is known to lack. It is at least 1 while this node may lack others. */
+  /**
+   * The number of rows that this node is known to lack. The result is at least 1 while slots are moving to this node or
+   * a comparison after missed writes is pending, because more missing rows may yet be found.
+   */
   get lackingHere(): number {
     const { view } = this.options;
     const { self } = view;
@@ -290,7 +310,10 @@ export class AntiEntropy {
     return Math.max(this.lackingAt(self), Number(isPending || this.isGaining));
   }
 
-  /** The number of rows that a member is known to lack. It is at least 1 while an event job for it is pending. */
+  /**
+   * The number of rows that `member` is known to lack. The result is at least 1 while the member awaits a comparison
+   * because it may have missed writes.
+   */
   lackingAt(member: MemberId): number {
     const isPending = this.open.has(member) || this.core.pair?.member === member;
     return Math.max(this.repair.lacking.of(member), Number(isPending));
@@ -298,8 +321,8 @@ export class AntiEntropy {
 }
 
 /**
- * Returns whether slots are moving to this node, or soon will be. The latter holds while the node has not joined yet,
- * and while it has joined but owns no slot.
+ * Returns whether slots are moving to this node, or soon will be. Slots will soon move to a node that has not joined
+ * yet, and to a member that has a positive weight but owns no slot.
  */
 function isGaining(topology: Topology | undefined, self: MemberId): boolean {
   if (topology === undefined) return true;

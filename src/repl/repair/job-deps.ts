@@ -13,10 +13,16 @@ export interface JobDeps {
   readonly env: Pick<Env, 'clock' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
   readonly ask: AskMember;
-  /** Sends a TREE request to a replica, which may be this node. Resolves to undefined if it gets no answer. */
+  /**
+   * Sends a TREE request, which reads Merkle trees, to a replica or to this node. Resolves to undefined without an
+   * answer.
+   */
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Reports a row that one of the two replicas lacks, or has in an older version. */
   found(lacking: LackingRow): void;
-  /** Ends a step that took `workedMs`. Resolves when the scheduler grants the next one, at least `waitMs` later. */
+  /**
+   * Ends a step of the job that took `workedMs`. Resolves when the scheduler grants the next step, at least `waitMs`
+   * later.
+   */
   yieldStep(workedMs: number, waitMs?: number): Promise<void>;
 }

@@ -7,7 +7,8 @@
  *                       └────────────────────────────────────────────────┘
  * ```
  *
- * The first wait lets a hint arrive, or a write that was in flight when the rows were listed.
+ * The wait before the first attempt gives the row time to arrive by itself, either as a hint or as a write that was in
+ * flight when the rows were listed.
  *
  * This is a pure state machine; the caller supplies the time.
  *
@@ -90,7 +91,7 @@ export class LackingRows {
     return undefined;
   }
 
-  /** Ends a repair attempt. `isThere` says whether the replica now has the wanted version or a newer one. */
+  /** Ends the attempt to repair a row. `isThere` says whether the replica now has the wanted version or a newer one. */
   brought({ row, to, version }: LackingRow, isThere: boolean, nowMs: number): void {
     assert(this.underWay > 0 && this.underWay <= WINDOW, 'the number of row repairs in progress is out of range');
     this.underWay--;

@@ -28,7 +28,7 @@ export interface Difference {
   readonly row: RowName;
   readonly version: Version;
   readonly side: Side;
-  /** The version that it has instead, or `ZERO_VERSION` if it has no such row. */
+  /** The version that the replica on `side` has instead, or `ZERO_VERSION` if that replica has no such row. */
   readonly has: Version;
 }
 
@@ -57,7 +57,7 @@ export class ListComparison {
     return this.sides[side].after;
   }
 
-  /** Takes a page that was wanted, and returns the differences that it reveals. */
+  /** Takes the next page of a side that is in `wanted`, and returns the differences that the page reveals. */
   take(side: Side, page: RowList): Difference[] {
     const list = this.sides[side];
     assert(list.next === list.rows.length, 'a new page must not replace rows that have not been compared');
@@ -107,7 +107,8 @@ export interface ComparedLists {
 }
 
 /**
- * Compares two lists to their ends. Returns false if a page could not be fetched; earlier differences were reported.
+ * Compares two replicas' lists of rows to their ends. Returns false if a page could not be fetched. The differences
+ * found up to that point have still been reported.
  */
 export async function compareLists(lists: ComparedLists): Promise<boolean> {
   const comparison = new ListComparison();

@@ -1,5 +1,6 @@
 /**
- * The comparison after an event: two replicas list all rows of the slots whose Merkle digests differ.
+ * The comparison that runs after an event in which a replica may have missed writes (open-slots.ts). Two replicas list
+ * all rows of the slots whose Merkle digests differ.
  *
  * ```
  * digests of the slots ─▶ equal: done
@@ -19,7 +20,10 @@ import { unequalSlots } from './tree-answers.ts';
 
 const LIST_TIMEOUT_MS = 5_000;
 
-/** Returns false if a replica did not answer. Differences found before that have been reported. */
+/**
+ * Compares two replicas in the given slots. Returns false if a replica did not answer. The differences found up to that
+ * point have still been reported.
+ */
 export async function runListJob({ member, against, slots }: Pair, deps: JobDeps): Promise<boolean> {
   const { env, view } = deps;
   const owners = [member, against] as const;

@@ -15,8 +15,8 @@
  * written at a clean stop, and is empty while the node runs. If it is absent, empty or of another format version, every
  * slot is opened.
  *
- * The class is pure. Invariant: a slot stays open until `close` is called for it, the member no longer owns it, it has
- * no other replica, or this node joins another cluster.
+ * The class is pure. Invariant: a slot stays open for a member until `close` is called for the slot, the member no
+ * longer owns the slot, the slot has no other replica, or this node joins another cluster.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -32,7 +32,7 @@ const VERSION = 1;
 export interface Pair {
   /** The replica that may lack rows. */
   readonly member: MemberId;
-  /** The replica to compare it with: this node if it owns the slots, or else a reachable replica. */
+  /** The replica with which `member` is compared: this node if it owns the slots, or else another reachable replica. */
   readonly against: MemberId;
   /** In ascending order. */
   readonly slots: readonly number[];
@@ -71,7 +71,10 @@ export class OpenSlots {
     slots[slot] = 1;
   }
 
-  /** Opens those of the slots that the member owns or is gaining. Any other slot could never be compared. */
+  /**
+   * Marks `slots` as awaiting a comparison of `member`. A slot that the member neither owns nor is gaining is skipped,
+   * because it could never be compared.
+   */
   openOwned(member: MemberId, slots: Iterable<number>, topology: Topology | undefined): void {
     for (const slot of slots) {
       const owners = topology?.slots[slot]?.owners;
@@ -79,7 +82,7 @@ export class OpenSlots {
     }
   }
 
-  /** Opens every slot of this node for each of its other replicas. */
+  /** Marks every slot of this node as awaiting a comparison of each of the slot's other replicas. */
   openAll({ slots }: Topology, self: MemberId): void {
     for (const [slot, { owners }] of slots.entries()) {
       if (!owners.current.includes(self)) continue;
@@ -87,7 +90,10 @@ export class OpenSlots {
     }
   }
 
-  /** Closes slots whose comparison begins. The caller opens them again if it fails. */
+  /**
+   * Removes slots from those that await a comparison of `member`. The caller does so when the comparison begins, and
+   * opens the slots again if the comparison fails.
+   */
   close(member: MemberId, slots: readonly number[]): void {
     const open = this.byMember.get(member);
     if (open === undefined) return;
@@ -100,8 +106,8 @@ export class OpenSlots {
   }
 
   /**
-   * Opens the slots that a topology change requires. `isGone` says whether a member is down, so that its hints are
-   * lost.
+   * Marks the slots that need a comparison after a topology change. `isGone` says whether a member is down. If a member
+   * is removed from a slot while it is down, the hints that it stores are lost.
    */
   follow(next: Topology, previous: Topology, self: MemberId, isGone: (id: MemberId) => boolean): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
@@ -109,19 +115,22 @@ export class OpenSlots {
       const before = previous.slots[slot] as SlotEntry;
       if (entry === before || entry.since === before.since) continue;
       const { current, incoming } = entry.owners;
-      // A slot that is still moving is opened when its move ends.
+      // A slot that is still moving is marked for comparison only when its move ends.
       if (incoming.length > 0 || !current.includes(self)) continue;
       // If this node missed the topology in which the move began, it may have lost and regained the slot meanwhile.
       const isGained = !before.owners.current.includes(self) || before.owners.incoming.length === 0;
       const lost = before.owners.current.filter((id) => !current.includes(id));
       if (!isGained && !lost.some(isGone)) continue;
-      // Of two replicas that both remain, only the one with the lower id runs the comparison.
+      // When a replica was lost, each pair of remaining replicas needs one comparison. The lower id runs it.
       for (const id of current) if (id !== self && (isGained || self < id)) this.open(id, slot);
     }
     for (const member of this.members) this.closeLost(member, next);
   }
 
-  /** Closes the slots that the member no longer owns. It may never be reachable again. */
+  /**
+   * Closes the slots that `member` no longer owns. The member may never be reachable again, so they would stay open
+   * forever.
+   */
   private closeLost(member: MemberId, { slots }: Topology): void {
     const lost: number[] = [];
     for (const [slot, { owners }] of slots.entries()) {
@@ -131,8 +140,8 @@ export class OpenSlots {
   }
 
   /**
-   * Returns at most `limit` slots to compare next for a member. Returns undefined if all its open slots are moving or
-   * have no other reachable replica.
+   * Returns at most `limit` slots in which to compare `member` next, and the replica to compare it with. Returns
+   * undefined if each of the member's open slots is moving or has no other reachable replica.
    */
   next(member: MemberId, topology: Topology, view: PairView, limit: number): Pair | undefined {
     const open = this.byMember.get(member);

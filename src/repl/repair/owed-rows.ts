@@ -1,10 +1,10 @@
 /**
- * Polls the other members for the number of rows that they still have to deliver to this node: hints that they store
- * for it, and rows that they have found it to lack. The bus method is LACKING. Its request is empty, and its answer is
- * that number as a u32.
+ * Polls the other members for the number of rows that they still have to deliver to this node. A member counts the
+ * hints that it stores for this node, and the rows that it has found this node to lack. The bus method is LACKING. Its
+ * request is empty, and its answer is that number as a u32.
  *
- * A member is asked when it becomes reachable, then twice a second while it has rows, and otherwise every ten seconds.
- * A member whose release does not know the method counts as having none.
+ * A member is asked when it becomes reachable, then twice a second while it has rows to deliver, and otherwise every
+ * ten seconds. A member whose release does not know the method counts as having no rows to deliver.
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -14,20 +14,23 @@ import type { Env, Timer } from '../../env/env.ts';
 
 const TICK_MS = 500;
 
-/** The number of ticks between two requests to a member that has no rows for this node. */
+/** The number of `TICK_MS` intervals between two requests to a member that has no rows for this node. */
 const IDLE_TICKS = 20;
 
 interface Debt {
-  /** Undefined until the member has answered. */
+  /** The number of rows that the member has yet to deliver to this node; undefined until the member has answered. */
   rows: number | undefined;
-  /** The number of ticks until the next request. */
+  /** The number of `TICK_MS` intervals until the next request. */
   ticks: number;
 }
 
 export interface OwedRowsOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
-  /** Sends LACKING. The answer is undefined if the member does not respond or does not know the method. */
+  /**
+   * Asks a member how many rows it has for this node (LACKING). `answered` receives undefined if the member does not
+   * respond or does not know the method.
+   */
   ask(member: MemberId, answered: (answer: Uint8Array | undefined) => void): void;
 }
 
@@ -48,7 +51,7 @@ export class OwedRows {
     return total;
   }
 
-  /** Returns the number of rows that this member last reported. */
+  /** Returns the number of rows that `member` has yet to deliver to this node, according to its last answer. */
   of(member: MemberId): number {
     return this.debts.get(member)?.rows ?? 0;
   }

@@ -18,9 +18,9 @@ const NEVER = Number.NEGATIVE_INFINITY;
 export type RangeBlocker = 'absent' | 'no answer' | 'moving' | 'building here' | 'building there';
 
 export interface RangeOutcome {
-  /** Undefined if every slot was compared. */
+  /** Why the comparison is incomplete; undefined if every slot was compared. */
   readonly blocker?: RangeBlocker;
-  /** Undefined if the job ended before it could count the rows. */
+  /** The number of rows that differed; undefined if the job ended before it could count them. */
   readonly rowsDiffered?: number;
 }
 
@@ -38,10 +38,13 @@ export interface SharedRange {
   blocker: RangeBlocker | undefined;
 }
 
-/** The state of a range, over all its other replicas. */
+/** The comparison status of one range of slots, summarised over all other replicas of those slots. */
 export interface RangeStatus {
   readonly from: number;
-  /** The oldest of the last comparisons, or undefined if some replica has not been compared since this node started. */
+  /**
+   * When the least recently compared replica was last compared. It is undefined if some replica has not been compared
+   * since this node started.
+   */
   readonly comparedMs: number | undefined;
   /** The number of rows that differed in the last comparisons. */
   readonly rowsDiffered: number;

@@ -4,7 +4,10 @@ import type { SlotRange } from '../owner/slot-list.ts';
 
 export interface RangeReport {
   readonly slots: SlotRange;
-  /** The time since the slots were compared with all other replicas, or undefined if not since this node started. */
+  /**
+   * The time since the slots were last compared with all other replicas. It is undefined if that has not happened since
+   * this node started.
+   */
   readonly ageMs: number | undefined;
   readonly rowsDiffered: number;
   /** What blocks the comparison, as `<node id> <reason>`. */
@@ -13,7 +16,10 @@ export interface RangeReport {
 
 export interface RepairReport {
   readonly isPaused: boolean;
-  /** The age of the oldest comparison; a range that was never compared counts from the start of the node. */
+  /**
+   * The time since the least recently compared range of slots was compared. A range that was never compared counts from
+   * the start of the node.
+   */
   readonly oldestMs: number;
   /** The progress of KV.REPAIR START, or undefined if no request is pending. */
   readonly asked:
@@ -34,6 +40,6 @@ export interface RepairControl {
   begin(slots: readonly SlotRange[]): void;
   /** Cancels the request made by `begin`. The periodic pass continues. */
   cancel(): void;
-  /** Pauses or resumes the manual and periodic comparisons. Repair after an event continues. */
+  /** Pauses or resumes the manual and periodic comparisons. Comparisons after missed writes are never paused. */
   pause(isPaused: boolean): void;
 }

@@ -1,7 +1,7 @@
 /**
  * Estimates, for INFO, how many rows this node lacks in slots that are moving to it or have not been compared yet. The
- * estimate is another replica's row count minus this node's, slot by slot. Replicas keep these counts in memory, so it
- * is cheap to refresh every second. It does not include rows that this node has in an older version.
+ * estimate is another replica's row count minus this node's, slot by slot. Replicas keep these counts in memory, so the
+ * estimate is cheap to refresh every second. It does not include rows that this node has in an older version.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -66,7 +66,8 @@ export class RowDeficit {
   private async lackingOf(owner: MemberId, slots: readonly number[]): Promise<number> {
     const [there, here] = await Promise.all([this.ask(owner, slots), this.ask(this.options.view.self, slots)]);
     if (there === undefined) return 0;
-    // This node gives no counts while it still deletes a slot's rows from an earlier ownership. They count as 0.
+    // `here` is undefined while this node is still deleting rows from an earlier time when it owned one of the slots.
+    // This node's counts are then taken as 0.
     return there.reduce((sum, count, at) => sum + Math.max(0, count - (here?.[at] ?? 0)), 0);
   }
 

@@ -7,9 +7,9 @@
  *      └────────────────────────────── retry with backoff ◀────────────────────────────┘
  * ```
  *
- * The row is not copied from one replica to the other. Its coordinator makes a no-op write at a quorum, and sends it to
- * all replicas. So repair spreads only a state that is chosen, and large collections are copied in parts
- * (owner/row-copies.ts).
+ * The row is not copied from one replica to the other. Instead the row's coordinator makes a no-op write at a quorum,
+ * and sends that write to all replicas. So repair spreads only a state that is chosen. As with any write, a large
+ * collection is copied in parts (owner/row-copies.ts).
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -33,7 +33,7 @@ export interface RowRepairDeps {
 
 export class RowRepair {
   readonly lacking: LackingRows = new LackingRows();
-  /** The total since this node started. */
+  /** The number of rows repaired since this node started. */
   rowsRepaired = 0;
   private readonly deps: RowRepairDeps;
   private readonly timer: WakeTimer;
@@ -52,7 +52,7 @@ export class RowRepair {
     this.timer.wakeAt(this.lacking.wakeAtMs);
   }
 
-  /** Logs the end of a repair if no row is left. Requires: no slot waits for an event job. */
+  /** Logs the end of a repair if no row is left. Call it only when no slot awaits a comparison after missed writes. */
   logIfComplete(): void {
     if (!this.isStartLogged || this.lacking.size > 0) return;
     this.isStartLogged = false;
@@ -72,7 +72,8 @@ export class RowRepair {
 
   private repairDue(): void {
     if (this.isClosed) return;
-    // A replica that cannot take writes is compared again when it can. By then hints may have delivered the rows.
+    // Give up on a replica that cannot take writes. It is compared again once it takes writes, and by then hints may
+    // have delivered the rows.
     for (const owner of this.lacking.owners) if (!this.deps.isWritable(owner)) this.abandon(owner);
     for (;;) {
       const row = this.lacking.next(monotonicMs(this.deps.env.clock));

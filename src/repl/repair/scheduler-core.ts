@@ -12,15 +12,15 @@
  *                    └─── finished ───┘   └────── resume ───────┘
  * ```
  *
- * A job runs in steps, and yields after each page of rows. A pause follows every step, which leaves time for clients. A
- * long job or a silent peer therefore never delays work of a higher priority.
+ * A job runs in steps, and yields after each page of rows. A long job or a silent peer therefore never delays work of a
+ * higher priority. A pause follows every step, which leaves time for clients.
  *
  * This is a pure state machine: `step` returns effects, and anti-entropy.ts carries them out.
  *
  * Invariants:
  * - Each priority has at most one job.
- * - While a higher priority is busy, a lower one takes a step only after waiting for `maxWaitMs`. It does take that
- *   step, so no priority starves.
+ * - While a higher priority is busy, a lower priority takes a step only after waiting for `maxWaitMs`. It always gets a
+ *   step after that wait, so no priority starves.
  * - No step begins while more than `maxLackingRows` rows wait for repair. This bounds the memory that they take.
  * - The slots of an event job that fails are opened again.
  */
@@ -37,9 +37,14 @@ export type Priority = (typeof PRIORITIES)[number];
 type RangePriority = Exclude<Priority, 'event'>;
 
 export interface SchedulerLimits {
-  /** The most slots that one event job compares. */
+  /**
+   * The most slots that one event job compares. An event job is a comparison of a replica that may have missed writes.
+   */
   readonly batchSlots: number;
-  /** The delay before the first event job. Events come in bursts, and recent writes may still be in flight. */
+  /**
+   * The delay between an event in which a replica may have missed writes and the first comparison. Such events come in
+   * bursts, and recent writes may still be in flight.
+   */
   readonly eventDelayMs: number;
   /** The wait after an event job has failed, or when no open slot can be compared yet. */
   readonly eventRetryMs: number;
@@ -52,7 +57,10 @@ export interface SchedulerLimits {
   /** How long a priority gives way to higher ones before it takes one step. */
   readonly maxWaitMs: number;
   readonly maxLackingRows: number;
-  /** How often the scheduler checks the view for changes: normally, and while too many rows wait for repair. */
+  /**
+   * How often the scheduler checks its `SchedulerView` for changes. `backlogPollMs` applies instead while too many rows
+   * wait for repair.
+   */
   readonly pollMs: number;
   readonly backlogPollMs: number;
 }
@@ -75,7 +83,7 @@ export interface SchedulerView {
   readonly topology: Topology | undefined;
   readonly self: MemberId;
   isHealthy(member: MemberId): boolean;
-  /** Whether an event job for this member is worth running now. */
+  /** Whether it is worth comparing `member` now: it takes writes, and not many hints are pending for it. */
   isRepairable(member: MemberId): boolean;
   /** The number of rows that were found to be missing and are not repaired yet. */
   readonly lackingRows: number;
@@ -88,7 +96,10 @@ export type Job =
   | { readonly priority: RangePriority; readonly range: SharedRange; readonly startedMs: number };
 
 export type SchedulerEvent =
-  /** Time has passed, or the view, the open slots, `isPaused` or the operator's request may have changed. */
+  /**
+   * Time has passed, or one of the scheduler's inputs may have changed: the `SchedulerView`, the slots that await a
+   * comparison, `isPaused`, or the operator's request.
+   */
   | { readonly kind: 'tick' }
   /** A job has completed a step, and wants to wait for at least `waitMs`. */
   | { readonly kind: 'yielded'; readonly priority: Priority; readonly workedMs: number; readonly waitMs: number }
@@ -96,7 +107,7 @@ export type SchedulerEvent =
   | { readonly kind: 'range-finished'; readonly priority: RangePriority; readonly outcome: RangeOutcome };
 
 export type SchedulerEffect =
-  /** Run the job until it yields or finishes, and report which. */
+  /** Run the job until it yields or finishes. Then report `yielded`, `pair-finished` or `range-finished`. */
   | { readonly kind: 'start'; readonly job: Job }
   | { readonly kind: 'resume'; readonly priority: Priority }
   /** The member has been compared in every slot in which it may have missed writes. */
@@ -114,7 +125,9 @@ export class SchedulerCore {
   private readonly ranges: RangeTable;
   private readonly limits: SchedulerLimits;
   private readonly states: Record<Priority, PriorityState> = { event: idle(), manual: idle(), periodic: idle() };
-  /** The earliest time of the next event job, or undefined while no slot is open. */
+  /**
+   * The earliest time at which the next job of priority `event` may start; undefined while no slot awaits such a job.
+   */
   private eventsAtMs: number | undefined = undefined;
   private eventDelayMs: number;
   /** The member of the last event job. Members take turns in the order of their ids. */
@@ -134,7 +147,10 @@ export class SchedulerCore {
     this.eventDelayMs = options.firstEventDelayMs;
   }
 
-  /** The slots of the current event job. They are not in `open`, so a slot that is opened meanwhile stays open. */
+  /**
+   * The replicas and slots that the current event job compares. The job's slots were removed from `open` when it began.
+   * So if such a slot is opened again during the job, it is compared once more.
+   */
   get pair(): Pair | undefined {
     const { job } = this.states.event;
     return job?.priority === 'event' ? job.pair : undefined;
@@ -209,12 +225,13 @@ export class SchedulerCore {
         }
         state.isRunning = state.job !== undefined;
       }
-      // A pause counts as busy: it is meant for clients, and not for other comparisons.
+      // A priority also counts as busy during the pause after its step. The pause is meant to leave time for clients,
+      // so lower priorities must not use it up.
       if (state.job !== undefined || !this.hasCome(state.readyAtMs, nowMs)) isHigherBusy = true;
     }
   }
 
-  /** Returns whether the time has come. If it has not, the scheduler wakes then. */
+  /** Returns whether the time `atMs` has come. If it has not, makes sure that the scheduler wakes by that time. */
   private hasCome(atMs: number, nowMs: number): boolean {
     if (atMs > nowMs) this.wakeAtMs = Math.min(this.wakeAtMs, atMs);
     return atMs <= nowMs;

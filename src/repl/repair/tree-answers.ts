@@ -97,7 +97,7 @@ export class TreeAnswers {
     this.walk = options.walk;
   }
 
-  /** Requires: this node owns the slots. Rejects with an `EngineError` if a read fails. */
+  /** Answers a TREE request for slots that this node must own. Rejects with an `EngineError` if a read fails. */
   async answer(request: TreeRequest): Promise<Uint8Array> {
     if (request.kind === 'rows') return await this.rows(request);
     const { trees } = this;

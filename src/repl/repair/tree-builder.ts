@@ -1,6 +1,6 @@
 /**
- * Builds the missing Merkle trees, one slot after another, and pauses so that clients get most of the time. It reads
- * the head of every row in a slot, and skips the elements of large collections.
+ * Builds the missing Merkle trees, one slot after another, and pauses so that clients get most of the time. The builder
+ * reads the head of every row in a slot, and skips the elements of large collections.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -82,8 +82,9 @@ export class TreeBuilder {
   }
 
   /**
-   * Builds the trees of the consecutive empty slots that begin at `slot`, at most `SLOTS_AHEAD`. Returns the first slot
-   * after them. Most slots of a small store are empty, and a single seek finds them all.
+   * Builds the trees of the consecutive empty slots that begin at `slot`, up to `SLOTS_AHEAD` slots. Returns the first
+   * slot after them. This is a shortcut for a small store, in which most slots are empty: one seek finds a whole run of
+   * empty slots.
    */
   private buildEmpty(slot: number): number {
     const { trees, walk } = this.options;

@@ -1,6 +1,6 @@
 /**
- * The periodic and the manual comparison: this node and one peer descend their Merkle trees for a range of slots. It
- * finds replicas that have diverged without any known event, for example through a damaged disk or a bug.
+ * The periodic and the manual comparison: this node and one peer descend their Merkle trees for a range of slots. The
+ * comparison finds replicas that have diverged without any known cause, for example through a damaged disk or a bug.
  *
  * ```
  * digests of the slots ─▶ equal: done
@@ -21,7 +21,7 @@ import { compareLists } from './list-comparison.ts';
 import type { RangeBlocker, RangeOutcome, SharedRange } from './range-table.ts';
 import { isSameAt, isUnknownAt } from './tree-answers.ts';
 
-/** The wait between digests and leaves, in which writes that were in flight reach both replicas. */
+/** The wait between comparing digests and comparing leaves. It lets writes that were in flight reach both replicas. */
 const IN_FLIGHT_MS = 300;
 
 export async function runTreeJob({ member, slots }: SharedRange, deps: JobDeps): Promise<RangeOutcome> {
@@ -43,7 +43,10 @@ export async function runTreeJob({ member, slots }: SharedRange, deps: JobDeps):
   return stable.length < slots.length ? { blocker: 'moving', rowsDiffered } : { rowsDiffered };
 }
 
-/** Returns the slots that differ, each with a mask that has one bit for each hash that differs. */
+/**
+ * Compares the digests or the leaves of the slots with those at `member`. Returns the slots that differ, each with a
+ * mask that has one bit for each differing hash. If the slots cannot be compared, returns the reason.
+ */
 async function differingHashes(
   member: MemberId,
   slots: readonly number[],
@@ -69,7 +72,10 @@ async function differingHashes(
   return blocker ?? differing;
 }
 
-/** Lists the rows of these leaves at both replicas. Returns how many differ, or undefined if one did not answer. */
+/**
+ * Compares the rows under the Merkle leaves in the bit mask `leaves` at this node and at `member`. Returns how many
+ * rows differ, or undefined if a replica did not answer.
+ */
 async function compareRows(member: MemberId, slot: number, leaves: number, deps: JobDeps): Promise<number | undefined> {
   const { env, view } = deps;
   const owners = [view.self, member] as const;

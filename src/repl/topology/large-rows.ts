@@ -1,7 +1,7 @@
 /**
  * Finds strings that are too large to replicate, because they would not fit into one bus message. (Collections are
- * copied in parts, so they have no such limit.) A standalone node may hold strings of up to 512 MB, and refuses to let
- * other nodes join until those are deleted.
+ * copied in parts, so they have no such limit.) A standalone node may hold strings of up to 512 MB. It refuses to let
+ * other nodes join until the strings that are too large have been deleted.
  */
 
 import { textOf } from '../../util/bytes.ts';
@@ -31,7 +31,7 @@ export interface LargeRow {
 
 /**
  * Returns the first string whose records exceed `maxBytes`, or undefined if there is none. A string that grows during
- * the scan may be missed. Rejects with an `EngineError`.
+ * the scan may be missed. Rejects with an `EngineError` if a read fails.
  */
 export async function findLargeRow(
   deps: { readonly store: Store; readonly timers: Env['timers']; readonly keyspace: Pick<Keyspace, 'isFlushed'> },

@@ -8,14 +8,14 @@
  * ```
  *
  * The rebalancer is the lowest-numbered healthy voter. Each node judges health for itself, so for a while several nodes
- * may take that role. This is safe: moving a slot twice does no harm, and each change is planned again on the document
- * that the register holds, in which a move is identified by the epoch at which it started.
+ * may take that role. This is safe for two reasons. Moving a slot twice does no harm. And each change is checked again
+ * against the current topology document, which identifies a move by the epoch at which the move started.
  *
  * This is a pure state machine: `step(event, nowMs)` returns effects. All its state can be rebuilt from the document.
  *
  * Invariants:
- * - At most `movingSlots` slots move, and this node runs at most `concurrency` moves. It makes one change of the
- *   document at a time.
+ * - At most `movingSlots` slots move, and this node runs at most `concurrency` moves. This node makes one change of the
+ *   topology document at a time.
  * - A slot starts to move only while all its new replicas are healthy, because during a move every write needs a
  *   majority of the incoming replicas.
  */
@@ -27,17 +27,24 @@ import type { TopologyPlan } from './topology-register.ts';
 
 export interface RebalancerLimits {
   /**
-   * The initial and the largest number of slots that move at the same time. Each change of the document costs every
-   * node about 100 KB, which favours large batches, but every write to a moving slot waits for the incoming replicas.
-   * So the rebalancer starts small and doubles the batch while moves are quick, as those of empty slots are.
+   * `firstSlots` is the initial number of slots that move at the same time, and `movingSlots` is the largest. Large
+   * batches need fewer changes of the topology document, each of which costs every node about 100 KB. Small batches
+   * disturb clients less, because every write to a moving slot waits for the incoming replicas. So the rebalancer
+   * starts small and doubles the batch while moves are quick, as those of empty slots are.
    */
   readonly firstSlots: number;
   readonly movingSlots: number;
-  /** The batch doubles if its moves took less than this, and halves if they took more than four times this. */
+  /**
+   * The batch of moving slots doubles if its moves took less than this time, and halves if they took over four times as
+   * long.
+   */
   readonly batchTimeMs: number;
   /** How many moves this node runs at once. Moves that start in the same tick share their messages (slot-moves.ts). */
   readonly concurrency: number;
-  /** Members that join within this time of one another are covered by one plan. */
+  /**
+   * How long the rebalancer waits after a change of the members before it plans moves. Members that join within this
+   * time of one another are covered by one plan.
+   */
   readonly planDelayMs: number;
   /** The delay before the first plan if the cluster looks balanced already, as it does after a restart. */
   readonly balancedDelayMs: number;
@@ -66,17 +73,20 @@ export interface RebalancerView {
 }
 
 export type RebalancerEvent =
-  /** The document or a member's health may have changed, or time has passed. */
+  /** The topology document or a member's health may have changed, or time has passed. */
   | { readonly kind: 'look'; readonly view: RebalancerView }
-  /** A `run` effect has ended. `done` is false if it failed. */
+  /** The slot move that a `run` effect started has ended. `done` is false if the move failed. */
   | { readonly kind: 'moved'; readonly slot: number; readonly since: number; readonly done: boolean }
-  /** A `change` effect has ended. Only the document shows whether it succeeded. */
+  /** The attempt to change the topology document has ended. Only the document itself shows whether it succeeded. */
   | { readonly kind: 'changed' };
 
 export type RebalancerEffect =
-  /** Move this slot as the document says. Report `moved` when that ends, or when the move leaves the document. */
+  /**
+   * Move this slot to its incoming replicas. Report `moved` when the move ends, or when the topology document no longer
+   * lists the move.
+   */
   | { readonly kind: 'run'; readonly slot: number; readonly since: number }
-  /** Change the document, then report `changed`. */
+  /** Change the topology document, then report `changed`. */
   | { readonly kind: 'change'; readonly plan: TopologyPlan };
 
 /** A moving slot and the epoch at which its move started. Together they identify the move. */
@@ -88,30 +98,30 @@ interface Running {
 export class RebalancerCore {
   private readonly limits: RebalancerLimits;
   private view: RebalancerView | undefined = undefined;
-  /** The document that `queue` was made from. */
+  /** The topology document from which `queue` was built. */
   private seen: Topology | undefined = undefined;
-  /** Moves in the document that are yet to be run. */
+  /** The moves that the topology document lists and that this node has yet to run. */
   private queue: Running[] = [];
   private moving = 0;
   private readonly running = new Map<number, number>();
   private readonly finished = new Map<number, number>();
   /** For each slot whose move failed, the time of the next attempt. */
   private readonly failed = new Map<number, number>();
-  /** Moves that are planned but not yet in the document. Undefined if there is no plan. */
+  /** The moves that are planned but not yet in the topology document; undefined if no plan has been made. */
   private planned: Move[] | undefined = undefined;
   private plannedFor = '';
-  /** Epoch of the document that the plan was made for. */
+  /** The epoch of the topology document for which the moves in `planned` were computed. */
   private plannedIn = 0;
   private membersSeen = '';
-  /** The document that `membersSeen` was read from. */
+  /** The topology document from which the fingerprint `membersSeen` was computed. */
   private membersIn: Topology | undefined = undefined;
   private planAtMs = 0;
   private readonly unhealthySinceMs = new Map<MemberId, number>();
-  /** The current batch size. `begunMs` is when the last batch started. */
+  /** How many slots may currently move at the same time. `begunMs` is when the last batch of moves started. */
   private batch: number;
   private begunMs = 0;
   private changing = false;
-  /** The change in progress cancels moves, which must be planned again afterwards. */
+  /** Whether the topology change in progress cancels moves. If so, the moves must be planned again afterwards. */
   private cancelling = false;
   private effects: RebalancerEffect[] = [];
 
@@ -166,7 +176,7 @@ export class RebalancerCore {
     if (!this.changing) this.change(view, isMoved, nowMs);
   }
 
-  /** Rebuilds the queue from the moves in the document. */
+  /** Rebuilds the queue from the moves that the topology document lists. */
   private read(topology: Topology): void {
     this.seen = topology;
     for (const moves of [this.finished, this.running]) {
@@ -185,8 +195,8 @@ export class RebalancerCore {
   }
 
   private run(nowMs: number): void {
-    // Moves that start together share their list requests. Refilling after each finished move would make these groups
-    // smaller and smaller.
+    // Wait until half of the running moves have ended, and then start many at once. Moves that start together share
+    // their requests for row lists. Starting a new move after each finished one would make those groups ever smaller.
     if (this.running.size > this.limits.concurrency / 2) return;
     let waiting: Running[] | undefined;
     while (this.running.size < this.limits.concurrency) {
@@ -207,8 +217,9 @@ export class RebalancerCore {
   // --- planning ----------------------------------------------------------------------------------------------------
 
   /**
-   * Planning takes a tenth of a second, so it runs once for each set of members. It runs again if all planned moves are
-   * done and the document has changed, because another rebalancer may have cancelled some of them.
+   * Plans the slot moves. Planning takes a tenth of a second, so it normally runs only once for each set of members. It
+   * runs again if all planned moves are done and the topology document has changed, because another rebalancer may have
+   * cancelled some of the moves.
    */
   private plan(topology: Topology, nowMs: number): void {
     const members = this.membersIn === topology ? this.membersSeen : fingerprintOf(topology);
@@ -216,7 +227,7 @@ export class RebalancerCore {
     if (members !== this.membersSeen) {
       const isBalanced = this.membersSeen === '' && isInPlace(topology);
       this.membersSeen = members;
-      // A single member plans at once. Otherwise wait, because more members are likely to join.
+      // In a cluster of one member, plan at once. Otherwise wait, because more members are likely to join.
       const delayMs = isBalanced ? this.limits.balancedDelayMs : this.limits.planDelayMs;
       this.planAtMs = topology.members.length === 1 ? nowMs : nowMs + delayMs;
     }
@@ -229,7 +240,10 @@ export class RebalancerCore {
     this.planned = isSplit ? planMoves(topology) : [];
   }
 
-  /** Proposes the next change of the document, if any. `isMoved` says that the only news is the end of one move. */
+  /**
+   * Proposes the next change of the topology document, if one is needed. `isMoved` is true if the only thing that has
+   * happened since the last call is that one move has ended.
+   */
   private change(view: RebalancerView, isMoved: boolean, nowMs: number): void {
     const isEnded = this.running.size === 0 && this.queue.length === 0;
     const finishes = isEnded || 2 * this.finished.size >= this.batch;
@@ -237,7 +251,7 @@ export class RebalancerCore {
     if (isMoved && !finishes) return;
     if (finish.size > 0) this.pace(nowMs - this.begunMs);
     const room = this.batch - this.moving + finish.size;
-    // Wait until half a batch is free, because each small start would cost a new document.
+    // Start new moves only when there is room for half a batch, because each start costs a new topology document.
     const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];
     if (start.length > 0) this.begunMs = nowMs;
     const cancel = this.movesToCancel(view, nowMs);
@@ -264,7 +278,7 @@ export class RebalancerCore {
       const entry = view.topology.slots[move.slot];
       const owners = entry?.owners;
       if (owners === undefined) continue;
-      // Skip a move that is already in the document or has become unnecessary.
+      // Skip a move that the topology document already lists, or that has become unnecessary.
       if (
         owners.incoming.length > 0
           ? owners.incoming.join() === move.to.join()
@@ -278,14 +292,14 @@ export class RebalancerCore {
       if (canBegin) taken.push(move);
       left.push(move);
     }
-    // The returned moves stay in the plan until they appear in the document.
+    // The returned moves stay in the plan until they appear in the topology document.
     this.planned = left;
     return taken;
   }
 
   /**
-   * Returns the moves to cancel (slot → starting epoch): their incoming replicas have lost their majority, while the
-   * current replicas still have one.
+   * Returns the moves to cancel, as a map from the slot to the epoch at which its move started. A move is cancelled if
+   * its incoming replicas have lost their majority while the slot's current replicas still have one.
    */
   private movesToCancel(view: RebalancerView, nowMs: number): Map<number, number> {
     const cancel = new Map<number, number>();
@@ -306,8 +320,8 @@ export class RebalancerCore {
     if (topology.voters.incoming.length > 0) return 'finish';
     const step = planVoters(topology, (member) => mayVote(member, view));
     if (step === undefined) return undefined;
-    // While the voters change, every change of the document needs a majority of both sets, including the one that
-    // completes the voter change.
+    // While the voters change, every change of the topology document needs a majority of both the old and the new
+    // voters. That includes the change that completes the switch, so both majorities must be healthy before it starts.
     const { current } = topology.voters;
     const isMajority = (ids: readonly MemberId[]): boolean => 2 * ids.filter(view.isHealthy).length > ids.length;
     const areThere = step.to.every((id) => current.includes(id) || view.isHealthy(id));
@@ -327,8 +341,9 @@ export class RebalancerCore {
 }
 
 /**
- * Whether no slot moves and exactly the members with a weight own slots. A plan would then change little, so a process
- * that has just started serves its clients first.
+ * Whether the cluster looks balanced: no slot is moving, and the members that own slots are exactly those with a
+ * positive weight. A plan would then change little, so a process that has just started delays planning and serves its
+ * clients first.
  */
 function isInPlace({ members, slots }: Topology): boolean {
   const owning = new Set<MemberId>();
@@ -343,8 +358,9 @@ function isInPlace({ members, slots }: Topology): boolean {
 type VoterStep = 'finish' | Extract<TopologyChange, { kind: 'start-voters' }>;
 
 /**
- * Whether to change to these voters. Growing to an even number is worse than staying, because a majority then needs one
- * more voter. So that step starts only if the next voter, which makes the number odd again, is healthy too.
+ * Whether the topology's voters should change to `to`. Growing to an even number of voters is worse than not growing,
+ * because a majority then needs one more voter. So such a step starts only if the next voter to be added, which makes
+ * the number odd again, is healthy too.
  */
 function canGoOn(view: RebalancerView, to: readonly MemberId[]): boolean {
   const { topology } = view;
@@ -355,7 +371,10 @@ function canGoOn(view: RebalancerView, to: readonly MemberId[]): boolean {
   return next.to.every((id) => to.includes(id) || view.isHealthy(id));
 }
 
-/** A member of weight 0 may vote only while it is reachable, because it may be about to be forgotten. */
+/**
+ * Whether a member may be a voter of the topology. A member of weight 0 may be one only while it is reachable, because
+ * it may be about to be removed with CLUSTER FORGET.
+ */
 function mayVote(member: Member, view: RebalancerView): boolean {
   return member.weight > 0 || view.isHealthy(member.id);
 }
@@ -366,13 +385,18 @@ export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => bo
   return voters.length === 0 ? undefined : minOf(voters);
 }
 
-/** Returns a fingerprint of everything that a plan depends on, apart from the slot table. */
+/**
+ * Returns a fingerprint of everything that the planning of moves depends on, apart from the slots' current replicas.
+ */
 function fingerprintOf(topology: Topology): string {
   const members = topology.members.map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
   return JSON.stringify([topology.replicas, members]);
 }
 
-/** Returns a plan that applies to any document those of the wanted changes that are still possible and necessary. */
+/**
+ * Returns a plan, which is a function from a topology document to the changes to make. The plan keeps only those wanted
+ * changes that are still possible and necessary in the document that it is given.
+ */
 function changing(wanted: {
   readonly finish: ReadonlyMap<number, number>;
   readonly start: readonly Move[];

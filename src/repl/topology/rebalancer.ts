@@ -13,10 +13,10 @@ import { TopologyError, type TopologyRegister } from './topology-register.ts';
 /** The interval of the periodic step, which notices changes in the members' health. */
 export const LOOK_INTERVAL_MS = 250;
 
-/** The delay before a failed change of the document is retried. */
+/** The delay before a failed change of the topology document is retried. */
 const CHANGE_RETRY_MS = 500;
 
-/** How long one change of the document may take. */
+/** How long one change of the topology document may take. */
 const CHANGE_TIMEOUT_MS = 10_000;
 
 export interface RebalancerOptions {
@@ -25,7 +25,8 @@ export interface RebalancerOptions {
   readonly register: Pick<TopologyRegister, 'change'>;
   /**
    * Moves a slot from its current replicas to the incoming ones. Resolves when a majority of the incoming replicas
-   * stores every row. Rejects if the move failed, in which case it is retried, or if it has left the document.
+   * stores every row. Rejects if the move has failed, or if the topology document no longer lists the move. The
+   * rebalancer retries a failed move.
    */
   runMove(slot: number): Promise<void>;
   readonly limits?: Partial<RebalancerLimits>;

@@ -2,7 +2,8 @@
  * CLUSTER FORGET: removes a member from the topology permanently. A running member must have been drained (weight 0)
  * first. A dead one is drained now: its slots are copied to other members from the remaining replicas.
  *
- * All progress is recorded in the document, so after a failure the command can be repeated and continues from there.
+ * All progress is recorded in the topology document. So after a failure the command can be repeated, and continues
+ * where it stopped.
  */
 
 import type { NodeName } from '../../cluster/swim-message.ts';
@@ -14,13 +15,16 @@ export interface ForgetOptions {
   readonly keeper: Pick<TopologyKeeper, 'topology' | 'onTopology' | 'isHealthy'>;
   readonly register: Pick<TopologyRegister, 'change'>;
   readonly name: NodeName;
-  /** A time on the monotonic clock. */
+  /** The deadline of the command, on the monotonic clock. */
   readonly deadlineMs: number;
   /** Resolves at the deadline, unless the node stops first. */
   timeUp(): Promise<void>;
 }
 
-/** Resolves once the member is no longer in the document. Rejects with a `TopologyError`. */
+/**
+ * Removes a member from the cluster. Resolves once the topology document no longer lists the member. Rejects with a
+ * `TopologyError` if the removal is refused or does not finish in time.
+ */
 export async function forgetMember(options: ForgetOptions): Promise<void> {
   const { keeper, register, name, deadlineMs } = options;
   const member = keeper.topology?.members.find((each) => each.identity === name);

@@ -1,6 +1,6 @@
 /**
  * How a node becomes a member of a cluster: it founds one, asks a seed to admit it, or is introduced by CLUSTER MEET.
- * This file also updates a member's entry in the document when the member restarts with another address.
+ * This file also updates a member's entry in the topology document when the member restarts with another address.
  *
  * Only a node without keys may join another cluster, because there is no way to tell which of two values of a key is
  * the right one. So when two clusters meet, at least one of them must be a single node without keys. A single node with
@@ -34,7 +34,7 @@ import { TopologyError, type TopologyPlan, type TopologyRegister } from './topol
 import type { TopologyVoter } from './topology-voter.ts';
 import { actorOf } from '../../keyspace/versions/version.ts';
 
-/** How long a member may take to admit a node. That needs one change of the document, and voters may be busy. */
+/** How long a member may take to admit a node. Admission changes the topology document, whose voters may be busy. */
 const JOIN_TIMEOUT_MS = 10_000;
 
 /** The delay between two rounds of asking the seeds. */
@@ -87,7 +87,7 @@ function decodeJoin(bytes: Uint8Array): JoinRequest {
   return { kind, holdsKeys, entry };
 }
 
-/** Returns a plan that adds the node to the document, or updates its entry if it is a member already. */
+/** Returns a plan that adds the node to the topology document, or updates its entry if it is a member already. */
 function entering(entry: Entry): TopologyPlan {
   return (topology: Topology): TopologyChange[] => {
     const known = topology.members.find((member) => member.identity === entry.identity);
@@ -95,7 +95,8 @@ function entering(entry: Entry): TopologyPlan {
     if (topology.members.length >= MAX_MEMBERS) {
       throw new TopologyError('refused', `the cluster has ${MAX_MEMBERS} members already`);
     }
-    // The actor id is a prefix of the identity. Two members with the same one could issue the same version.
+    // The node id in a version (`actor`) is a prefix of the node's identity. Two members with the same prefix could
+    // issue the same version.
     if (topology.members.some((member) => actorOf(member.identity) === actorOf(entry.identity))) {
       const reason = 'the id of the node has the same prefix as that of a member; start it with an empty directory';
       throw new TopologyError('refused', reason);
@@ -104,7 +105,10 @@ function entering(entry: Entry): TopologyPlan {
   };
 }
 
-/** Returns a plan that updates a member's entry. A weight of 0 is kept, because the member is being drained. */
+/**
+ * Returns a plan that updates a member's entry in the topology document. If the member's weight is 0 there, it stays 0,
+ * because the member is being drained.
+ */
 function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
   return (topology) => {
     const known = topology.members.find((member) => member.identity === entry.identity);
@@ -118,7 +122,7 @@ function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
 export interface TopologyJoinOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly keeper: TopologyKeeper;
-  /** The initial policies if this node founds a cluster. The default is none. */
+  /** The initial key policies (cluster/policy.ts) if this node founds a cluster. By default there are none. */
   readonly policies?: readonly Policy[];
   readonly register: TopologyRegister;
   readonly voter: TopologyVoter;
@@ -129,20 +133,26 @@ export interface TopologyJoinOptions {
   /** Whether this node has any key in any database, expired or not. */
   holdsKeys(): boolean;
   /**
-   * Durably removes tombstones and flush markers, whose versions would be meaningless in another cluster. Requires: the
-   * node has no keys.
+   * Durably removes tombstones and flush markers, whose versions would be meaningless in another cluster. The node must
+   * have no keys.
    */
   clear(): Promise<void>;
-  /** Scans the data, and returns the reason why it cannot be replicated, or undefined if it can. */
+  /** Scans this node's data. Resolves to the reason why the data cannot be replicated, or to undefined if it can. */
   whyAlone(): Promise<string | undefined>;
-  /** Returns a reason if SWAPDB prevents replication. Unlike `whyAlone`, this needs no scan. */
+  /**
+   * Returns the reason why an earlier SWAPDB prevents replication, or undefined if none does. Unlike `whyAlone`, this
+   * check needs no scan of the data.
+   */
   whySwapped(): string | undefined;
 }
 
 /** The name of the durable value with the policies of a cluster that was restored from a backup, as JSON. */
 export const RESTORED_POLICIES = 'restored-policies';
 
-/** How long the result of `whyAlone` is reused. A joining node may time out during the scan and ask again. */
+/**
+ * How long the result of the scan for data that cannot be replicated (`whyAlone`) is reused. The result is kept because
+ * a joining node may time out during the scan and ask again.
+ */
 const SCAN_VALID_MS = 60_000;
 
 /** Whether the error says that the engine refuses writes for now. */
@@ -160,7 +170,7 @@ export class TopologyJoin {
   private isJoining = false;
   private isClosed = false;
   private lastReason = '';
-  /** The running or cached result of `whyAlone`. Undefined if there is none, or it has expired. */
+  /** The running or cached scan for data that cannot be replicated; undefined if there is none or it has expired. */
   private scan: Promise<string | undefined> | undefined = undefined;
 
   constructor(options: TopologyJoinOptions) {
@@ -170,9 +180,9 @@ export class TopologyJoin {
   }
 
   /**
-   * Makes this node a member. If it knows its cluster, it stays in it. Otherwise it asks the seeds (`host:busPort`)
-   * until one admits it, or founds a cluster if there are no seeds. Resolves once it is a member. Rejects, with a
-   * message for the operator, if it can never become one.
+   * Makes this node a member of a cluster. A node that already belongs to a cluster stays in it. Any other node asks
+   * the seeds (`host:busPort`) until one admits it, or founds a cluster if there are no seeds. Resolves once the node
+   * is a member. Rejects, with a message for the operator, if the node can never become one.
    */
   async enter(seeds: readonly string[]): Promise<void> {
     if (this.keeper.topology !== undefined) {
@@ -210,7 +220,10 @@ export class TopologyJoin {
     );
   }
 
-  /** Returns false if the disk is full. Rejects on any other error of the engine. */
+  /**
+   * Removes this node's tombstones and flush markers before it joins a cluster. Resolves to false if the disk is full,
+   * and rejects on any other error of the engine.
+   */
   private async tryToClear(): Promise<boolean> {
     try {
       await this.options.clear();
@@ -271,13 +284,14 @@ export class TopologyJoin {
     const isMember = keeper.topology?.members.some((member) => member.identity === entry.identity) === true;
     if (holdsKeys && !isMember) throw new TopologyError('refused', 'a node that has keys of its own cannot join');
     if (!isMember && keeper.topology?.members.length === 1) {
-      // The result of the scan is cached, and a client may have run SWAPDB since.
+      // SWAPDB is checked separately, because the result of `whyAlone` is cached and a client may have run SWAPDB
+      // since.
       const reason = (await this.whyAlone()) ?? this.options.whySwapped();
       if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     }
     const plan = entering(entry);
-    // Answer an existing member without a change. It may have crashed while it joined, and may be the very voter that a
-    // change would need.
+    // A node that is already a member gets its answer without a change of the topology, unless its entry differs. It
+    // may have crashed while it joined, and a change might need the vote of that very node.
     let topology = must(keeper.topology, 'a member has a document');
     if (plan(topology).length > 0) {
       topology = await this.options.register.change(plan, this.deadlineMs());
@@ -332,7 +346,7 @@ export class TopologyJoin {
   /** Leaves the cluster of which this node is the only member, and joins that of the member at `address`. */
   private async moveTo(address: string): Promise<Attempt> {
     this.isJoining = true;
-    // From here on clients get an error, so that the node accepts no write that joining would discard.
+    // From here on clients get an error, so that this node accepts no write that would be lost when it joins.
     const former = this.keeper.withdraw();
     try {
       if (this.options.holdsKeys()) return { kind: 'failed', reason: 'it has keys of its own' };
@@ -379,7 +393,7 @@ export class TopologyJoin {
     }
   }
 
-  /** Updates this node's entry in the document, and retries until that succeeds. */
+  /** Updates this node's entry in the topology document, and retries until that succeeds. */
   private async keepEntry(): Promise<void> {
     while (!this.isClosed) {
       const { topology, self } = this.keeper;
@@ -399,7 +413,10 @@ export class TopologyJoin {
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  /** Whether the address belongs to a healthy member. An unreachable member's address may have a new node by now. */
+  /**
+   * Whether the address belongs to a healthy member. An unreachable member does not count, because a new node may have
+   * taken over its address.
+   */
   private isMet(address: string): boolean {
     const { keeper } = this;
     const member = keeper.topology?.members.find((known) => busAddress(known) === address);

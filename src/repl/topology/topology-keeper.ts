@@ -34,19 +34,21 @@ import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
 
-/** The name of the durable value that holds the document in force, encoded by topology-codec.ts. */
+/** The name of the durable value that holds the topology document that this node uses, encoded by topology-codec.ts. */
 export const TOPOLOGY_KNOWN = 'topology-known';
 
-/** The timeout for fetching a document, which has about 100 KB. */
+/** The timeout for fetching a topology document, which is about 100 KB. */
 const FETCH_TIMEOUT_MS = 2_000;
 
-/** The delay before a failed fetch, or a failed write of a document, is retried. */
+/** The delay before a failed attempt to fetch or to store a topology document is retried. */
 const FETCH_RETRY_MS = 100;
 
-/** After this many failed fetches an epoch is given up, until a peer mentions it again. */
+/** After this many failed fetches, this node stops trying to get an epoch's document until a peer mentions it again. */
 const MAX_FETCHES = 20;
 
-/** How many nodes are remembered as having the wanted epoch. They are asked in rotation. */
+/**
+ * The most peers that are remembered as having the topology epoch that this node is fetching. They are asked in turn.
+ */
 const MAX_SOURCES = 8;
 
 /** The maximum number of requests that wait for a newer epoch. */
@@ -67,7 +69,7 @@ export interface KeeperOptions {
 export type TopologyListener = (next: Topology, previous: Topology | undefined) => void;
 
 export class TopologyKeeper implements ClusterView {
-  /** The document in force. */
+  /** The topology document in force, which is the newest chosen one that is durable on this node. */
   topology: Topology | undefined = undefined;
   self: MemberId = 0;
   isShared = false;
@@ -77,11 +79,14 @@ export class TopologyKeeper implements ClusterView {
   private readonly bus: KeeperOptions['bus'];
   private readonly isGone: (name: NodeName) => boolean;
   private members: ReadonlyMap<MemberId, Member> = new Map();
-  /** Between `withdraw` and the next document: the document of the single-node cluster that this node is leaving. */
+  /**
+   * The document of the single-node cluster that this node is leaving. It is set by `withdraw`, and cleared when the
+   * next document takes effect.
+   */
   private former: Topology | undefined = undefined;
-  /** An index of `topology` or `former`, built on first use. */
+  /** An index from slots to replicas for `topology` or `former`, built on first use. */
   private bySlot: OwnersBySlot | undefined = undefined;
-  /** The newest document known to be chosen. It comes into force as soon as it is durable. */
+  /** The newest topology document known to be chosen. This node starts to use it as soon as it is durable. */
   private newest: Topology | undefined = undefined;
   private persisting = false;
   /** The highest epoch that a peer has mentioned. `sources` lists the peers that have it. */
@@ -103,7 +108,9 @@ export class TopologyKeeper implements ClusterView {
     this.isGone = (name) => options.isGone(name);
   }
 
-  /** Loads the stored document. Throws `DamagedError`. Call it once, before the bus listens. */
+  /**
+   * Loads the stored topology document. Throws `DamagedError` if it is corrupt. Call it once, before the bus listens.
+   */
   load(): void {
     const bytes = this.values.getValue(TOPOLOGY_KNOWN);
     if (bytes === undefined) return;
@@ -113,7 +120,7 @@ export class TopologyKeeper implements ClusterView {
 
   // --- the view ----------------------------------------------------------------------------------------------------
 
-  /** The epoch in force, or 0 before this node belongs to a cluster. */
+  /** The epoch of the topology document that this node uses, or 0 before this node belongs to a cluster. */
   get epoch(): number {
     return this.topology === undefined ? 0 : this.topology.epoch;
   }
@@ -123,7 +130,8 @@ export class TopologyKeeper implements ClusterView {
   }
 
   owners(slot: number): Owners {
-    // Work that began in the former cluster still finds its only replica, this node, which then refuses it.
+    // While this node is leaving its single-node cluster, work that began earlier may still ask for replicas. `former`
+    // then names this node as the only replica, and this node refuses the work.
     const topology = must(this.topology ?? this.former, 'owners are known once there is a document');
     return slot === LOCAL_PREFIX ? topology.voters : (this.bySlot ??= new OwnersBySlot(topology.slots)).of(slot);
   }
@@ -142,7 +150,9 @@ export class TopologyKeeper implements ClusterView {
     return member !== undefined && this.bus.isHealthy(member.identity) && !this.isGone(member.identity);
   }
 
-  /** Undefined while the member is not connected, or its release has not been identified. */
+  /**
+   * Returns the features that a member supports, or undefined if it is not connected or its release is not yet known.
+   */
   capabilitiesOf(id: MemberId): CapabilitySet | undefined {
     return id === this.self ? OWN_CAPABILITIES : this.bus.capabilitiesOf(this.nameOf(id));
   }
@@ -167,7 +177,10 @@ export class TopologyKeeper implements ClusterView {
 
   // --- newer documents ---------------------------------------------------------------------------------------------
 
-  /** Notes that a member has mentioned this epoch, and fetches it if it is new. Cheap enough for every message. */
+  /**
+   * Notes that a member has mentioned `epoch`, and fetches the topology document if the epoch is new to this node. The
+   * method is cheap enough to be called for every message.
+   */
   heard(name: NodeName, epoch: number): void {
     if (this.newest === undefined || epoch <= this.newest.epoch || name === this.identity) return;
     if (epoch > this.wanted) {
@@ -182,8 +195,8 @@ export class TopologyKeeper implements ClusterView {
   }
 
   /**
-   * Calls `run` once this epoch or a later one is in force, possibly at once. Returns false if too many callers are
-   * waiting. This does not fetch the document, so call `heard` too.
+   * Calls `run` once this node uses a topology document of `epoch` or later, possibly at once. Returns false if too
+   * many callers are waiting. This method does not fetch the document, so call `heard` too.
    */
   reach(epoch: number, run: () => void): boolean {
     if (epoch <= this.epoch) run();
@@ -193,8 +206,8 @@ export class TopologyKeeper implements ClusterView {
   }
 
   /**
-   * Adopts a chosen document. Resolves once that document or a later one is in force, and never rejects. Requires: the
-   * document belongs to this node's cluster, if the node has one.
+   * Adopts a chosen topology document. Resolves once that document or a later one is durable and in use on this node,
+   * and never rejects. If this node has a cluster, the document must belong to that cluster.
    */
   adopt(next: Topology): Promise<void> {
     const { newest } = this;
@@ -206,7 +219,9 @@ export class TopologyKeeper implements ClusterView {
     return this.reached(next.epoch);
   }
 
-  /** Makes this node a member of another cluster. Requires: it was the only member of its own, and has no keys. */
+  /**
+   * Makes this node a member of another cluster. The node must be the only member of its old cluster, and have no keys.
+   */
   changeCluster(next: Topology): Promise<void> {
     const { newest } = this;
     assert(newest === undefined || newest.members.length === 1, 'only the sole member of a cluster may join another');
@@ -220,14 +235,15 @@ export class TopologyKeeper implements ClusterView {
     });
   }
 
-  /** Whether the newest known document is in force, so that no write of a document is in progress. */
+  /** Whether this node already uses the newest topology document that it knows, so that no document is being stored. */
   get isSettled(): boolean {
     return !this.persisting;
   }
 
   /**
    * Leaves the current cluster in memory only, in order to join another one. Clients and peers then see a node without
-   * a cluster. Returns the argument for `restore`. Requires: `isSettled`.
+   * a cluster. Returns the topology document to pass to `restore` if joining fails. Call it only while `isSettled` is
+   * true.
    */
   withdraw(): Topology | undefined {
     const { topology } = this;
@@ -257,7 +273,8 @@ export class TopologyKeeper implements ClusterView {
   }
 
   /**
-   * Handles TOPOLOGY_GET. The request is the sender's epoch (u64). The answer is the document, or empty if not newer.
+   * Handles TOPOLOGY_GET. The request is the sender's epoch (u64). The answer is this node's topology document, or is
+   * empty if that document is not newer than the sender's.
    */
   readonly onGet = (arrival: Arrival, answer: Answer): void => {
     const { payload } = arrival.message;
@@ -310,7 +327,8 @@ export class TopologyKeeper implements ClusterView {
     this.bySlot = undefined;
     this.members = new Map(next.members.map((member) => [member.id, member]));
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
-    // A forgotten node (`self` is 0) owns nothing, so it must send every request to the members.
+    // A node that CLUSTER FORGET has removed (`self` is 0) owns nothing. It counts as `isShared`, so that it sends
+    // every request to the members.
     const isMoving = next.slots.some(({ owners }) => owners.incoming.length > 0);
     this.isShared = next.members.length > 1 || isMoving || this.self === 0;
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
@@ -345,7 +363,7 @@ export class TopologyKeeper implements ClusterView {
       this.fetching = false;
       const isAnswer = outcome.kind === 'answered' && outcome.message.method === 0;
       if (isAnswer && outcome.message.payload.length > 0) this.takeFetched(name, outcome.message.payload);
-      // The node that mentioned the epoch may be down, or may not have the document in force yet.
+      // Try again if the epoch is still missing. The peer that was asked may be down, or may not have stored it yet.
       if ((this.newest?.epoch ?? 0) < this.wanted) this.later(() => this.fetch());
     });
   }

@@ -7,11 +7,12 @@
  * idempotent: it returns no changes once its work is done.
  *
  * Invariants:
- * - The document of epoch e + 1 is proposed to the voters of epoch e, in requests of epoch e, by a node on which e is
- *   in force. A node that finds another proposal for e + 1 gets that one chosen, adopts it and starts over. So every
- *   document is built on one that is known to be chosen.
+ * - The document of epoch e + 1 is proposed to the voters of epoch e, in requests of epoch e, by a node on which the
+ *   document of epoch e is in force (durable and in use). A node that finds another proposal for e + 1 gets that
+ *   proposal chosen, adopts it and starts over. So every document is built on one that is known to be chosen.
  * - All waiting plans produce one new document together, and a refused plan does not affect the others. Later plans
- *   wait until that document is in force on this node, because they would fail on an older one.
+ *   wait until the new document is in force on this node, because a proposal that is built on an older document would
+ *   fail.
  */
 
 import { minOf, pushAll } from '../../util/arrays.ts';
@@ -35,27 +36,36 @@ import type { TopologyKeeper } from './topology-keeper.ts';
 import { TOPOLOGY_ROW, type TopologyVoter } from './topology-voter.ts';
 
 /**
- * The timeout of a PREPARE or an ACCEPT. It is longer than for a row, because a voter writes about 100 KB durably, and
- * may have to fetch as much first.
+ * The timeout of a PREPARE or an ACCEPT of the topology document. It is longer than for a row, because a voter writes
+ * the whole document (about 100 KB) durably, and may first have to fetch the previous document.
  */
 const TOPOLOGY_PHASE_MS = 3_000;
 
-/** The maximum number of waiting plans. */
+/** The most topology changes that may wait to be proposed. */
 const MAX_TOPOLOGY_CHANGES = 1_024;
 
-/** After a restart the logical clock may be too far ahead of the wall clock. This is how often that is checked. */
+/**
+ * After a restart the hybrid logical clock may be too far ahead of the wall clock to issue ballots. A waiting topology
+ * change checks at this interval whether the wall clock has caught up.
+ */
 const READY_POLL_MS = 20;
 
-/** The delay before a plan runs again after an unknown outcome. */
+/** The delay before a topology change is tried again after an unknown outcome. */
 const RETRY_MS = 50;
 
-/** Returns the changes that the document needs, if any. Throws `TopologyError` if they are impossible. */
+/**
+ * A function that returns the changes, if any, that a topology document needs. It throws `TopologyError` if the changes
+ * are impossible.
+ */
 export type TopologyPlan = (topology: Topology) => readonly TopologyChange[];
 
 /** A change of the topology has failed. */
 export class TopologyError extends Error {
   override readonly name = 'TopologyError';
-  /** `refused`: the plan is impossible. `no-quorum`: too few voters answered in time; the change may still happen. */
+  /**
+   * `refused` means that the change is impossible. `no-quorum` means that too few voters answered in time, in which
+   * case the change may still happen.
+   */
   readonly code: 'refused' | 'no-quorum';
 
   constructor(code: TopologyError['code'], message: string) {
@@ -72,12 +82,15 @@ interface Planned {
 }
 
 type Reply =
-  /** The new document is chosen. `refusals` has an entry for each plan: its error, if it was refused. */
+  /** The new document is chosen. `refusals` has, for each plan, its error if it was refused and otherwise undefined. */
   | { readonly kind: 'done'; readonly topology: Topology; readonly refusals: readonly (TopologyError | undefined)[] }
-  /** A document of another proposer is chosen. The plans start over once it is in force. */
+  /** Another proposer's document is chosen. This node runs its plans again once it has adopted that document. */
   | { readonly kind: 'again'; readonly topology: Topology };
 
-/** Never tries to find out whether an uncertain proposal was chosen, because the plans can simply run again. */
+/**
+ * The proposer of the topology document. Unlike the proposer of a row, it never tries to find out whether an uncertain
+ * proposal was chosen, because the plans are idempotent and can simply run again.
+ */
 class DocumentRegister extends RegisterCore<Uint8Array, readonly Planned[], Reply> {
   protected override mayAskAgain(): boolean {
     return false;
@@ -102,10 +115,12 @@ export class TopologyRegister {
   private readonly bus: TopologyRegisterOptions['bus'];
   private readonly hlc: Hlc;
   private readonly core: DocumentRegister;
-  /** The document whose voters the current attempt asks. */
+  /**
+   * The topology document on which the current attempt builds. The attempt asks the voters that this document names.
+   */
   private basis: Topology | undefined = undefined;
   private waiting: Planned[] = [];
-  /** A batch of plans is being proposed, or is waiting for its document to come into force. */
+  /** Whether a batch of changes is being proposed, or is chosen and waits for this node to store the new document. */
   private isBusy = false;
   private readonly timer: WakeTimer;
   private readonly waits = new Set<Timer>();
@@ -130,7 +145,7 @@ export class TopologyRegister {
           this.basis = must(keeper.topology, 'only a member changes the topology');
           return this.basis.voters;
         },
-        // Requests carry the epoch of `basis`, and a voter at a later epoch answers `stale`.
+        // No check is needed here: requests carry the epoch of `basis`, and a voter at a later epoch answers `stale`.
         mayAccept: () => true,
         held: () => voter.held(),
         run: (_row, batches, value) => this.run(batches, value),
@@ -140,8 +155,8 @@ export class TopologyRegister {
   }
 
   /**
-   * Changes the document. Resolves with the changed document once it is in force on this node, or rejects with a
-   * `TopologyError`. `deadlineMs` is on the monotonic clock. Requires: this node is a member.
+   * Changes the topology document. Resolves with the changed document once it is durable and in use on this node, or
+   * rejects with a `TopologyError`. `deadlineMs` is on the monotonic clock. This node must be a member.
    */
   change(plan: TopologyPlan, deadlineMs: number): Promise<Topology> {
     return new Promise((resolve, reject) => {
@@ -201,7 +216,8 @@ export class TopologyRegister {
     if (value !== undefined && found !== undefined && found.epoch > basis.epoch) {
       return { value, replies: [{ kind: 'again', topology: found }] };
     }
-    // Build on the document in force, which is chosen, even if recently added voters hold an older one or none.
+    // Build on this node's current document (`basis`), which is known to be chosen, and not on the value that the
+    // voters returned. Recently added voters may hold an older document or none.
     const { next, refusals } = applyPlans(
       basis,
       planned.map(({ plan }) => plan),
@@ -309,7 +325,7 @@ const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
 /**
  * Applies every plan that is possible. `next` is the document of the next epoch, or `topology` itself if nothing
- * changes. `refusals` has an entry for each plan: its error, if it was refused.
+ * changes. `refusals` has, for each plan, its error if it was refused and otherwise undefined.
  */
 export function applyPlans(
   topology: Topology,

@@ -1,19 +1,16 @@
 /**
  * This node as a voter: a CASPaxos acceptor (acceptor.ts) for the register that holds the encoded topology document.
- * The register's row name is in the pseudo slot of node-local rows.
+ * The register's row name belongs to no real slot, and has the prefix of node-local rows.
  *
- * Each ACCEPT is stored as the durable value `topology-register`:
- * ```
- * u64 stamp | u32 actor | the document, see topology-codec.ts          (big-endian; stamp and actor are the ballot)
- * ```
- * The value is valid if and only if the document is. A damaged value stops the node from starting, because a voter that
- * has lost its vote must not vote again.
+ * The stored value is valid if and only if the document in it is valid. A damaged value stops the node from starting,
+ * because a voter that has lost its vote must not vote again.
  *
  * Invariants:
  * - An answer that reveals the accepted version is sent only after that version is durable.
- * - A request of a later epoch waits until that epoch is in force here, and one of an earlier epoch is answered
- *   `stale`. So the accepted document is at most one epoch ahead of the one in force, everything it was built on is
- *   chosen, and a proposer that gets `stale` can fetch the newer document from this node.
+ * - A request of a later epoch waits until that epoch is in force here (its document is durable and in use). So the
+ *   accepted document is at most one epoch ahead of the one in force, and everything it was built on is chosen.
+ * - A request of an earlier epoch is answered `stale`, and the proposer can then fetch the newer document from this
+ *   node.
  * - The quorums of two successive epochs intersect, because voters change one at a time (topology.ts). Epochs that are
  *   further apart need not intersect.
  */
@@ -42,10 +39,10 @@ import {
   type Version,
 } from '../../keyspace/versions/version.ts';
 
-/** The name of the durable value. */
+/** The name of the durable value that holds the ballot and the topology document that this voter last accepted. */
 const TOPOLOGY_REGISTER = 'topology-register';
 
-/** The row name of the document's register. */
+/** The row name of the register that holds the topology document. */
 export const TOPOLOGY_ROW: RowName = Buffer.from(localKey('topology')).toString('latin1');
 
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
@@ -63,9 +60,15 @@ export interface VoterOptions {
   readonly view: VoterView;
   readonly clock: BallotClock;
   readonly log: Log;
-  /** An upper bound of all promises made before the restart: the highest version at the stored clock ceiling. */
+  /**
+   * A version at least as high as every ballot that this voter promised before the restart. It is derived from the
+   * stored ceiling of the clock, which no earlier timestamp exceeds.
+   */
   readonly promisedBefore: Version;
-  /** Returns false after a start, while the data directory may still be an older copy (recovery/roll-call.ts). */
+  /**
+   * Returns false after a start, until the node has made sure that its data directory is not an older copy, which could
+   * lack earlier votes (recovery/roll-call.ts).
+   */
   mayVote?(): boolean;
 }
 
@@ -78,7 +81,7 @@ export class TopologyVoter {
   private current: Held<Uint8Array> = { version: ZERO_VERSION, value: undefined };
   /** Resolves once the accepted version is durable, and rejects if storing it failed. */
   private durable: Promise<void> = Promise.resolve();
-  /** Storing the accepted version failed. The next request retries it. */
+  /** Whether storing the accepted version has failed. If so, the next request tries to store it again. */
   private hasFailed = false;
 
   constructor(options: VoterOptions) {
@@ -91,8 +94,8 @@ export class TopologyVoter {
   }
 
   /**
-   * Loads what this node accepted for this cluster before the restart. Throws `DamagedError`. Call it once, after the
-   * keeper's `load`.
+   * Loads the topology document that this voter accepted before the restart, if it belongs to the current cluster.
+   * Throws `DamagedError` if the stored value is corrupt. Call it once, after `TopologyKeeper.load`.
    */
   load(): void {
     const bytes = this.values.getValue(TOPOLOGY_REGISTER);
