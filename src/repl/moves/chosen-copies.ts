@@ -10,7 +10,10 @@ import type { ChosenCopy } from './move-core.ts';
 import type { Owner } from '../owner/owner.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 
-/** Rows up to this size are batched with client requests. Larger ones would delay those, and get a lower priority. */
+/**
+ * Rows up to this size are batched with client requests. Larger rows would delay the client requests, so they are sent
+ * at a lower priority.
+ */
 const BATCHED_BYTES = 4_096;
 
 export interface ChosenCopiesOptions {
@@ -26,8 +29,9 @@ export class ChosenCopies {
   }
 
   /**
-   * Sends the copy and calls `done` once. It reports false if a target has refused the row, or if this node cannot send
-   * it: it has another version, the row is a large collection, or the row is in the system database.
+   * Sends this node's copy of the row to the replicas in `copy.to`, and calls `done` once. `done` gets false if one of
+   * those replicas has not accepted the row and has no newer version. It also gets false if this node cannot send the
+   * row: the local version is not `copy.version`, the row is a large collection, or the row is in the system database.
    */
   send(row: RowName, copy: ChosenCopy, done: (isThere: boolean) => void): void {
     this.copy(row, copy).then(done, () => done(false));

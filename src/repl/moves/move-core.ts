@@ -17,17 +17,18 @@
  * fenced replicas includes one that lists it. A version that is chosen after the fence is also stored at a majority of
  * O', because a quorum of O alone would need a fenced replica, which refuses. So no replica lists rows, and no row is
  * settled, before the fence is complete. Neither a single source nor a list from before the fence would be enough; the
- * mutants copiesFromOne and noFence show that.
+ * deliberately broken test variants (mutants) copiesFromOne and noFence show that.
  *
  * Why a version that a majority of O lists may be copied: a majority has accepted it, so it is chosen. A newer version
- * that was chosen before the fence would be stored at a majority of O, and so at one of the replicas that listed this
- * one (mutants comparesNames and copiesMinority). Replicas list only durable versions (owner/slot-queries.ts).
+ * that was chosen before the fence would be stored at a majority of O, and so at one of the replicas that listed the
+ * older version, which is a contradiction (mutants comparesNames and copiesMinority). Replicas list only durable
+ * versions (owner/slot-queries.ts).
  *
- * Listing and copying overlap, in the order of the row names. The *horizon* is the row up to which a majority of O has
- * listed, as well as every responsive member of O that stays. Rows up to the horizon are settled and then forgotten.
- * The arguments above hold for each row separately, so the majority may differ from row to row. No replica lists far
- * beyond the horizon. A move therefore needs memory for only a few pages, however large the slot is, and it copies a
- * row while the row's block is still cached from the listing.
+ * Listing and copying overlap, in the order of the row names. The *horizon* is the row up to which enough replicas have
+ * listed their rows: a majority of O, and every responsive replica that is in both O and O'. Rows up to the horizon are
+ * settled and then forgotten. The arguments above hold for each row separately, so the majority may differ from row to
+ * row. No replica lists far beyond the horizon. A move therefore needs memory for only a few pages, however large the
+ * slot is, and it copies a row while the row's block is still cached from the listing.
  *
  * The core is pure and stores nothing. If the node that drives the move crashes, another one starts over from the
  * topology.
@@ -51,8 +52,9 @@ const MOVE_TIMEOUT_MS = 1_000;
 const MOVE_RETRY_MS = 50;
 
 /**
- * The horizon waits for every replica that stays, because its list may show that a row needs no work. It stops waiting
- * for a replica that has been silent for this many timeouts.
+ * Before the move handles a row, it waits for the list of every current replica that remains a replica after the move,
+ * because that list may show that the row needs no work. The move stops waiting for a replica that has been silent for
+ * this many timeouts.
  */
 const MAX_SILENT_TIMEOUTS = 3;
 
@@ -69,7 +71,7 @@ export type MoveRequest =
 
 export type MoveAnswer =
   | { readonly kind: 'fenced' }
-  /** Requires: these versions are durable at the replica. */
+  /** One page of a replica's list. Requires: the listed versions are durable at the replica. */
   | { readonly kind: 'rows'; readonly rows: readonly MovingRow[]; readonly complete: boolean }
   | { readonly kind: 'failed' };
 
@@ -82,11 +84,12 @@ export type MoveEvent =
 export type MoveEffect =
   | { readonly kind: 'ask'; readonly id: number; readonly to: MemberId; readonly request: MoveRequest }
   /**
-   * Asks the shell to send `copy` to the replicas that lack it. Without a copy, or if sending fails, the shell makes a
-   * no-op write of the row in the move's epoch or a later one. It then reports `settled`.
+   * Asks the shell (slot-move.ts) to send the version in `copy` to the replicas that lack it. If `copy` is undefined,
+   * or if sending fails, the shell makes a no-op write of the row in the move's epoch or a later one. The shell then
+   * reports the result with a `settled` event.
    */
   | { readonly kind: 'settle'; readonly row: RowName; readonly copy: ChosenCopy | undefined }
-  /** The topology may now name O' as the slot's replicas. */
+  /** The topology may now name the incoming replicas as the slot's only replicas. */
   | { readonly kind: 'done' };
 
 /** A version of a row that is known to be chosen, and the incoming replicas that lack it. */
@@ -109,26 +112,35 @@ const DEFAULT_LIMITS: MoveLimits = {
   retryMs: MOVE_RETRY_MS,
 };
 
-/** The progress of one current replica. */
+/** How far one of the slot's current replicas has got with the fence and with listing its rows. */
 interface Source {
   readonly member: MemberId;
   readonly bit: number;
   state: 'unknown' | 'fenced' | 'listed';
   /** The last row that the replica has listed. */
   after: RowName | undefined;
-  /** The id of the request that it has not answered yet, or 0 if there is none. */
+  /** The id of the request that the replica has not answered yet, or 0 if no request is outstanding. */
   asked: number;
-  /** The time of the first request since its last useful answer, or undefined if there has been none. */
+  /**
+   * When the replica was first asked after its last successful answer. Undefined if it has not been asked since that
+   * answer.
+   */
   wantedMs: number | undefined;
 }
 
-/** The version in which a row was first listed, and a bit mask of the sources that list that same version. */
+/**
+ * The version of a row in the first list that included the row. `at` is a bit mask of the replicas that have listed
+ * that same version.
+ */
 interface Listed {
   readonly version: Version;
   at: number;
 }
 
-/** A position in the order of the rows: after the named row, before all rows (undefined), or after all (`END`). */
+/**
+ * A position in the order of the row names. A row name stands for the position just after that row, undefined for the
+ * position before all rows, and `END` for the position after all rows.
+ */
 type Place = RowName | undefined | typeof END;
 const END = Symbol('end');
 
@@ -138,9 +150,15 @@ export class MoveCore {
   private readonly sources: readonly Source[];
   private readonly incoming: readonly MemberId[];
   private horizon: Place = undefined;
-  /** Rows that were listed beyond the horizon. */
+  /**
+   * Rows that some replica has listed, but that lie beyond `horizon`, the position up to which enough replicas have
+   * listed their rows.
+   */
   private readonly ahead = new Map<RowName, Listed>();
-  /** The rows up to the horizon that are not settled yet. `waiting` holds those of them that are ready to start. */
+  /**
+   * The rows that enough replicas have listed and that still need a copy or a no-op write. `waiting` holds the rows
+   * among them whose copy or write can start now.
+   */
   private readonly open = new Map<RowName, ChosenCopy | undefined>();
   private readonly waiting: RowName[] = [];
   private settling = 0;
@@ -168,7 +186,10 @@ export class MoveCore {
     return this.over ? Number.POSITIVE_INFINITY : this.alarms.nextMs;
   }
 
-  /** The number of rows that have been settled, and that have been found so far. */
+  /**
+   * `found` is the number of rows that the move has found so far, and `settled` is the number of those that need no
+   * more work.
+   */
   get progress(): { readonly settled: number; readonly found: number } {
     return { settled: this.settledRows, found: this.settledRows + this.open.size + this.ahead.size };
   }
@@ -229,7 +250,7 @@ export class MoveCore {
       const due = this.alarms.take(nowMs);
       if (due === undefined) return;
       if (typeof due === 'string') this.waiting.push(due);
-      // A request has timed out or its retry delay is over. The source is asked again, and a late answer is ignored.
+      // A request has timed out or its retry delay is over. The replica is asked again, and a late answer is ignored.
       else for (const source of this.sources) if (source.asked === due) source.asked = 0;
     }
   }
@@ -298,14 +319,18 @@ export class MoveCore {
     }
   }
 
-  /** Whether a version that this many current replicas list is chosen. A mutant overrides this method. */
+  /**
+   * Whether a version that this many current replicas list is chosen. A test overrides this method with a deliberately
+   * wrong rule.
+   */
   protected isChosen(listedBy: number): boolean {
     return 2 * listedBy > this.sources.length;
   }
 
   /**
-   * Returns the chosen version and who lacks it. Returns undefined if no version is known to be chosen, or if a replica
-   * that stays has not listed this far.
+   * Returns the row's chosen version, and the incoming replicas that lack it. Returns undefined if no version is known
+   * to be chosen. Also returns undefined if a replica that is both current and incoming has not listed as far as this
+   * row, so that its version is unknown.
    */
   private chosenCopy(row: RowName, { version, at }: Listed): ChosenCopy | undefined {
     const having = this.sources.filter(({ bit }) => (at & bit) !== 0);

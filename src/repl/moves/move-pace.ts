@@ -5,7 +5,10 @@
 
 import { monotonicMs, type Env } from '../../env/env.ts';
 
-/** The cost of each kind of step, as a share of one burst. A burst is about half a millisecond of work. */
+/**
+ * The cost of copying one row and of listing one page of rows, each as a share of one burst of work between two pauses.
+ * A burst is about half a millisecond of work.
+ */
 export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
 
 /** The length of a pause relative to the burst before it. */
@@ -26,7 +29,10 @@ export class MovePace {
     this.env = env;
   }
 
-  /** Calls `begin` after all steps that were added earlier, which may be immediately. */
+  /**
+   * Calls `begin` once all steps that were added earlier have begun and the throttle allows it, which may be
+   * immediately.
+   */
   add(cost: number, begin: () => void): void {
     this.waiting.push({ cost, begin });
     this.proceed();

@@ -10,14 +10,15 @@
  *        ─▶ the rebalancer proposes the next topology
  * ```
  *
- * If replicas only leave, as when a lost node is forgotten, Merkle trees replace long lists. Where all remaining
- * replicas have the same rows and are a majority, the lists would show nothing to do. The trees are requested after the
- * first page, because a replica sends that page only once it is fenced and has written its journal entries to the rows.
+ * If a move only removes replicas, as when a lost node is forgotten, Merkle trees replace long lists. A slot need not
+ * be listed if its remaining replicas are a majority and all have the same rows, because the lists would show nothing
+ * to do. The trees are requested after the first page of the lists, because a replica sends that page only once it is
+ * fenced and has written its journal entries to the rows.
  *
  * Why promises are handed over: a replica that is not fenced yet may still accept a write from before the move, for a
- * row that no list shows. A majority of the current replicas promised that write's ballot, so a fenced replica did.
- * Everything that the incoming replicas choose later must be above that ballot, or the old write could pass for the
- * newer one.
+ * row that no list shows. A majority of the current replicas promised that write's ballot, so at least one fenced
+ * replica did. Everything that the incoming replicas choose later must be above that ballot, or the old write could
+ * pass for the newer one.
  *
  * The MOVE message is defined in owner/move-message.ts.
  *
@@ -54,7 +55,10 @@ const MAX_BATCH_SLOTS = 1_024;
  */
 const BATCH_SETTLE_WINDOW = 64;
 
-/** The rows in one page of a list. It is small, because the replica's clients wait while it reads a page. */
+/**
+ * The number of rows in one page of a list. A page is small, because a replica's clients wait while the replica reads
+ * it.
+ */
 const LIST_ROWS = 96;
 
 /** The delay before the incoming replicas that have not promised yet are asked again. */
@@ -95,13 +99,13 @@ export class SlotMove {
   private readonly ranges: readonly SlotRange[];
   /** The slots whose rows have to be listed. */
   private listed: readonly SlotRange[];
-  /** The remaining replicas whose list has more than one page. */
+  /** The replicas that are both current and incoming, and that have been asked for more than one page of their list. */
   private readonly listing = new Set<MemberId>();
   private readonly core: MoveCore;
   private readonly done: () => void;
   private readonly timer: WakeTimer;
   private over = false;
-  /** The highest promise that a fenced replica has reported. */
+  /** The highest promised ballot that any current replica has reported in its answer to the fence. */
   private highest = ZERO_VERSION;
   /** The incoming replicas that have promised at least `highest`. */
   private readonly raised = new Set<MemberId>();
@@ -208,7 +212,8 @@ export class SlotMove {
     const request = { kind: 'digests', slots: this.ranges } as const;
     const digests = await Promise.all(owners.incoming.map((owner) => this.deps.askTrees(owner, request)));
     const unequal = new Set(digests.flatMap((each) => unequalSlots(slots, digests[0], each) ?? slots));
-    // Keep the first and the last slot, so that the row at which a list continues stays within its slot ranges.
+    // The first and the last slot stay in the list even if their trees match. A list continues after a given row, and
+    // that row must still lie within the range of slots that is requested.
     this.listed = slotRanges(slots.filter((slot, i) => unequal.has(slot) || i === 0 || i === slots.length - 1));
   }
 
@@ -223,7 +228,10 @@ export class SlotMove {
     return list === undefined ? FAILED : { kind: 'rows', ...list };
   }
 
-  /** The last step: makes a majority of the incoming replicas promise what the fenced ones had promised. */
+  /**
+   * The last step of a move. It makes a majority of the incoming replicas promise the highest ballot that the current
+   * replicas reported in their answers to the fence.
+   */
   private raise(): void {
     const { epoch, owners } = this.batch;
     const payload = encodeMoveRequest({ kind: 'raise', version: this.highest, slots: this.ranges });
@@ -252,7 +260,9 @@ export class SlotMove {
   }
 }
 
-/** The same as the core's own timeout, since the core ignores later answers. */
+/**
+ * The timeout of a request to a replica. It equals the timeout in move-core.ts, which ignores answers that come later.
+ */
 const MOVE_ASK_TIMEOUT_MS = 1_000;
 
 const FAILED = { kind: 'failed' } as const;

@@ -2,7 +2,8 @@
  * Carries out the rebalancer's moves. Slots that are requested in the same tick and have the same current and incoming
  * replicas are moved as one batch (slot-move.ts).
  *
- * If a move disappears from the topology, because it was completed elsewhere or cancelled, its promise is rejected.
+ * If a move disappears from the topology, because it was completed elsewhere or cancelled, the `Promise` that `run`
+ * returned for it is rejected.
  */
 
 import type { Owners } from '../../cluster/owners.ts';
@@ -40,7 +41,10 @@ export class SlotMoves {
     this.stopListening = options.view.onTopology((next) => this.giveUpEnded(next));
   }
 
-  /** The number of rows that the running moves have settled, and have found so far. */
+  /**
+   * `found` is the number of rows that the running moves have found so far, and `settled` is the number of those that
+   * need no more work.
+   */
   get progress(): { readonly settled: number; readonly found: number } {
     let settled = 0;
     let found = 0;
@@ -92,7 +96,8 @@ export class SlotMoves {
   private giveUpEnded(next: Topology): void {
     for (const running of this.running) {
       const { owners, slots, epoch } = running.batch;
-      // A move that was cancelled and restarted is a new move: writes in between did not need the incoming replicas.
+      // `since` reveals a move that was cancelled and then ordered again with the same replicas. Such a move must start
+      // over, because writes in between did not have to reach the incoming replicas.
       const isUnchanged = slots.every((slot) => {
         const entry = next.slots[slot] as SlotEntry;
         return entry.since <= epoch && isSameMove(entry.owners, owners);
@@ -110,7 +115,10 @@ export class SlotMoves {
   }
 }
 
-/** Whether a slot's replicas are still those of the batch. It compares contents, since each slot has its own object. */
+/**
+ * Whether two slots' current and incoming replicas are the same. The lists are compared by content, because each slot
+ * has its own `Owners` object.
+ */
 function isSameMove(now: Owners, then: Owners): boolean {
   return now.current.join() === then.current.join() && now.incoming.join() === then.incoming.join();
 }

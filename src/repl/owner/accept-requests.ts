@@ -40,9 +40,12 @@ export interface AcceptRequestsOptions {
   readonly deferred: DeferredRequests;
   /** Counters since the process started. */
   readonly counts: { refused: number; accepts: number; conflicts: number };
-  /** Whether this node may vote on the slot for a request that was made in this epoch. */
+  /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
   votesOn(slot: number, epoch: number): boolean;
-  /** Sends the answer once `sequence` is durable. With a group, it answers at once and makes the group wait instead. */
+  /**
+   * Passes `reply` to `answer` once the WAL is durable up to `sequence`. If `group` is given, the reply is passed at
+   * once and `group.sequence` is raised instead, so that whoever sends the group's answers does the waiting.
+   */
   readonly give: (sequence: number, reply: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup) => void;
 }
 
@@ -54,7 +57,8 @@ export class AcceptRequests {
   }
 
   /**
-   * With a `group` (see `Owner.answerNow`), a request that would have to wait is left unanswered and is not deferred.
+   * Serves an ACCEPT, or defers it if it has to wait. A caller that passes `group` wants only an immediate answer (see
+   * `Owner.answerNow`), so a request that has to wait is then neither answered nor deferred.
    */
   take(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { store, rows, copies, deferred, counts, acceptor, marks } = this.options;
@@ -103,8 +107,9 @@ export class AcceptRequests {
   }
 
   /**
-   * Applies a delta whose base version this replica does not have. It uses the logged deltas that lead to the base, or
-   * a fetched copy of the base. If it has neither, it answers NEED.
+   * Applies a delta whose base version this replica does not have. The replica reaches the base through earlier deltas
+   * from its delta log, or through a copy of the collection that it has fetched. If it has neither, it answers NEED,
+   * which asks the sender for the whole row.
    */
   private acceptCopied(
     request: AcceptRequest<Uint8Array>,
@@ -119,8 +124,10 @@ export class AcceptRequests {
     const base = state.cells?.base as Version;
     const way = copies?.wayTo(row, rows.isInCells ? held : undefined, base, ballot);
     if (way === undefined) {
-      // The sender will not send the whole row if the collection is too large, or if it only named a version
-      // (`Coordinator.deliverName`), so this replica must fetch it. Missed deltas help only if the row is in cells.
+      // NEED asks the sender for the whole row, but in two cases the sender will not send it: the collection is too
+      // large for one message, or the request only named a version (`Coordinator.deliverName`). This replica must then
+      // fetch the missing data itself. Fetching just the missed deltas is an option only if the local row is stored in
+      // cells, so any other row is fetched as if this replica had no version of it.
       const have = rows.isInCells ? held : ZERO_VERSION;
       if (copies?.isCopied(value) === true || equalVersions(base, ballot)) copies?.missed(row, have, base);
       answer(NEED);
@@ -159,8 +166,8 @@ export class AcceptRequests {
 
   /**
    * Whether the acceptor can decide this ACCEPT of a lease's journal now. If the replica lacks a delta's base, this
-   * method answers NEED. If the request must wait, this method defers it, unless the caller passed `group` and so wants
-   * only an immediate answer.
+   * method answers NEED, which asks the sender for the complete state. If the request must wait, this method defers it,
+   * unless the caller passed `group` and so wants only an immediate answer.
    */
   private isJournalReady(
     request: AcceptRequest<Uint8Array>,

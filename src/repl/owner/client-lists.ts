@@ -65,8 +65,8 @@ export async function answerClientList(deps: ClientListDeps, payload: Uint8Array
   const isAsked = new Uint8Array(SLOT_COUNT);
   for (const { from, end } of slots) isAsked.fill(1, from, end);
   locked.forget((row) => !owner.isThere(slotOfRow(row)));
-  // The locks are listed before the rows are read. If a lock is released in between, the rows already include its
-  // transaction's write.
+  // The locks are listed before the rows are read, so that no committed transaction is missed. If a transaction
+  // releases its lock between the two steps, its write is already in the rows when they are read.
   const locks = locked.select(
     (row) => isAsked[slotOfRow(row)] === 1 && (database === ANY_DATABASE || row.charCodeAt(2) === database),
   );

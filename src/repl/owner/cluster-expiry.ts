@@ -1,10 +1,10 @@
 /**
  * Active expiry in a cluster. One node per slot deletes the keys and hash fields whose deadline has passed: the
  * leaseholder if the slot is leased, and otherwise the first healthy replica. It does so by an ordinary replicated
- * write. The other replicas skip the entries in their own expiry indexes (keyspace/rows/deadline-index.ts), which
- * disappear when that write reaches them.
+ * write. The other replicas skip the due entries in their own expiry indexes (keyspace/rows/deadline-index.ts). Those
+ * entries disappear when the replicated write arrives.
  *
- * Reads do not depend on this. At every consistency level, commands treat an expired key as absent.
+ * Reads do not depend on active expiry. At every consistency level, commands treat an expired key as absent.
  *
  * Invariant: at most one expiry per row is in flight, and at most `MAX_IN_FLIGHT` in total.
  */
@@ -51,7 +51,10 @@ export interface ClusterExpiryOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'isHealthy'>;
-  /** Returns the slot's leaseholder, if any. A write by another node would revoke the lease. */
+  /**
+   * Returns the slot's leaseholder, if any. Only the leaseholder expires the keys of a leased slot, because a write by
+   * another node would revoke the lease.
+   */
   leaseholderOf?(slot: number): MemberId | undefined;
   readonly change: Change;
   /** Like `change`, but does not load the elements of large collections. */
@@ -85,7 +88,7 @@ export class ClusterExpiry {
       this.expire(latin1(key), options.changeHead, tombstoneIfExpired, (row) => options.onExpired(row)),
     );
     const moreFields = await this.hashes.sweep(options.nowMs(), mayWrite, (key) => {
-      // The write may be retried, so this holds the result of the last attempt.
+      // The write may be retried, which runs `expire` again. `left` holds the result of the last attempt.
       let left: WithoutDueFields | undefined;
       const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, nowMs))?.state;
       return this.expire(latin1(key), options.change, expire, (row) => {
@@ -127,13 +130,14 @@ function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
 }
 
 /**
- * Returns a tombstone if the row has expired, and undefined otherwise. The modification version stays the same, so that
- * WATCH ignores the expiry, as it does in Redis.
+ * Returns a tombstone if the row has expired, and undefined otherwise. The tombstone keeps the row's `modified`
+ * version, which WATCH compares, so that WATCH ignores the expiry, as it does in Redis.
  */
 function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8Array | undefined {
   if (state === undefined) return undefined;
   const { type, expiresAtMs, modified, lock } = decodeRowState(state);
-  // A locked row is left to its transaction, or to a sweep or read after the lock is released.
+  // A row that a transaction has locked is not expired now. Either the transaction overwrites the row, or a sweep or a
+  // read expires it after the lock is released.
   if (lock !== undefined) return undefined;
   if (type === rowType.DELETED || expiresAtMs === 0 || expiresAtMs > nowMs) return undefined;
   return deletedRowState(modified);
@@ -149,7 +153,7 @@ interface WithoutDueFields {
 export function withoutDueFields(state: Uint8Array | undefined, nowMs: number): WithoutDueFields | undefined {
   if (state === undefined) return undefined;
   const decoded = decodeRowState(state);
-  // The transaction that holds the lock may have read the fields, so they stay until it releases the lock.
+  // A transaction that has locked the hash may have read its fields, so no field is removed while the hash is locked.
   if (decoded.type !== rowType.HASH || decoded.lock !== undefined) return undefined;
   const { count, meta, end } = readCollectionHead(decoded.value);
   const dueMs = earliestDeadline(meta);

@@ -43,7 +43,10 @@ import type { OwnerRows } from './owner-rows.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
-/** A part ends at this many elements or `PART_BYTES`, which is about a millisecond of work on each side. */
+/**
+ * A collection is sent in parts. A part ends after this many elements or after `PART_BYTES` bytes, which is about a
+ * millisecond of work for the sender and for the receiver.
+ */
 const PART_ELEMENTS = 500;
 const PART_BYTES = 64 * 1024;
 
@@ -52,7 +55,7 @@ const MAX_OPEN_COPIES = 16;
 /** A cursor is closed if the peer asks for no further part within this time. */
 const IDLE_MS = 10_000;
 
-/** If the missed deltas are larger than this in total, the elements are sent instead. */
+/** If the deltas that a peer has missed total more bytes than this, the peer is sent the whole collection instead. */
 const MAX_CHANGES_BYTES = 1024 * 1024;
 
 const OPEN = 1;
@@ -66,7 +69,7 @@ export type CopyRequest =
 
 export interface CopyPart {
   readonly isLast: boolean;
-  /** These point into the message's buffer. */
+  /** The keys and values of the elements point into the message's buffer. */
   readonly elements: readonly PackedElement[];
 }
 
@@ -78,7 +81,10 @@ export interface CopiedChanges {
 export interface OpenedCopy extends CopyPart {
   readonly copy: number;
   readonly version: Version;
-  /** An empty delta. Its generation number is valid only on the source node. */
+  /**
+   * The row's state without its elements, encoded as an empty delta (row-delta.ts). The generation number in the state
+   * identifies the cells on the sending node, and means nothing on the receiving node.
+   */
   readonly state: Uint8Array;
 }
 
@@ -157,8 +163,9 @@ export interface SourceDeps {
   readonly rows: OwnerRows;
   readonly deltas: DeltaLog | undefined;
   /**
-   * Must be above every copy number that an earlier process used. Otherwise a peer that continues a copy after this
-   * node's restart could receive the elements of a different row.
+   * The number from which this node counts the copies that it sends. It must be above every copy number that this node
+   * used before it restarted. Otherwise a peer that asks for the next part of an old copy could receive the elements of
+   * a different row.
    */
   readonly firstNumber: number;
   /** Whether this node is a replica of the slot and has deleted the rows left from an earlier assignment. */

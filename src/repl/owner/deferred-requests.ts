@@ -10,8 +10,8 @@
  * a fast-path write        of this node, which the request would outbid or which hides its row (own-proposals.ts)
  * ```
  *
- * Invariant: the number and size of waiting requests are bounded (waiting-room.ts). A request that does not fit is not
- * kept.
+ * Invariant: the number and size of waiting requests are bounded (waiting-room.ts). A request that would exceed these
+ * limits is not deferred.
  */
 
 import type { Store } from '../../engine/store.ts';
@@ -52,7 +52,7 @@ export interface DeferredRequestsOptions {
 }
 
 export class DeferredRequests {
-  /** The queues of slots whose flush marker has been promised but not yet written. */
+  /** One queue of held-back writes for each slot whose flush marker has been promised but not yet written. */
   readonly marks: MarkQueues;
   private readonly options: DeferredRequestsOptions;
   private readonly room: WaitingRoom;
@@ -80,7 +80,10 @@ export class DeferredRequests {
 
   // --- waiting: each `for…` method returns false if the caller must still handle the request ---------------------
 
-  /** Defers the request until this node has the topology of its epoch. */
+  /**
+   * Defers the request until this node has the topology of the request's epoch. Returns false, without answering, if
+   * too many requests are waiting.
+   */
   forEpoch(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
     if (kept === undefined) return false;
@@ -95,7 +98,10 @@ export class DeferredRequests {
     for (const each of early) if (each.epoch <= epoch) each.run();
   }
 
-  /** Defers the request if a flush marker is about to be written to the row's slot. */
+  /**
+   * Defers the request if a flush marker is about to be written to the row's slot. Returns false if the request was not
+   * deferred, and the caller must serve it.
+   */
   forMark(request: PrepareRequest | AcceptRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const queue = this.marks.queueOf(slotOfRow(request.row));
     if (queue === undefined || isMarkRow(request.row)) return false;
@@ -106,8 +112,10 @@ export class DeferredRequests {
   }
 
   /**
-   * Defers the request until this node's fast-path writes in the slot have ended, or the one that hides the row from a
-   * read.
+   * Defers a request that conflicts with this node's undecided fast-path writes (own-proposals.ts). A READ waits for
+   * the write to its own row, and a PREPARE or ACCEPT waits for all such writes in its slot. If too many requests are
+   * waiting, a READ is refused; for a PREPARE or ACCEPT the method returns false, and the caller serves the request at
+   * once.
    */
   forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
@@ -118,8 +126,9 @@ export class DeferredRequests {
   }
 
   /**
-   * Defers the request if the slot's journal blocks it. A request in a `group` is not kept; the caller asks again
-   * without one.
+   * Defers the request if the journal of a lease on its slot blocks it. Returns false if the caller can serve the
+   * request now. A caller that passes `group` wants only an immediate answer, so a blocked request is then not
+   * deferred, and the caller must submit it again without `group`.
    */
   forJournal(
     request: OwnerRequest<Uint8Array>,
@@ -137,10 +146,12 @@ export class DeferredRequests {
     }
     if (journals.isFree(slot)) return false;
     if (request.kind === 'read' && (request.skipsPending === true || !journals.isPending(slot, row))) return false;
-    // The request will be refused anyway, so its coordinator should not have to wait for that.
+    // A higher ballot has been promised, so the request will be refused anyway. Its proposer should get the refusal
+    // now, instead of waiting for the journal to be closed.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
     if (group !== undefined) return true;
-    // A fast-path write is no reason to close the journal. It is refused, and then goes to the leaseholder.
+    // Deferring a write makes this replica ask for the journal to be closed, which ends the lease. A fast-path write is
+    // not worth that: it is refused instead, and its sender then forwards it to the leaseholder.
     const kept = isDirect(request) ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);

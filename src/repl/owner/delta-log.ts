@@ -40,13 +40,16 @@ import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
 const MAX_ROW_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 64 * 1024 * 1024;
 
-/** The most deltas to apply in one tick (about 20 ms). A replica that has missed more copies the elements instead. */
+/**
+ * The most deltas to apply in one tick (about 20 ms). A replica that has missed more deltas fetches the whole
+ * collection instead.
+ */
 export const MAX_CHANGES = 5_000;
 
 /** The estimated memory of a logged delta in addition to its bytes. */
 const DELTA_OVERHEAD = 200;
 
-/** The number of deltas in the stored ring buffer. Deltas above `MAX_STORED_BYTES` are not stored. */
+/** The capacity of the on-disk ring buffer of deltas. A delta longer than `MAX_STORED_BYTES` is not stored there. */
 const PLACES = 4_096;
 const MAX_STORED_BYTES = 4 * 1024;
 
@@ -72,7 +75,7 @@ export class DeltaLog {
   /** The position in the ring buffer at which the next delta is stored. */
   private place = 0;
 
-  /** Loads what earlier processes have stored. Rejects with an `EngineError`. */
+  /** Loads the deltas that this node stored before it restarted. Rejects with an `EngineError`. */
   async load(store: Store): Promise<void> {
     const found: {
       readonly place: number;
@@ -105,7 +108,10 @@ export class DeltaLog {
     this.place = ((found.at(-1)?.place ?? -1) + 1) % PLACES;
   }
 
-  /** Returns the record to write together with this delta's version, or undefined if the delta is too long. */
+  /**
+   * Returns the ring-buffer record that stores the delta `state`. The caller writes the record in the same batch as the
+   * row's new version. Returns undefined if the delta is too long to be stored.
+   */
   record(row: RowName, version: Version, state: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
     if (row.length + state.length > MAX_STORED_BYTES) return undefined;
     const key = Buffer.allocUnsafe(PREFIX.length + 2);
@@ -121,10 +127,10 @@ export class DeltaLog {
     return { key, value };
   }
 
-  /** Logs a copy of the delta that produces this version. */
+  /** Adds a copy of the delta `state`, which produces `version` of the row, to the in-memory log. */
   add(row: RowName, version: Version, state: Uint8Array): void {
     const base = baseOf(state);
-    // An empty delta against its own version only names that version, so there is nothing to log.
+    // A delta whose base is its own version changes nothing and only refers to that version, so it is not logged.
     if (compareVersions(base, version) >= 0) return;
     let kept = this.rows.get(row);
     const name = versionText(version);
@@ -162,7 +168,7 @@ export class DeltaLog {
     return path.reverse();
   }
 
-  /** Returns the newest base of any logged delta of the row, or zero if there is none. */
+  /** Returns the newest base of any logged delta of the row, or `ZERO_VERSION` if the row has no logged delta. */
   newestBase(row: RowName): Version {
     return this.rows.get(row)?.newestBase ?? ZERO_VERSION;
   }

@@ -25,7 +25,10 @@ export class DurableAnswers<A> {
     return this.waiting.length - this.first;
   }
 
-  /** Inserts the answer in order. Most answers go last, but a read may need a lower sequence than earlier writes. */
+  /**
+   * Queues the answer in the order of WAL sequence numbers. Most answers go to the end, but the answer to a read may
+   * wait for a lower sequence number than the answers to earlier writes.
+   */
   hold(sequence: number, answer: A, give: (answer: A) => void): void {
     const { waiting } = this;
     let at = waiting.length;
@@ -35,7 +38,10 @@ export class DurableAnswers<A> {
     else waiting.splice(at, 0, entry);
   }
 
-  /** Sends all answers up to this sequence number. Sending an answer may add new ones. */
+  /**
+   * Sends all answers whose sequence number is at most `durableSequence`. The callback that sends an answer may queue
+   * new answers.
+   */
   release(durableSequence: number): void {
     for (;;) {
       const next = this.waiting[this.first];

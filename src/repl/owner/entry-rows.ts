@@ -9,8 +9,9 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../.
 import type { Entry } from './journal-state.ts';
 
 /**
- * Why an entry cannot be written now. `lacking` means that the replica must refuse it. A promise means that the caller
- * should try again when it resolves.
+ * Why a journal entry cannot be written to the rows now. `lacking` means that the replica must refuse the entry, for
+ * example because it lacks the base version of a delta. A `Promise` means that the caller should wait for it and then
+ * try again.
  */
 export type Blocker = 'lacking' | Promise<void>;
 
@@ -30,7 +31,8 @@ export class EntryRows {
   }
 
   /**
-   * Writes an entry to the rows. It skips rows that have a newer version, and slots that this node no longer stores.
+   * Writes a journal entry to the rows. The method skips rows that have a newer version, and slots that this node no
+   * longer stores.
    */
   write(entry: Entry): Blocker | undefined {
     for (const [row, state] of entry.writes) {
@@ -68,8 +70,9 @@ export class EntryRows {
   }
 
   /**
-   * Finds a source for the base of a delta that this replica lacks. If there is none, starts a copy and returns
-   * undefined.
+   * Finds a way to reach a delta's base version, which this replica lacks: logged deltas or a fetched copy of the
+   * collection. If neither is available, it starts to fetch the missing data and returns undefined. Returns a `Promise`
+   * if the caller must wait for a disk read and try again.
    */
   private wayTo(
     row: RowName,
@@ -80,8 +83,8 @@ export class EntryRows {
     const { rows, copies } = this.deps;
     const held = rows.isInCells ? rows.held : undefined;
     let way = copies?.wayTo(row, held, base, version);
-    // A replica that has applied the entry no longer has its base. A copy from there has one of the entry's earlier
-    // versions.
+    // The copy may come from a replica that had already applied this entry, when the entry was proposed under an
+    // earlier version (`was`). Such a copy is at that earlier version instead of the delta's base, and is usable too.
     for (const earlier of was) way ??= copies?.wayTo(row, undefined, base, earlier);
     if (way === undefined) {
       copies?.missed(row, held ?? ZERO_VERSION, base);
@@ -91,9 +94,10 @@ export class EntryRows {
   }
 
   /**
-   * Checks that none of the rows has changed since the entry was first proposed. A replica that missed the whole
-   * journal may have written one, together with the only replica that saw the journal closed. Repeating the entry under
-   * a new version would undo that write.
+   * For a journal entry that is proposed again under a new version, checks that none of its rows has changed since the
+   * first proposal. A row can have changed if only one replica saw the journal closed: that replica and one that never
+   * saw the journal form a majority, which can accept an ordinary write. Applying the entry under its new version would
+   * undo that write.
    */
   canRepeat({ version, was, writes }: Entry): Blocker | undefined {
     const { rows } = this.deps;
@@ -107,14 +111,17 @@ export class EntryRows {
   }
 
   /**
-   * Keeps the deltas of a refused entry. Without them, a copy in progress would never catch up with the base of a later
-   * entry.
+   * Adds the deltas of a journal entry that this replica has refused to the delta log. A collection that is being
+   * copied to this replica needs them to catch up with the base version of a later entry.
    */
   keepRefused({ version, writes }: Entry): void {
     for (const [row, state] of writes) if (isDelta(state)) this.deps.copies?.deltas.add(row, version, state);
   }
 
-  /** Checks that this replica has the base of each of the entry's deltas, and starts to copy those that it lacks. */
+  /**
+   * Checks that this replica has the base version of each delta in the journal entry, and starts to fetch the base
+   * versions that are missing.
+   */
   canWrite({ version, was, writes }: Entry): Blocker | undefined {
     const { rows, copies } = this.deps;
     let blocker: Blocker | undefined;
@@ -122,7 +129,8 @@ export class EntryRows {
       const base = value === undefined ? undefined : decodeRowState(value).cells?.base;
       if (base === undefined) continue;
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
-      // The entry is applied already. Repair proposes a journal's state again, as it does for any row.
+      // The row already has this entry's write. An applied entry can arrive again, because repair re-proposes a
+      // journal's state as it does that of any row.
       if (equalVersions(version, rows.held) || isAmong(was, rows.held)) continue;
       if (equalVersions(base, rows.held) && rows.takesDelta()) continue;
       if (copies?.at(row, base) !== undefined) continue;

@@ -2,17 +2,18 @@
  * FLUSHDB and FLUSHALL in a cluster. Each slot has a flush marker, which is stored in a register of its own
  * (`markRowOf`). This file holds the pure functions on that register's state.
  *
- * A marker with ballot M is a blind delete of every row in the slot. A replica promises M only if M is above every
- * promise in the slot, and that counts as a promise for each row. It accepts M only if no row has been promised a
- * higher ballot since (promise-table.ts). From then on, each row of the slot with a version below M reads as deleted at
- * version M, whether it has a record or not (owner-rows.ts).
+ * A marker with ballot M deletes every row in the slot without reading it. A replica promises M only if M is above
+ * every promise in the slot, and M then counts as promised for each row. The replica accepts M only if no row has been
+ * promised a higher ballot since (promise-table.ts). From then on, each row of the slot with a version below M reads as
+ * deleted at version M, whether the row has a record or not (owner-rows.ts).
  *
- * This is safe because, for each row, it is exactly the rule of acceptor.ts, with one ballot for all rows. When a
- * repair, hint or move delivers the marker's register, its older markers arrive under a ballot that the whole slot has
- * promised too. A write that was prepared earlier can therefore no longer be accepted.
+ * Flushing in this way is safe because each row sees exactly the rule of acceptor.ts, with one ballot for all rows. A
+ * repair, hint or slot move may deliver the marker's register with older markers in its state. The ballot of that
+ * delivery is promised for the whole slot too, so a write that was prepared earlier can no longer be accepted.
  *
- * M competes with every write to the slot. So after a refusal its ballot jumps ahead of the clock (register-core.ts),
- * and a replica that has promised M briefly holds back the slot's writes (mark-queue.ts).
+ * A marker competes with every write to the slot. So after a refusal, the proposer picks a ballot that is ahead of the
+ * clock (register-core.ts). In addition, a replica that has promised a marker's ballot briefly holds back the slot's
+ * writes (mark-queue.ts).
  */
 
 import { rowType } from '../../keyspace/rows/head.ts';
@@ -28,8 +29,8 @@ export function marksOf(state: Uint8Array | undefined): DatabaseMark[] {
 }
 
 /**
- * Returns the register's state after a flush of one database, or of all (`EVERY_DATABASE`), under this ballot.
- * Requires: the ballot was promised for the marker's register, so it is above every existing marker.
+ * Returns the state of a slot's flush-marker register after a flush of one database, or of all (`EVERY_DATABASE`),
+ * under this ballot. Requires: the ballot was promised for the marker's register, so it is above every existing marker.
  */
 export function raiseMarks(state: Uint8Array | undefined, database: number, ballot: Version): Uint8Array {
   // A marker for all databases replaces all older markers.

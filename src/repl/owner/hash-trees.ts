@@ -7,8 +7,8 @@
  * ```
  *
  * A row's name determines its leaf. XOR is its own inverse, so a write updates one leaf from the row's old and new hash
- * and reads nothing. Tombstones are included until they are purged (purge/purge.ts), and rows under a flush marker are
- * not. Tombstones are also counted, which shows where there is something to purge.
+ * and reads nothing. Tombstones are included until they are purged (purge/purge.ts). Rows that a flush marker has
+ * deleted are left out. Tombstones are also counted, which shows where there is something to purge.
  *
  * A slot's leaves are *known* from the moment a scan has built them (repair/tree-builder.ts) until a flush marker or a
  * slot deletion changes its rows in bulk.
@@ -19,8 +19,8 @@
  *                                                    | u32 number of tombstones per slot
  * durable value "trees"                              u64 shutdown id; empty while the node runs
  * ```
- * The saved trees are valid only if both have the same id, which proves that no row was written after them. After any
- * other kind of stop, the trees are rebuilt.
+ * The saved trees are valid only if the local rows and the durable value have the same shutdown id, which proves that
+ * no row was written after the trees were saved. After any other kind of stop, the trees are rebuilt.
  *
  * Invariant: the leaves of a known slot match the slot's rows in the store.
  */
@@ -86,14 +86,17 @@ export class RowHasher {
     return nameHash(key, start, end) >>> LEAF_SHIFT;
   }
 
-  /** Adds or removes the row key[start, end) with this version, in the slot whose words begin at `base`. */
+  /**
+   * Adds the row named key[start, end), with the version in `head`, to its Merkle leaf, or removes the row if the leaf
+   * already includes it. `base` is the index in `words` at which the leaves of the row's slot begin.
+   */
   toggle(key: Bytes, start: number, end: number, head: Head, base: number): void {
     const name = nameHash(key, start, end);
     const hash = firstWord(name, head);
     this.noteChange(base + 2 * (name >>> LEAF_SHIFT), hash, secondWord(name, hash));
   }
 
-  /** Replaces the row's version `before` by `after`. */
+  /** Updates the row's Merkle leaf for a write that replaces the head `before` with the head `after`. */
   replace(key: Bytes, start: number, end: number, before: Head, after: Head, base: number): void {
     const name = nameHash(key, start, end);
     const was = firstWord(name, before);
@@ -111,7 +114,10 @@ export class RowHasher {
   }
 }
 
-/** Returns the first word of a row's hash: Murmur3's mixing steps over the name's hash and the version. */
+/**
+ * Returns the first 32 bits of a row's 64-bit hash. They come from Murmur3's mixing steps over the name's hash and the
+ * version.
+ */
 function firstWord(name: number, { stamp, actor }: Head): number {
   let hash = Math.imul(name ^ stamp, 0xcc9e2d51);
   hash = (hash << 15) | (hash >>> 17);
@@ -190,7 +196,7 @@ export class HashTrees implements RowListener {
     if (this.touched !== undefined) this.touched[slot] = 1;
   }
 
-  /** Starts or stops tracking this node's writes. Either way, all leaves become unknown. */
+  /** Starts or stops tracking this node's writes. Either change invalidates the Merkle leaves of all slots. */
   follow(follows: boolean): void {
     if (follows === this.isListening) return;
     this.isListening = follows;
@@ -202,8 +208,8 @@ export class HashTrees implements RowListener {
   }
 
   /**
-   * Starts rebuilding a slot and tracks its writes from now on. The caller scans a snapshot from the same tick and
-   * passes the result to `built`.
+   * Starts rebuilding the slot's Merkle leaves, and tracks the slot's writes from now on. The caller must take a
+   * snapshot in the same tick, scan it, and pass the result to `built`.
    */
   begin(slot: number): void {
     this.states[slot] = slotState.BUILDING;
@@ -211,7 +217,10 @@ export class HashTrees implements RowListener {
     this.deleted[slot] = 0;
   }
 
-  /** Adds the rows and tombstones that the scan found. Returns false if the slot was invalidated since `begin`. */
+  /**
+   * Completes the rebuild of a slot's Merkle leaves with the leaves (`found`) and the tombstone count (`deleted`) from
+   * the scan. Returns false if the slot was invalidated since `begin`.
+   */
   built(slot: number, found: Uint32Array, deleted: number): boolean {
     if (this.states[slot] !== slotState.BUILDING) return false;
     this.deleted[slot] = (this.deleted[slot] as number) + deleted;
@@ -269,7 +278,10 @@ export class HashTrees implements RowListener {
     }
   }
 
-  /** Saves the trees. Requires: no row will be written any more, and the id `stop` was never used before. */
+  /**
+   * Saves the trees. Requires: no row will be written any more, and no earlier shutdown has used the shutdown id
+   * `stop`.
+   */
   async save(store: Store, values: DurableValues, stop: number): Promise<void> {
     if (!this.isListening || this.touched !== undefined) return;
     const batch = store.newBatch();

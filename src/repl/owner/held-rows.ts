@@ -1,6 +1,6 @@
 /**
- * A cache of the version and type of the rows that this replica wrote last. With it, the next ACCEPT or digest read of
- * such a row needs no lookup in the engine. The entries are stored in the records of the promise table.
+ * A cache of the version and type of the rows that this replica wrote last. With this cache, the next ACCEPT or digest
+ * read of such a row needs no lookup in the engine. The entries are stored in the records of the promise table.
  *
  * Two rows whose names have the same hash share a record (register/row-records.ts). That is harmless for three reasons.
  * A version belongs to only one row, so any comparison of versions detects the collision. The shared promise is at
@@ -30,12 +30,16 @@ export class HeldRows {
   readonly records: RowRecords;
   /** The store's write count at the last write that this cache knows of. */
   private seenAt = 0;
-  /** Entries up to this sequence number are invalid, because an unreported write may have overwritten their rows. */
+  /**
+   * Cache entries whose WAL sequence number is at most this value are invalid, because a write that bypassed the cache
+   * may have overwritten their rows.
+   */
   private otherWritesAt = 0;
 
   /**
-   * The result of `recall`: the row's type and version. The modification version is set to the same value, which it
-   * usually has. `sequence` must be durable before the version may be revealed.
+   * The result of `recall`: the cached row's type and version. The cache does not store the version of the last
+   * modification, so that field gets the row's version; the two are usually equal. The WAL must be durable up to
+   * `sequence` before the version may be revealed.
    */
   readonly head = new Head();
   sequence = 0;
@@ -46,7 +50,10 @@ export class HeldRows {
     this.records = records;
   }
 
-  /** Whether the row with record `at` (-1 for none) is cached. If so, it sets `head` and `sequence`. */
+  /**
+   * Whether a row is cached. `at` is the offset of the row's record in the promise table, or -1 if the row has no
+   * record. If the row is cached, the method sets `head` and `sequence`.
+   */
   recall(at: number): boolean {
     this.noteOtherWrites();
     if (at < 0) return false;
@@ -62,7 +69,10 @@ export class HeldRows {
     return true;
   }
 
-  /** Invalidates the cache if the store has had unreported writes. Must be called before each reported write. */
+  /**
+   * Invalidates the cache if the store has had writes that bypassed it. Must be called before each write that will be
+   * passed to `remember`.
+   */
   noteOtherWrites(): void {
     const { writeCount } = this.store;
     if (writeCount === this.seenAt) return;
@@ -77,7 +87,10 @@ export class HeldRows {
     this.seenAt = this.store.writeCount;
   }
 
-  /** Caches the head that was just written for the row with record `at` (-1 for none). */
+  /**
+   * Caches the head that was just written for a row. `at` is the offset of the row's record in the promise table. If
+   * `at` is -1, the row has no record and is not cached.
+   */
   remember(at: number, head: Head, sequence: number): void {
     this.seenAt = this.store.writeCount;
     if (at < 0) return;

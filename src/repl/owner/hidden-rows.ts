@@ -1,8 +1,8 @@
 /**
- * Keeps pipelined fast-path writes in order for readers (coordinator/fast-path.ts). While one of this node's writes is
- * undecided, a later write of the same series may already be visible at another replica. That replica has the earlier
- * write too, so any majority that lacks the earlier write includes this node. This node therefore *hides* the row:
- * quorum reads, lists and counts wait here until the write is decided.
+ * Makes readers see a client's pipelined fast-path writes in order (coordinator/fast-path.ts). While one of this node's
+ * writes is undecided, a later write of the same pipeline may already be visible at another replica. That replica has
+ * the earlier write too, so any majority that lacks the earlier write includes this node. This node therefore *hides*
+ * the row of the earlier write: quorum reads, lists and counts wait here until that write is decided.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -33,7 +33,9 @@ export class HiddenRows {
     return hidden;
   }
 
-  /** Ends the hiding and runs the waiting reads. Must be called once for each result of `hide`. */
+  /**
+   * Makes the row visible again, and runs the reads that waited for it. Must be called once for each result of `hide`.
+   */
   show(hidden: HiddenRow): void {
     assert(this.hasAnyIn(slotOfRow(hidden.row)), 'a hidden row must be shown only once');
     this.rows.delete(hidden);

@@ -1,7 +1,8 @@
 /**
- * How a recovering replica (recovery/slot-recovery.ts) restores a journal. It cannot wait until the other replicas have
- * applied their pending entries: that takes a majority, and after a power failure a majority may be recovering. So it
- * reads the journal's register at the other replicas, and ends up as if it had accepted the states that they hold:
+ * How a recovering replica (recovery/slot-recovery.ts) restores a journal. The replica cannot wait until the other
+ * replicas have applied their pending entries: resolving an entry takes a majority, and after a power failure a
+ * majority may be recovering. So the replica reads the journal's register at the other replicas, and ends up as if it
+ * had accepted the states that they hold:
  *
  * ```
  * an entry that any of the states shows to be chosen    is written to the rows
@@ -10,14 +11,14 @@
  *
  * Once a majority votes again, the journal is closed in the usual way (lease/lease-revoker.ts).
  *
- * No chosen entry is lost, because one of the replicas that are asked has accepted it. If that replica has applied it,
- * the recovery copies its rows afterwards. Otherwise the entry is pending there, and either it is the entry of the
- * newest state, or a newer state says that it was chosen.
+ * No chosen entry is lost, because one of the replicas that are asked has accepted it. If that replica has applied the
+ * entry, the recovery copies the entry's rows afterwards. Otherwise the entry is still pending at that replica. In that
+ * case either the entry belongs to the newest state, or a newer state says that the entry was chosen.
  *
  * A state is skipped if no replica could ever accept its entry again, since the journal could then never be closed:
  * - The entry changes a large collection whose previous version all replicas have lost.
- * - It repeats an entry of a journal that another replica has closed, and a row has changed since
- *   (`EntryRows.canRepeat`).
+ * - The entry is being proposed again, although another replica has closed the journal and one of the entry's rows has
+ *   changed since (`EntryRows.canRepeat`).
  */
 
 import { lookup } from '../../engine/store.ts';
@@ -36,14 +37,15 @@ export interface JournalCopy {
   readonly entry: Entry | undefined;
 }
 
-/** Decodes a state. Throws `DamagedError`. */
+/** Decodes one replica's state of a journal's register. Throws `DamagedError`. */
 export function journalCopy(version: Version, value: Uint8Array | undefined): JournalCopy {
   const journal = decodeJournal(value);
   return { version, value, journal, entry: journal?.last === undefined ? undefined : decodeEntry(journal.last) };
 }
 
 /**
- * Returns the rows that must be fetched from the other replicas before `writeChosen` and `newest` look at these states.
+ * Returns the rows whose local versions `writeChosen` and `newest` will check for these journal states. The caller must
+ * first fetch those rows from the other replicas.
  */
 export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName> {
   const rows = new Set<RowName>();
@@ -80,8 +82,8 @@ export class JournalRecall {
   }
 
   /**
-   * Writes to the rows each entry that one of these states shows to be chosen, and the entry `known`, if there is one.
-   * Returns false if that has to be tried again later.
+   * Writes to the rows each journal entry that one of the states in `copies` shows to be chosen. `known` is a further
+   * entry that the caller knows to be chosen, if there is one. Returns false if the caller must try again later.
    */
   async writeChosen(copies: readonly JournalCopy[], known: Entry | undefined): Promise<boolean> {
     const chosen = copies.flatMap((copy) => chosenEntryOf(copy, copies) ?? []).concat(known ?? []);
@@ -92,7 +94,10 @@ export class JournalRecall {
     return true;
   }
 
-  /** Returns the newest of these states that does not have to be skipped. */
+  /**
+   * Returns the newest journal state in `copies` whose entry, if it has one, replicas could still accept. Returns
+   * undefined if there is no such state. The comment at the top of this file says when an entry can never be accepted.
+   */
   async newest(copies: readonly JournalCopy[]): Promise<JournalCopy | undefined> {
     for (const copy of copies.toSorted((a, b) => compareVersions(b.version, a.version))) {
       const { entry } = copy;
@@ -104,8 +109,8 @@ export class JournalRecall {
   }
 
   /**
-   * Whether the entry has a delta whose base is lost. Requires: this replica has the newest surviving version of its
-   * rows.
+   * Whether the entry has a delta whose base version all replicas have lost. Requires: this replica has already fetched
+   * the newest surviving version of each of the entry's rows.
    */
   private async hasLostBase({ writes }: Entry): Promise<boolean> {
     const { rows } = this.deps;
@@ -119,8 +124,8 @@ export class JournalRecall {
   }
 
   /**
-   * Advances the clock to the entry, since no row may be newer than the clock. Returns false if it is too far ahead for
-   * now.
+   * Advances this node's clock to the entry's version, since no row may be newer than the clock. Returns false if the
+   * version is too far ahead of the clock to be adopted yet.
    */
   private observe({ version, writes }: Entry): boolean {
     const [row] = writes.keys();
@@ -128,7 +133,8 @@ export class JournalRecall {
   }
 
   /**
-   * Runs the step, and again after each disk read that it needs. Returns false if it is refused or the replica stops.
+   * Runs `step`, and repeats it after each disk read that it needs. Returns false if `step` refuses the entry
+   * (`lacking`), or if the replica has stopped writing.
    */
   private async succeeds(step: () => Blocker | undefined): Promise<boolean> {
     while (!this.deps.isStopped()) {
@@ -144,7 +150,10 @@ function baseOf(state: Uint8Array | undefined): Version | undefined {
   return state === undefined ? undefined : decodeRowState(state).cells?.base;
 }
 
-/** Returns the entry of this state as it was chosen, if one of the states shows that it was. */
+/**
+ * Returns the entry of the given journal state, with the version under which the entry was chosen. Returns undefined if
+ * none of the states in `copies` shows that it was chosen.
+ */
 function chosenEntryOf({ journal, entry }: JournalCopy, copies: readonly JournalCopy[]): Entry | undefined {
   if (journal === undefined || entry === undefined) return undefined;
   for (const other of copies) {
@@ -154,7 +163,10 @@ function chosenEntryOf({ journal, entry }: JournalCopy, copies: readonly Journal
   return undefined;
 }
 
-/** Whether the entry is a repetition, and a replica has seen the journal closed since the entry was first proposed. */
+/**
+ * Whether the entry has been proposed more than once, and a replica has seen the journal closed since the entry was
+ * first proposed.
+ */
 function wasClosedSince({ was: [first] }: Entry, copies: readonly JournalCopy[]): boolean {
   if (first === undefined) return false;
   return copies.some(({ journal, version }) => journal?.isOpen === false && compareVersions(version, first) > 0);

@@ -14,8 +14,9 @@
  *         its writes (register/row-writes.ts)
  * ```
  *
- * A version is u64 stamp, u32 actor. Anything else is a `DamagedError`. The record of earlier entries is for replicas
- * that have missed states. It is dropped once a journal has been opened at all replicas.
+ * A version is u64 stamp, u32 actor. Decoding malformed bytes throws `DamagedError`. The record of earlier entries
+ * tells a replica that has missed some states whether its pending entry was chosen. The record is dropped once a
+ * journal has been opened at all replicas.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -32,16 +33,22 @@ const CLOSED = 0;
 const OPEN = 1;
 const OPEN_WIDE = 2;
 
-/** The most earlier journals, and the most discarded entries, that a state records. Beyond that no lease is used. */
+/**
+ * A journal's state records at most this many earlier journals, and at most this many entries that were not chosen. If
+ * a state would need more, writes go ahead without a lease.
+ */
 export const MAX_PAST = 100;
 
 const NO_VERSIONS: readonly Version[] = [];
 
 /** Writes to several rows that are chosen together or not at all. */
 export interface Entry {
-  /** The version that all its rows get. */
+  /** The version that every row written by the entry gets. */
   readonly version: Version;
-  /** The versions under which it was proposed before. A replica that has applied one of them has the same values. */
+  /**
+   * The versions under which the entry was proposed before, oldest first. A replica that has applied the entry under
+   * one of those versions already has the entry's values.
+   */
   readonly was: readonly Version[];
   readonly writes: Writes;
 }
@@ -54,11 +61,11 @@ export interface PastJournal {
 
 export interface Journal {
   readonly isOpen: boolean;
-  /** The journal covers all slots with the same replicas. */
+  /** Whether the journal covers all slots that have the same replicas as its home slot, and not just that slot. */
   readonly isWide: boolean;
-  /** The ballot that opened the journal. Its actor identifies the leaseholder. */
+  /** The ballot that opened the journal. The ballot's node id (`actor`) identifies the leaseholder. */
   readonly id: Version;
-  /** The newest entry that is known to be chosen; zero if there is none. */
+  /** The version of the newest entry that is known to be chosen, or `ZERO_VERSION` if there is no such entry. */
   readonly chosen: Version;
   /** Entries that were proposed but not chosen. */
   readonly discarded: readonly Version[];
@@ -85,7 +92,7 @@ export function encodeEntry({ version, was, writes }: Entry): Uint8Array {
   return writer.written();
 }
 
-/** The returned row states are views of `bytes`. Throws `DamagedError`. */
+/** Decodes a journal entry. The row states in the result point into `bytes`. Throws `DamagedError`. */
 export function decodeEntry(bytes: Uint8Array): Entry {
   const reader = new ByteReader(bytes);
   const entry = { version: takeVersion(reader), was: readVersions(reader), writes: readWrites(reader) };
@@ -93,7 +100,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   return entry;
 }
 
-/** Returns the version of an encoded entry, or zero if there is no entry. */
+/** Returns the version of an encoded entry, or `ZERO_VERSION` if `bytes` is undefined. */
 export function versionOfEntry(bytes: Uint8Array | undefined): Version {
   return bytes === undefined ? ZERO_VERSION : takeVersion(new ByteReader(bytes));
 }
@@ -115,7 +122,10 @@ export function encodeJournal(journal: Journal, modified: Version): Uint8Array {
   return encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value: writer.written() });
 }
 
-/** Returns undefined if the slot has never had a journal. The entry is a view of `state`. Throws `DamagedError`. */
+/**
+ * Decodes a journal from the state of its row. Returns undefined if the slot has never had a journal. The encoded entry
+ * in the result (`last`) points into `state`. Throws `DamagedError`.
+ */
 export function decodeJournal(state: Uint8Array | undefined): Journal | undefined {
   if (state === undefined) return undefined;
   const { type, value } = decodeRowState(state);
@@ -138,15 +148,23 @@ export function isJournalOf(journal: Journal | undefined, id: Version): journal 
   return journal?.isOpen === true && equalVersions(journal.id, id);
 }
 
-/** Returns the earlier journals that this journal's successor must record. One without a chosen entry is left out. */
+/**
+ * Returns the `past` list for the journal that follows this one: this journal's own list, plus this journal if any of
+ * its entries was chosen.
+ */
 export function pastWith({ id, chosen, past }: Journal): readonly PastJournal[] {
   return chosen.stamp === 0 ? past : [...past, { id, chosen }];
 }
 
 /**
- * Returns the next state that a revoking node proposes. The last entry may or may not be chosen, so it is proposed
- * again. That happens in a journal with a new id: the old leaseholder's other proposals are older than the new version,
- * and would otherwise count as chosen. Once the entry is `known` to be chosen, the next state closes the journal.
+ * Returns the next journal state that a node proposes while it revokes a lease.
+ *
+ * The journal's last entry may or may not be chosen, so the node first proposes that entry again, with `ballot` as its
+ * version. The new state also gets a new journal id. Under the old id, the leaseholder's other proposals would count as
+ * chosen, because they are older than the entry's new version.
+ *
+ * `known` is the version of an entry that the node knows to be chosen. Once that is the last entry, the returned state
+ * closes the journal.
  */
 export function nextRevocationState(journal: Journal, known: Version | undefined, ballot: Version): Journal {
   const { last, discarded, isWide } = journal;
@@ -155,15 +173,17 @@ export function nextRevocationState(journal: Journal, known: Version | undefined
   if (known !== undefined && equalVersions(known, version)) {
     return { ...journal, isOpen: false, chosen: version, last: undefined };
   }
-  // The oldest versions are kept, because rows are most likely to have one of them.
+  // If the list of the entry's earlier versions is full, a version from the middle is dropped. The oldest versions are
+  // kept, because the rows are most likely to have one of them.
   const kept = was.length < MAX_PAST ? was : was.toSpliced(MAX_PAST / 2, 1);
   const again = encodeEntry({ version: ballot, was: [...kept, version], writes });
   return { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past: pastWith(journal), last: again };
 }
 
 /**
- * Returns the outcome of an entry of the journal `id`, according to a later state. If that state does not know the
- * journal, none of its entries was chosen, because the record is dropped only when no replica needs it any more.
+ * Returns the outcome of an entry that was proposed in the journal `id`, according to a later state of the register. If
+ * the later state has no record of that journal, none of the journal's entries was chosen. That conclusion is safe
+ * because the record of a journal with chosen entries is dropped only when no replica needs it any more.
  */
 export function outcomeOfEntry(
   entry: Version,
@@ -178,15 +198,16 @@ export function outcomeOfEntry(
 }
 
 /**
- * Returns a pending entry with the version under which it was chosen, according to a later state, or undefined if it
- * was not chosen. A repetition may have failed although an earlier version was chosen with this replica's vote, so all
- * its versions are checked.
+ * Returns a pending entry with the version under which it was chosen, according to the later state `journal`. Returns
+ * undefined if that state does not show the entry as chosen. An entry may have been proposed several times, under
+ * different versions. All of them are checked, because the latest proposal may have failed although an earlier one was
+ * chosen with this replica's vote.
  */
 export function asChosen(entry: Entry, journalId: Version, journal: Journal): Entry | undefined {
   if (outcomeOfEntry(entry.version, journalId, journal) === 'chosen') return entry;
   const version = entry.was.findLast((each, i) => {
-    // Each repetition is a journal of its own. The first version belongs to the last journal that its proposer had
-    // opened.
+    // Find the journal in which this version was proposed. Each repeated proposal opens a new journal, whose id is the
+    // proposed version. The original proposal (i = 0) belongs to the last journal that its proposer had opened before.
     const id = i > 0 ? each : [...journal.past, journal].findLast(({ id }) => isOpenedFor(id, each))?.id;
     return id !== undefined && outcomeOfEntry(each, id, journal) === 'chosen';
   });

@@ -2,11 +2,13 @@
  * Applies the flush markers of a slot at a replica. One batch holds the marker's register, the record derived from it
  * (slot-marks.ts) and the new key counts.
  *
- * A new marker is above every version in the slot, because its promise was (promise-table.ts), so it empties its
- * databases. A marker that arrives late, through a hint or a slot move, may find newer rows. These are counted first,
- * in the same tick. Compaction is not told of such a marker (`lateMarks` in keyspace-state.ts), because a newer
- * collection may have cells from before it. The flushed data then stays on disk until the row is deleted or the next
- * flush.
+ * A new marker is above every version in the slot, because its ballot was above every promise there (promise-table.ts).
+ * Such a marker empties its databases.
+ *
+ * A marker that arrives late, through a hint or a slot move, may find rows that are newer than itself. Those rows
+ * survive, and are counted in the same tick, before the marker is written. Compaction is not told of a late marker
+ * (`lateMarks` in keyspace-state.ts), because a surviving collection may have cells that are older than the marker. The
+ * flushed data then stays on disk until the row is deleted or the slot is flushed again.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -75,7 +77,8 @@ export class MarkApply {
       const mark = markFor(this.marks, database);
       const known = slotMarks.of(slot, database);
       if (mark === undefined || (known !== undefined && compareVersions(mark, known) <= 0)) {
-        // `apply` overwrites the record that says that this database's marker came late, so carry that over.
+        // This database gets no newer marker. But if its current marker arrived late and left rows alive, the slot's
+        // marker record says so. `apply` rewrites that record, so the database must be listed in `left` again.
         if (lateMarks.has(slot * 256 + database)) this.left.push({ database, count: counts.inSlot(database, slot) });
         continue;
       }
@@ -96,7 +99,8 @@ export class MarkApply {
   }
 
   /**
-   * Writes what `prepare` has found, and returns the sequence number. Requires: the marker's row was looked up last.
+   * Writes the flush markers and the row counts that `prepare` has computed, and returns the write's sequence number.
+   * Requires: the latest lookup in `rows` was for the row that stores the slot's markers.
    */
   apply(version: Version, state: RowState | undefined): number {
     assert(this.loading === undefined, 'the rows above a flush marker must be counted before it is written');

@@ -1,6 +1,6 @@
 /**
  * Holds back the writes of a slot while its flush marker is promised but not yet accepted. The marker's ballot must be
- * above every promise in the slot, so in a busy slot it would otherwise never be accepted.
+ * above every promise in the slot, so in a busy slot new writes would otherwise outbid the marker every time.
  */
 
 import type { Timer, Timers } from '../../env/env.ts';
@@ -33,7 +33,7 @@ export class MarkQueues {
     this.slots.set(slot, { timer, waiting: [] });
   }
 
-  /** Stops holding back the slot's writes, and runs those that have waited. */
+  /** Stops holding back the slot's writes, and runs the writes that have waited for the flush marker. */
   end(slot: number): void {
     const queue = this.slots.get(slot);
     if (queue === undefined) return;

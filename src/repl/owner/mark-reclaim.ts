@@ -1,15 +1,16 @@
 /**
- * Frees the disk space of flushed slots. Compaction drops the rows under a flush marker, but after a FLUSHALL it may
- * never run again. So each range of adjacent slots in which all databases were flushed gets one range delete. The
- * range's rows in the system database (markers, users, functions, transaction records) are written back, because a
- * flush does not apply to them.
+ * Frees the disk space of flushed slots. Compaction drops the rows under a flush marker, but after a FLUSHALL there may
+ * be too few writes to trigger one. So each range of adjacent slots in which all databases were flushed gets one range
+ * delete. The range's rows in the system database (markers, users, functions, transaction records) are written back,
+ * because a flush does not apply to them.
  *
  * Only long ranges are deleted, because a range delete slows every lookup until its memtable is flushed. After a
- * FLUSHALL of a large data set, all slots of a node form a few ranges. For a small one there is little space to free.
+ * FLUSHALL of a large data set, all slots of a node form a few ranges. With a small data set there is little space to
+ * free.
  *
- * Invariant: a slot is emptied only while all its rows and tombstones are below its marker. Hence none of its rows was
- * written while its system rows were being read, which takes several ticks. The markers themselves are read in the same
- * tick as the range delete.
+ * Invariant: a slot is emptied only while all its rows and tombstones are below its flush marker. Reading the slot's
+ * system rows takes several ticks, and this condition proves that no row of the slot was written meanwhile. The markers
+ * themselves are read in the same tick as the range delete.
  */
 
 import { pushAll } from '../../util/arrays.ts';
@@ -27,7 +28,10 @@ import { compareVersions } from '../../keyspace/versions/version.ts';
 /** The fewest adjacent slots that get a range delete. */
 const MIN_RUN_SLOTS = 64;
 
-/** The delay after the last marker. The markers of one FLUSHALL arrive within about a second. */
+/**
+ * How long after the latest flush marker the disk space is freed. The markers of one FLUSHALL arrive within about a
+ * second.
+ */
 const QUIET_MS = 1_000;
 
 /** The number of slots whose system rows are read in one tick, which takes about a millisecond. */
@@ -43,7 +47,11 @@ export interface MarkReclaimOptions {
   readonly store: Store;
   readonly slotMarks: SlotMarks;
   readonly promises: PromiseTable;
-  /** Whether recovery or a copy may write to the slot without a promise. Such a slot is left to compaction. */
+  /**
+   * Whether recovery, or the copying of a large collection, may write to the slot without raising its promises. The
+   * promises then do not show whether the slot has new rows, so the slot gets no range delete and is left to
+   * compaction.
+   */
   isFilling(slot: number): boolean;
 }
 
@@ -57,7 +65,7 @@ export class MarkReclaim {
     this.options = options;
   }
 
-  /** Schedules a slot in which all databases were flushed. */
+  /** Schedules freeing the disk space of a slot in which all databases were flushed. */
   add(slot: number): void {
     this.slots.add(slot);
     this.timer?.cancel();
@@ -86,20 +94,27 @@ export class MarkReclaim {
     }
   }
 
-  /** Whether all rows of the slot are below its marker. A newer row would have raised the slot's highest promise. */
+  /**
+   * Whether all rows of the slot are older than its flush marker. A newer row would have raised the slot's highest
+   * promise.
+   */
   private isDead(slot: number): boolean {
     const { slotMarks, promises, isFilling } = this.options;
     const mark = slotMarks.ofEvery(slot);
     return mark !== undefined && compareVersions(promises.highestOfRows(slot), mark) <= 0 && !isFilling(slot);
   }
 
-  /** Adds a range delete for these slots to the batch, followed by their system rows. */
+  /**
+   * Adds to the batch a range delete for the adjacent slots in `run`, followed by puts that restore their rows in the
+   * system database.
+   */
   private empty(batch: Batch, run: readonly number[], cells: ReadonlyMap<number, readonly Cell[]>): void {
     const found = new Found();
     const kept: Cell[] = [];
     for (const slot of run) {
       const key = markKey(slot);
-      // If a marker is not in memory, the whole range is left to compaction.
+      // The slot's flush marker must be written back after the range delete. If the marker cannot be read from memory,
+      // the whole range is left to compaction.
       if (this.options.store.get(key, key.length, found) !== lookup.FOUND) return;
       pushAll(kept, [{ key, value: copyOf(found.bytes.subarray(found.start, found.end)) }, ...(cells.get(slot) ?? [])]);
     }

@@ -60,7 +60,10 @@ export interface MoveOwner {
   readonly journals: { endWide(): boolean };
   /** Returns the highest ballot that is promised for any row of these slots. */
   highestPromise(slots: readonly SlotRange[]): Version;
-  /** Promises at least this version for every row of these slots. Returns false if the replica cannot do so yet. */
+  /**
+   * Promises at least this version for every row of these slots. Returns false if the replica cannot make the promise
+   * yet.
+   */
   raisePromises(slots: readonly SlotRange[], version: Version): boolean;
 }
 
@@ -71,7 +74,8 @@ export function answerMove(payload: Uint8Array, epoch: number, epochInForce: num
   if (request.kind === 'raise') {
     return owner.raisePromises(request.slots, request.version) ? Uint8Array.of(YES) : NOT_YET;
   }
-  // A recovering replica must not count as fenced: its list might lack rows that were chosen with its vote.
+  // A recovering replica must not confirm the fence. The move would then rely on this replica's list of rows, which
+  // might lack rows that were chosen with its vote.
   for (const { from, end } of request.slots) {
     for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
   }

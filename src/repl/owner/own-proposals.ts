@@ -1,10 +1,11 @@
 /**
- * The local replica's part in this node's own fast-path writes (coordinator/fast-path.ts). It promises the ballot
- * first, but accepts the write only after another replica has. Until then the proposal is *open*, and requests with a
- * higher ballot wait. Otherwise the write could be left with a single vote, and its outcome would be uncertain.
+ * The local replica's part in this node's own fast-path writes (coordinator/fast-path.ts). The local replica promises
+ * the ballot first, but accepts the write only after another replica has accepted it. Until then the proposal is
+ * *open*, and requests with a higher ballot wait. Otherwise the write could be left with a single vote, and its outcome
+ * would be uncertain.
  *
- * Only the promise is needed for the safety of the register. The hidden rows (hidden-rows.ts) keep the order of a
- * pipeline.
+ * The safety of the register depends only on the promise, and not on the waiting. This class also hides the rows of
+ * undecided writes from readers (hidden-rows.ts), so that a client's pipelined writes become visible in order.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -20,13 +21,17 @@ import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';
 
 /**
- * A row that is written more often than this stays reserved for its coordinator, which queues the writes. Fast-path
- * writes from several nodes would collide, and a collision costs as much as ten writes.
+ * A row is *reserved* while the replicas have promised a ballot to its coordinator, which keeps other nodes off the
+ * fast path. If the row's writes are less than this time apart, the reservation is kept, and the coordinator queues the
+ * writes. Fast-path writes from several nodes would collide, and a collision costs as much as ten writes.
  */
 const BUSY_ROW_MS = 50;
 
 export interface Wanted {
-  /** Take the fast path only if the row is reserved for this node. The write then ends the reservation. */
+  /**
+   * If true, the fast path is taken only if the row is reserved for this node, which means that the replicas have
+   * promised this node a ballot for the row. The write then ends the reservation.
+   */
   readonly isReserved: boolean;
   /** The write does not depend on the old value, so only the version is needed. */
   readonly isBlind: boolean;
@@ -36,9 +41,12 @@ export class OwnProposals {
   readonly hidden = new HiddenRows();
   private readonly rows: OwnerRows;
   private readonly promises: PromiseTable;
-  /** The number of open proposals in each slot. */
+  /**
+   * For each slot, the number of open proposals: this node's fast-path writes that it has promised, but has not yet
+   * accepted or withdrawn.
+   */
   private readonly open = new Uint32Array(SLOT_COUNT);
-  /** The requests that wait until their slot has no open proposal, by slot. */
+  /** The requests that wait for this node's undecided fast-path writes in a slot to end, by slot. */
   private readonly waiting = new Map<number, (() => void)[]>();
   private actor = 0;
 
@@ -49,7 +57,8 @@ export class OwnProposals {
 
   /**
    * Returns the local version and state on which a fast-path write with this ballot can build. Returns undefined if the
-   * row is large, locked, reserved, promised to a higher ballot or not in memory. Throws `EngineError`.
+   * write cannot take the fast path, for example because the row is large, is locked, is not in memory, or has been
+   * promised to another node or to a higher ballot. Throws `EngineError`.
    */
   baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
@@ -66,7 +75,10 @@ export class OwnProposals {
     return stamp - this.promises.of(row).stamp < BUSY_ROW_MS * STAMPS_PER_MS;
   }
 
-  /** Promises the ballot and opens the proposal. Requires: nothing was promised or written since `baseForDirect`. */
+  /**
+   * Promises the ballot for a fast-path write of this node, and counts the write as open until `conclude` is called.
+   * Requires: nothing was promised or written since `baseForDirect`.
+   */
   promise(row: RowName, ballot: Version): void {
     const slot = slotOfRow(row);
     this.promises.raise(row, ballot);
@@ -74,7 +86,10 @@ export class OwnProposals {
     this.open[slot] = (this.open[slot] as number) + 1;
   }
 
-  /** Closes a proposal, after this node has either accepted or withdrawn it. */
+  /**
+   * Records that this node has accepted or withdrawn one of its fast-path writes in the slot. If that was the last
+   * undecided one, the requests that waited for it are run.
+   */
   conclude(slot: number): void {
     const left = (this.open[slot] as number) - 1;
     assert(left >= 0, 'a fast-path proposal must be concluded only once');
@@ -85,14 +100,18 @@ export class OwnProposals {
     for (const run of waiting) run();
   }
 
-  /** Whether a request with this ballot may have to wait. This is a quick test that does not look at the row. */
+  /**
+   * Whether a request with this ballot may have to wait for one of this node's undecided fast-path writes in the slot.
+   * This is a quick test that does not look at the row.
+   */
   mayHoldBack(slot: number, { actor }: Version): boolean {
     return this.open[slot] !== 0 && actor !== this.actor;
   }
 
   /**
-   * Whether the request must wait. Another node's fast-path write never waits, because its own proposal is open too and
-   * the two nodes could deadlock. Requires: the row was looked up last.
+   * Whether the request must wait for one of this node's undecided fast-path writes. Another node's fast-path write
+   * never waits: that node holds back requests for its write too, so the two nodes could deadlock. Requires: the latest
+   * lookup in `rows` was for the request's row.
    */
   holdsBack(request: OwnerRequest<Uint8Array>): boolean {
     const { row } = request;
@@ -105,8 +124,9 @@ export class OwnProposals {
   }
 
   /**
-   * Calls `run` when the request may proceed: a read when its row is no longer hidden, and any other request when its
-   * slot has no open proposal. No new proposal starts in that slot meanwhile. Requires: `holdsBack` returned true.
+   * Calls `run` when the request may proceed. A read waits until this node's fast-path write to its row is decided. Any
+   * other request waits until all of this node's fast-path writes in the slot are decided, and no new one starts there
+   * meanwhile. Requires: `holdsBack` returned true.
    */
   wait({ kind, row }: OwnerRequest<Uint8Array>, run: () => void): void {
     if (kind === 'read') {

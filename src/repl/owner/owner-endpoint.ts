@@ -40,7 +40,10 @@ const REFUSED_BYTES = encodeAnswer({ kind: 'unable', reason: 'refused' });
 export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly owner: Owner;
-  /** Serves requests below quorum that the replica might keep waiting (handoff/parked-writes.ts). */
+  /**
+   * Serves requests at consistency levels below `quorum`, which the replica itself might keep waiting
+   * (handoff/parked-writes.ts).
+   */
   readonly parked?: {
     concerns(request: OwnerRequest<Uint8Array>): boolean;
     ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void;
@@ -48,7 +51,10 @@ export interface OwnerEndpointOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: ClusterView;
-  /** Called when a message from this node shows a newer epoch, so that the topology is fetched. */
+  /**
+   * Called when a message from the peer `from` has a newer epoch than the local topology. The callback fetches the
+   * newer topology.
+   */
   heard(from: NodeName, epoch: number): void;
 }
 
@@ -123,7 +129,10 @@ export class OwnerEndpoint {
     }
   };
 
-  /** Serves a batch of OWNER requests. The answers that are ready at once wait for durability together. */
+  /**
+   * Serves a batch of OWNER requests. The answers that can be computed at once are sent together, when the WAL is
+   * durable for all of them.
+   */
   private readonly onOwners = (arrival: Arrival, batch: ArrivedBatch): void => {
     const { owner } = this;
     const { epoch, payload } = arrival.message;
@@ -132,8 +141,9 @@ export class OwnerEndpoint {
     const group = { sequence: 0 };
     const reply: (Uint8Array | undefined)[] = [];
     let accepted = 0;
-    // The index of the last request that was served at once. A request that continues a pipelined series is served only
-    // if it directly follows this one.
+    // The index of the last request that was served at once. A request may be marked as following the previous one in a
+    // client's pipeline. To keep the pipeline in order, such a request is refused unless the previous one was served at
+    // once.
     let served: number | undefined;
     for (let place = 0; place < count; place++) {
       if (place % EXPECTED_ROWS === 0 && count - place >= EXPECTED_MIN) this.expect(payload, batch, place);

@@ -14,14 +14,16 @@
  * Rows of the system database remain ordinary registers. The exceptions are flush markers, and the journal of a single
  * slot while a wide journal covers that slot.
  *
- * Invariants, which `prepare` enforces by refusing a state:
+ * Invariants, which `prepare` enforces by refusing any journal state that would break them:
  * - A replica that has accepted an entry keeps it, pending or in its rows, until a later state says that it was not
- *   chosen under any of its versions. So a majority has each chosen entry, and every quorum for one of its rows meets
- *   it. A replica that has missed an entry never needs it: repair brings it the rows.
+ *   chosen under any of its versions. So a majority has each chosen entry, and every quorum for one of the entry's rows
+ *   includes a replica that has the entry. A replica that has missed an entry never needs the entry itself, because
+ *   repair delivers the rows.
  * - Rows are written under versions at or above all promises made for them. So a replica refuses an entry that is older
  *   than a promise, and a node that proposes an entry again gives it a new version.
  * - A replica accepts a new journal only if it has promised no higher ballot for any of the journal's rows. Otherwise a
- *   coordinator may have written such a row with a majority that lacks the journal, unknown to the leaseholder.
+ *   coordinator may have written such a row with a majority that lacks the journal, and the leaseholder would not know
+ *   of that write.
  */
 
 import { must } from '../../util/assert.ts';
@@ -75,7 +77,10 @@ export class OwnerJournals implements RowListener {
   private readonly states = new Uint8Array(SLOT_COUNT);
   /** The open journals, by their home slot. */
   private readonly open = new Map<number, Open>();
-  /** For each slot, 1 + the home of the wide journal that covers it, or 0 if none does. */
+  /**
+   * For each slot, the home slot of the wide journal that covers it, plus 1. The value is 0 if no wide journal covers
+   * the slot.
+   */
   private readonly covers = new Uint8Array(SLOT_COUNT);
   /** The journals of all slots below this one have been looked up, so any wide journal among them is known. */
   private homesKnown = 0;
@@ -85,13 +90,13 @@ export class OwnerJournals implements RowListener {
 
   // lease/leases.ts sets these four callbacks.
 
-  /** A request needs the journal `id` to be closed. */
+  /** Called when a request cannot proceed until the journal `id` is closed. */
   onCloseWanted: (home: number, id: Version) => void = () => undefined;
-  /** A request waits to learn that the journal's pending entry is chosen. */
+  /** Called when a request starts to wait for the news that the journal's pending entry is chosen. */
   onEntryAwaited: (home: number) => void = () => undefined;
-  /** This replica's state of the journal has changed. The callback must not use the replica's rows. */
+  /** Called when this replica's state of the journal has changed. The callback must not use the replica's rows. */
   onUpdated: (home: number) => void = () => undefined;
-  /** The wide journal of these slots has been closed or replaced. */
+  /** Called when the wide journal that covered these slots has been closed or replaced. */
   onWideClosed: (home: number, slots: readonly number[]) => void = () => undefined;
 
   constructor(deps: OwnerJournalsDeps) {
@@ -106,8 +111,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Looks up whether an open journal covers the slot. Returns false if that needs the disk: await `load` and call
-   * again. Throws `EngineError`.
+   * Looks up whether an open journal covers the slot. Returns false if the lookup needs a disk read; the caller then
+   * awaits `load` and calls again. Throws `EngineError`.
    */
   learn(slot: number): boolean {
     if (this.states[slot] !== slotState.UNKNOWN) return true;
@@ -124,8 +129,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Asks for all wide journals to be closed, and returns true if there is none. Slot moves wait for that, because an
-   * entry can be proposed again only while all its slots have the same replicas. Throws `EngineError`.
+   * Asks for all wide journals to be closed, and returns true if none is open. A slot move waits until none is open.
+   * Closing a journal may require proposing its last entry again, which is possible only while all of the entry's slots
+   * have the same replicas. Throws `EngineError`.
    */
   endWide(): boolean {
     if (!this.learnHomes()) {
@@ -138,7 +144,8 @@ export class OwnerJournals implements RowListener {
   }
 
   private learnOwn(slot: number): boolean {
-    // `forget` resets the states of all slots, but the other open journals remain valid.
+    // `forget` may reset `states` for all slots when one journal changes. The journals that are still in `open` remain
+    // valid, so they need not be read again.
     if (this.open.has(slot)) {
       this.states[slot] = slotState.OPEN;
       return true;
@@ -160,13 +167,16 @@ export class OwnerJournals implements RowListener {
     return this.open.get(cover === 0 ? slot : cover - 1);
   }
 
-  /** Whether the journal `id` is open at this replica. Requires: `learn` has succeeded for its home. */
+  /** Whether the journal `id` is open at this replica. Requires: `learn` has succeeded for the slot `home`. */
   has(home: number, id: Version): boolean {
     const open = this.open.get(home);
     return open !== undefined && equalVersions(open.id, id);
   }
 
-  /** Whether a wide journal with another home covers the slot. The slot cannot have its own journal meanwhile. */
+  /**
+   * Whether the slot is covered by a wide journal that is stored in a different slot. While it is, the slot cannot have
+   * a journal of its own.
+   */
   isCovered(slot: number): boolean {
     const cover = this.covers[slot] as number;
     return cover !== 0 && cover - 1 !== slot;
@@ -177,7 +187,7 @@ export class OwnerJournals implements RowListener {
     return this.covers[slot] !== 0;
   }
 
-  /** Returns the leaseholder's actor number, or undefined if no open journal covers the slot. */
+  /** Returns the leaseholder's node id (`actor`), or undefined if no open journal covers the slot. */
   leaseholderOf(slot: number): number | undefined {
     return this.isFree(slot) ? undefined : this.openFor(slot)?.id.actor;
   }
@@ -192,8 +202,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Resolves when no row of these slots is in a pending entry. Entries first proposed after the stamp `upTo` are
-   * ignored. Returns false on timeout. Rejects with an `EngineError`.
+   * Resolves when no row of these slots is in a pending entry. Entries that were first proposed after the HLC timestamp
+   * `upTo` are ignored. The result is true, or false if the wait has timed out. Rejects with an `EngineError`.
    */
   async stillness(slots: readonly SlotRange[], upTo = Number.POSITIVE_INFINITY): Promise<boolean> {
     let learned = 0;
@@ -213,9 +223,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Makes sure that no entry at or below `floor` will write rows of these slots any more. Returns false if one still
-   * may. The promises of the other slots do not bind a wide journal, so that of its home is raised. Rejects with an
-   * `EngineError`.
+   * Makes sure that no journal entry with a version at or below `floor` will write rows of these slots any more.
+   * Returns false if such an entry still may. An ACCEPT of a wide journal is checked against the promise of the
+   * journal's home slot, so this method raises that promise to `floor`. Rejects with an `EngineError`.
    */
   async fence(slots: readonly SlotRange[], floor: Version): Promise<boolean> {
     if (!(await this.stillness(slots, floor.stamp))) return false;
@@ -235,14 +245,20 @@ export class OwnerJournals implements RowListener {
     });
   }
 
-  /** Waits until the pending entry is in its rows. Requires: the slot's journal is open. */
+  /**
+   * Queues the waiter until the journal's pending entry has been written to the rows. Requires: the slot's journal is
+   * open.
+   */
   waitForRows(slot: number, waiter: Waiter): void {
     const { home, readers } = this.mustBeOpen(slot);
     readers.add(waiter);
     this.onEntryAwaited(home);
   }
 
-  /** If the row is in a pending entry, queues the waiter until that is resolved. Returns false if it is not. */
+  /**
+   * If a pending journal entry writes the row, queues the waiter until that entry is resolved, and returns true.
+   * Otherwise returns false.
+   */
   waitForRow(row: RowName, waiter: Waiter): boolean {
     const slot = slotOfRow(row);
     const isPending = this.isPending(slot, row);
@@ -251,8 +267,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Waits until the journal is closed, and asks for that. With `isPatient` it asks only after a timeout, because the
-   * journal is probably being closed already. Requires: the slot's journal is open.
+   * Queues the waiter until the slot's journal is closed, and asks for the journal to be closed. `isPatient` means that
+   * the journal is probably being closed already, so the replica asks only after a timeout. Requires: the slot's
+   * journal is open.
    */
   waitForEnd(slot: number, waiter: Waiter, isPatient: boolean): void {
     this.mustBeOpen(slot).others.add(waiter);
@@ -288,7 +305,8 @@ export class OwnerJournals implements RowListener {
       if (blocker !== undefined) return blocker;
       if (chosen !== undefined) open.pending = undefined;
     }
-    // Waiting reads go first. Otherwise a row that is in every entry could never be read.
+    // Reads that waited for the previous entry are served before the next entry is accepted. Otherwise a row that every
+    // entry writes would always be pending, and could never be read.
     const served = open?.pending === undefined ? open?.readers.served() : undefined;
     if (served !== undefined) return served;
     if (journal?.isOpen !== true) return undefined;
@@ -307,16 +325,20 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Reports that a state of the slot's journal was refused. `isFound` means that a move or a repair proposed the state
-   * unchanged, and will keep doing so. A replica that missed the opening may never accept it, so the journal has to be
-   * closed. Throws `DamagedError`.
+   * Handles a state of the slot's journal that this replica has refused. `isFound` means that a slot move or a repair
+   * found the state at another replica and proposed it unchanged. They will keep proposing it, and a replica that
+   * missed the opening of the journal may never be able to accept it. Such a replica therefore asks for the journal to
+   * be closed. Throws `DamagedError`.
    */
   refused(slot: number, { isOpen, id, last }: Journal, isFound: boolean): void {
     if (last !== undefined) this.entries.keepRefused(decodeEntry(last));
     if (isFound && isOpen && !this.has(slot, id)) this.onCloseWanted(slot, id);
   }
 
-  /** Returns the journal's span. A journal that repeats an entry covers that entry's slots, even if they are moving. */
+  /**
+   * Returns the slots that the journal covers, or undefined if the topology allows no such wide journal. A journal that
+   * proposes an entry again also covers that entry's slots, even if they are moving.
+   */
   private spanOf(home: number, { isWide }: Journal, entry: Entry | undefined): Span | undefined {
     if (!isWide) return spanOfSlot(home);
     if (entry === undefined || entry.was.length === 0) return this.spans.at(home);
@@ -331,7 +353,7 @@ export class OwnerJournals implements RowListener {
       if (compareVersions(id, promises.highestOfRows(slot)) < 0) return 'lacking';
       if (slot === home) continue;
       if (!this.learn(slot)) return this.load(slot);
-      // The slot's own journal has to be closed first.
+      // Another open journal covers this slot, and has to be closed before the new journal can cover it.
       if (!this.isFree(slot) && this.openFor(slot)?.home !== home) {
         return new Promise((resolve) => this.waitForEnd(slot, { again: resolve, giveUp: resolve }, false));
       }
@@ -339,7 +361,10 @@ export class OwnerJournals implements RowListener {
     return undefined;
   }
 
-  /** Records the state of the slot's journal that was just stored. The entry is kept, so its bytes must be a copy. */
+  /**
+   * Records the state of the slot's journal that was just stored. This object keeps a reference to the state's entry,
+   * so `journal.last` must not point into a buffer that will be reused.
+   */
   follow(slot: number, journal: Journal | undefined): void {
     const before = this.open.get(slot);
     if (journal?.isOpen !== true) {
@@ -369,14 +394,19 @@ export class OwnerJournals implements RowListener {
     takeUp(before);
   }
 
-  /** Returns the slots of a wide journal, including those of its entry, which may have other replicas by now. */
+  /**
+   * Returns the slots that a wide journal covers. They include the slots that its pending entry writes, even if those
+   * slots have different replicas by now.
+   */
   private slotsFor(home: number, entry: Entry | undefined): readonly number[] {
     const slots = new Set(this.spans.at(home)?.slots);
     for (const row of entry?.writes.keys() ?? []) slots.add(slotOfRow(row));
     return [...slots];
   }
 
-  /** Forgets the open journal at this home, and gives `state` to the slots that it covered. */
+  /**
+   * Forgets the open journal whose home is `slot`, and sets `states` to `state` for the slots that the journal covered.
+   */
   private drop(slot: number, state: number): Open | undefined {
     const open = this.open.get(slot);
     if (open === undefined) return undefined;
@@ -391,9 +421,12 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Writes the pending entry to the rows, now that it is known to be chosen. Returns false if this version is not
-   * pending or cannot be written, as on a full disk; a request that needs its rows then gets the journal closed.
-   * Returns a promise if a row must be read from disk first; it resolves to true if the call should be repeated.
+   * Writes the pending entry to the rows, now that `version` is known to be chosen, and returns true.
+   *
+   * Returns false if the pending entry does not have this version, or cannot be written, as on a full disk. A request
+   * that needs the entry's rows will then ask for the journal to be closed.
+   *
+   * Returns a `Promise` if a row must be read from disk first. It resolves to true if the caller should call again.
    */
   chosen(slot: number, version: Version): boolean | Promise<boolean> {
     const open = this.open.get(slot);
@@ -413,7 +446,10 @@ export class OwnerJournals implements RowListener {
 
   // --- rows written in other ways ----------------------------------------------------------------------------------
 
-  /** Runs a write to a journal's row without invalidating what is known of it. The caller then calls `follow`. */
+  /**
+   * Runs `write`, which writes a journal's row. Any other write to such a row makes this object forget the journal, but
+   * this one does not. The caller must then pass the new state to `follow`.
+   */
   writing<T>(write: () => T): T {
     this.isWriting = true;
     try {
@@ -441,8 +477,8 @@ export class OwnerJournals implements RowListener {
       this.homesKnown = Math.min(this.homesKnown, slot);
       this.states.fill(slotState.UNKNOWN);
     }
-    // Waiting requests resume at the end of the tick. They would reuse the buffers of the write that is being reported,
-    // which other listeners have yet to see.
+    // This method runs while a write is being reported to the row listeners. The waiting requests resume only at the
+    // end of the tick, because they would overwrite that write's buffers before the other listeners have seen them.
     if (open !== undefined) this.deps.timers.atTurnEnd(() => takeUp(open));
     this.onUpdated(slot);
   }
@@ -452,7 +488,7 @@ export class OwnerJournals implements RowListener {
   }
 }
 
-/** Whether the journal has a pending entry that was first proposed at or before this stamp. */
+/** Whether the journal has a pending entry that was first proposed at or before the HLC timestamp `stamp`. */
 function isPendingUpTo(open: Open | undefined, stamp: number): boolean {
   const pending = open?.pending;
   return pending !== undefined && (pending.was[0] ?? pending.version).stamp <= stamp;

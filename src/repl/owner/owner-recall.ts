@@ -2,8 +2,8 @@
  * The replica's side of recovery (recovery/slot-recovery.ts). It tracks the slots on which this node must not vote,
  * writes the rows that are fetched from other replicas, and serves rows to peers that are recovering.
  *
- * A slot is *recovering* (`isSlotRecovering`) if this node may have lost writes in it. After a start, a slot is *unconfirmed*
- * until enough of its other replicas have confirmed that this data directory was not rolled back
+ * A slot is *recovering* (`isSlotRecovering`) if this node may have lost writes in it. After a start, a slot is
+ * *unconfirmed* until enough of its other replicas have confirmed that this data directory was not rolled back
  * (recovery/roll-call.ts).
  *
  * Invariants:
@@ -63,7 +63,10 @@ export class OwnerRecall {
     return this.count > 0 && this.suspect[slot] === 1;
   }
 
-  /** Whether the slot is neither recovering nor unconfirmed. Does not check that this node owns it. */
+  /**
+   * Whether this node may vote on the slot as far as recovery is concerned: the slot is not recovering, and does not
+   * await the roll call (recovery/roll-call.ts). The method does not check that this node owns the slot.
+   */
   votes(slot: number): boolean {
     return this.count + this.unconfirmedCount === 0 || (this.suspect[slot] === 0 && this.unconfirmed[slot] === 0);
   }
@@ -76,13 +79,19 @@ export class OwnerRecall {
     return this.unconfirmed[slot] === 1;
   }
 
-  /** Marks slots as unconfirmed. `owned` has a 1 for each such slot. */
+  /**
+   * Marks slots as unconfirmed: this node does not vote on them until their other replicas have confirmed that its data
+   * directory was not rolled back. `owned` has a 1 for each such slot.
+   */
   awaitRollCall(owned: Uint8Array): void {
     this.unconfirmed.set(owned);
     this.unconfirmedCount = owned.reduce((sum, one) => sum + one, 0);
   }
 
-  /** Ends the unconfirmed state of slots, because enough replicas have answered or this node no longer owns them. */
+  /**
+   * Records that these slots no longer await the roll call, because enough replicas have confirmed this node's data
+   * directory, or because this node no longer owns the slots.
+   */
   heard(slots: readonly number[]): void {
     for (const slot of slots) {
       this.unconfirmedCount -= this.unconfirmed[slot] as number;
@@ -127,9 +136,13 @@ export class OwnerRecall {
   }
 
   /**
-   * Writes another replica's version of a row if it is newer, regardless of promises (slot-recovery.ts explains why
-   * that is safe). With `anew`, it also rewrites the same version, and takes an older one if the local row has lost a
-   * part. Returns false if the caller must try again. Requires: the slot is recovering.
+   * Writes another replica's version of a row if it is newer than the local version, regardless of promises
+   * (slot-recovery.ts explains why that is safe).
+   *
+   * `anew` means that the local row may have lost some of its records. An equal version is then written too, and so is
+   * an older version if the local row turns out to be incomplete.
+   *
+   * Returns false if the caller must try again. Requires: the slot is recovering.
    */
   async restore(row: RowName, version: Version, value: Uint8Array | undefined, anew = false): Promise<boolean> {
     const { rows, marks, acceptor } = this.deps;
@@ -157,7 +170,7 @@ export class OwnerRecall {
   }
 
   /**
-   * Restores a journal from the other replicas' copies (journal-recall.ts). If its home slot is not
+   * Restores a journal from the other replicas' copies (journal-recall.ts). If the journal's home slot is not
    * recovering, only the rows of chosen entries are written. `anew` is passed on to `restore`. `isWritten` says whether
    * this replica has written a row of the journal's last entry, which proves that the entry is chosen. Returns false if
    * the caller must try again.
@@ -188,7 +201,10 @@ export class OwnerRecall {
     }
   }
 
-  /** Whether to keep the row that was looked up last instead of `version`. Returns undefined if it must be fetched. */
+  /**
+   * Whether to keep the local row, which was looked up last, instead of overwriting it with another replica's
+   * `version`. Returns undefined if the local row must be read from disk first.
+   */
   private isKept(version: Version, anew: boolean): boolean | undefined {
     const { rows, copies } = this.deps;
     const order = compareVersions(rows.floor, version);
@@ -206,13 +222,14 @@ export class OwnerRecall {
   private async restoreCopied(row: RowName, version: Version, anew: boolean): Promise<boolean> {
     const { rows, copies, acceptor } = this.deps;
     const copied = await copies?.bring(row, version);
-    // No other replica has a complete copy. When an existing row was only being checked, keep it as it is.
+    // No other replica has a complete copy. With `anew`, the local row was being fetched again only as a precaution, so
+    // it is kept and the restore counts as done.
     if (copied === 'lost') return anew;
     if (copied === undefined) return false;
     while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
     if (this.deps.isStopped()) return false;
     if (compareVersions(rows.floor, copied.version) >= (anew ? 1 : 0)) return true;
-    // The copy may have been dropped during the disk read.
+    // The fetched copy of the collection may have been dropped during the disk read above.
     if (copies?.at(row, copied.version) !== copied) return false;
     const { kind } = acceptor.accept(row, copied.version, copied.version, rows.floor);
     if (kind !== 'apply' && kind !== 'conflict' && kind !== 'repeat') return false;
@@ -224,7 +241,8 @@ export class OwnerRecall {
 
   /**
    * Answers a recovering peer with the local version and state of a row, once they are durable. This works even if the
-   * slot is recovering here too. With `waits`, a pending journal entry is written to the row first.
+   * slot is recovering here too. If `waits` is true and a pending journal entry writes the row, the answer waits until
+   * that entry is resolved.
    */
   tell(row: RowName, waits: boolean, answer: (reply: OwnerAnswer<Uint8Array>) => void): void {
     const { rows } = this.deps;

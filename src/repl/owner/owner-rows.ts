@@ -15,7 +15,8 @@
  *
  * Invariants:
  * - The object works on one row at a time: `lookUp`, then `readState` and `apply` in the same tick.
- * - The counts in memory change after the write. The write may freeze the memtable, whose last record is the counts.
+ * - The key counts in memory are updated only after the write to the store. The write may freeze the memtable, and the
+ *   current counts are then stored as the last record of the frozen memtable.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -67,7 +68,10 @@ const EVERYTHING = { tag: 0, lower: NOTHING, upper: NOTHING } as const;
 /** The size in bytes of the field in a large collection's head that holds the packed size of its elements. */
 const SIZE_BYTES = 8;
 
-/** How to reach a delta's base if it is not the local version: by earlier deltas, or from a copy's generation. */
+/**
+ * How to reach a delta's base version if the local row has a different version. Either `changes` has the earlier deltas
+ * that lead to the base, or `generation` identifies the cells of a fetched copy of the base (row-copies.ts).
+ */
 export interface BaseSource {
   readonly changes?: readonly KeptDelta[] | undefined;
   readonly generation?: number | undefined;
@@ -85,25 +89,31 @@ export class OwnerRows {
   private readonly before = new Head();
   private key = new Uint8Array(FIRST_KEY_BYTES);
   private keyLength = 0;
-  /** The row has a head record, which may be under a flush marker. */
+  /** Whether the row that was looked up last has a head record, even one that a flush marker has deleted. */
   private hasRecord = false;
-  /** The row has a head record that is not under a flush marker. */
+  /** Whether the row that was looked up last has a head record that no flush marker has deleted. */
   private exists = false;
-  /** The row counts as live: it exists and is not a tombstone. */
+  /** Whether the row that was looked up last is included in the key counts: it exists and is not a tombstone. */
   private counted = false;
-  /** The row is under its slot's flush marker. */
+  /** Whether the row that was looked up last is older than its slot's flush marker, and so reads as deleted. */
   private flushed = false;
 
   /** The cache miss that `readState` or `readHere` hit in the row's cells, for `fetch` to load. */
   private missedCells: Miss | undefined = undefined;
-  /** The measured sizes of large collections that were written in standalone mode, by generation. */
+  /**
+   * The measured sizes of large collections that were written in standalone mode, whose heads do not store a size. The
+   * key is the generation number of the collection's cells.
+   */
   private readonly sizes = new Map<number, RangeSizes>();
 
   /** The row that was looked up last. `lookedUpAt` is the store's write count at that moment. */
   private lookedUp: RowName = '';
   private lookedUpAt = 0;
   private slotMark: Version | undefined = undefined;
-  /** The last lookup was answered from the cache, so `before` has only the type and the version. */
+  /**
+   * Whether the last lookup was answered from the row cache (held-rows.ts). If so, the head in `before` has only the
+   * row's type and version.
+   */
   private isRemembered = false;
 
   /** The version of the row that was looked up last. */
@@ -115,8 +125,9 @@ export class OwnerRows {
   stateRead: Uint8Array | undefined = undefined;
 
   /**
-   * `newGeneration` returns a number above all earlier ones, or throws the `EngineError` `refused` if it cannot.
-   * `memory` is the derived data about large collections, which this class keeps up to date.
+   * `newGeneration` returns the number under which a new set of a collection's cells is stored. The number is above all
+   * earlier ones; if no such number is available, the function throws the `EngineError` `refused`. `memory` holds the
+   * caches for large collections (cell-memory.ts), which this class keeps up to date.
    */
   constructor(options: {
     store: Store;
@@ -134,21 +145,22 @@ export class OwnerRows {
   }
 
   /**
-   * Whether `apply` can be called for this row without another lookup: it was looked up last, and nothing has been
-   * written since. The bytes of its value may no longer be valid.
+   * Whether `apply` can be called for this row without another lookup: the row was looked up last, and nothing has been
+   * written since. Even then, the engine may have reused the buffer that held the row's value.
    */
   isLookedUp(row: RowName): boolean {
     const { before, isRemembered } = this;
     if (row !== this.lookedUp || this.store.writeCount !== this.lookedUpAt) return false;
-    // For these types the row writer reads the collection's header, which needs valid bytes.
+    // To overwrite a hash or a collection in cells, the row writer reads the old collection's header. The buffer that
+    // held the header may have been reused, so such a row needs a new lookup.
     if (!isRemembered && (before.type === rowType.HASH || (before.flags & headFlag.CELLS) !== 0)) return false;
     // A flush marker may have been loaded from disk since the lookup.
     return this.state.slotMarks.of(this.slot, this.key[2] as number) === this.slotMark;
   }
 
   /**
-   * Looks the row up and sets the public fields. On MISS, the caller awaits `fetch` and tries again. Throws
-   * `EngineError`.
+   * Looks the row up and sets `held`, `floor` and `sequence`. MISS means that a disk read is needed: the caller then
+   * awaits `fetch` and tries again. Throws `EngineError`.
    */
   lookUp(row: RowName): Lookup {
     this.writeKey(row);
@@ -179,7 +191,9 @@ export class OwnerRows {
     return outcome;
   }
 
-  /** Whether the row is cached. If so, `before` gets its type and version. */
+  /**
+   * Whether the row is in the row cache (held-rows.ts). If it is, the cached type and version are copied into `before`.
+   */
   private recall(row: RowName): boolean {
     const { before, remembered } = this;
     if (!remembered.recall(remembered.records.find(row))) return false;
@@ -245,7 +259,8 @@ export class OwnerRows {
       return packWhole(count, meta, [...cells.all()]);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
-      // Finish an earlier miss that was never fetched, so that its cursor is released.
+      // An earlier cache miss may still be stored because nobody called `fetch` for it. Load it now, since that
+      // releases its cursor.
       this.missedCells?.load().catch(() => undefined);
       this.missedCells = thrown;
       return undefined;
@@ -275,8 +290,9 @@ export class OwnerRows {
   }
 
   /**
-   * Measures the packed size of a large collection whose head lacks it, because it was written in standalone mode.
-   * Returns undefined if the caller must `fetch` first.
+   * Measures the size that a large collection's elements would have if packed into one value. The head normally stores
+   * that size, but not if the collection was written in standalone mode. Returns undefined if the caller must `fetch`
+   * first.
    */
   private measured(): number | undefined {
     const { before, key, keyLength, memory, sizes } = this;
@@ -300,8 +316,8 @@ export class OwnerRows {
   }
 
   /**
-   * Like `readState`, for sending to another node. A collection above `copiedAbove` bytes is returned as an empty
-   * delta, because the peer copies it in parts (row-copies.ts).
+   * Like `readState`, for sending to another node. A collection above `copiedAbove` bytes is returned without its
+   * elements, as an empty delta, because the peer fetches the elements in parts (row-copies.ts).
    */
   readToSend(copiedAbove: number): boolean {
     const { before } = this;
@@ -319,7 +335,8 @@ export class OwnerRows {
 
   /** Whether the row that was looked up last keeps its value outside its head, as a long string or in cells. */
   get hasSeparateRecords(): boolean {
-    // Such rows are never cached (`isSelfContained`), so the flags are reliable after a cache hit too.
+    // The row cache stores no flags, but a row with separate records is never cached (`isSelfContained`). So the result
+    // is correct after a cache hit too.
     return this.exists && (this.before.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
   }
 
@@ -332,7 +349,8 @@ export class OwnerRows {
   takesDelta(): boolean {
     const { before } = this;
     if (this.exists && !this.isRemembered && (before.flags & headFlag.CELLS) !== 0) return true;
-    // A small collection is packed in the head, whose bytes may no longer be valid, so read it again.
+    // A small collection is packed in its head. The buffer that held the head may have been reused since the lookup, so
+    // the head is read again.
     if (this.lookUpStore(this.lookedUp) === lookup.MISS) return false;
     return this.exists && before.type > rowType.STRING && (before.flags & headFlag.APART) === 0;
   }
@@ -380,8 +398,9 @@ export class OwnerRows {
 
   /**
    * Writes this version and state of the row that was looked up last, in the same tick. `along` is an extra record for
-   * the same batch. `from` says how to reach the base of a delta if that is not the local version (row-copies.ts).
-   * Returns the write's sequence number. If the engine refuses the write, it throws `EngineError` and changes nothing.
+   * the same batch. `from` says how to reach the base of a delta if the local row has a different version
+   * (row-copies.ts). Returns the write's sequence number. If the engine refuses the write, it throws `EngineError` and
+   * changes nothing.
    */
   apply(
     version: Version,
@@ -423,7 +442,10 @@ export class OwnerRows {
     return sequence;
   }
 
-  /** Adds the value of a live row to the batch. Returns the delta if that is the only change to existing cells. */
+  /**
+   * Adds the value of a live row to the batch. If the write just applies one delta to the row's existing cells, returns
+   * the delta's changes, so that the caller can update the collection's caches. Otherwise returns undefined.
+   */
   private putValue(state: RowState, from: BaseSource | undefined): Changes | undefined {
     const { writer, before } = this;
     const { type, value, cells } = state;

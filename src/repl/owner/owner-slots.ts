@@ -34,11 +34,20 @@ export interface OwnerSlotsOptions {
     OwnerRecall,
     'isSlotRecovering' | 'markAllRecovering' | 'markRecovered' | 'isUnconfirmed' | 'awaitRollCall' | 'heard'
   >;
-  /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
+  /**
+   * Whether this node may have lost writes before this start. If so, it must recover every slot that it owns at
+   * startup.
+   */
   readonly mayHaveLostWrites: boolean;
-  /** The slots that are owned at startup must first be confirmed by their other replicas (recovery/roll-call.ts). */
+  /**
+   * If true, this node votes on the slots that it owns at startup only after their other replicas have confirmed that
+   * its data directory was not rolled back (recovery/roll-call.ts).
+   */
   readonly awaitsRollCall: boolean;
-  /** Called when a standalone node becomes part of a cluster. Its existing rows were written without promises. */
+  /**
+   * Called when a standalone node becomes part of a cluster. The node wrote its existing rows without Paxos, so the
+   * callback must raise its promises above their versions.
+   */
   onShare(): void;
   /** Called after a new topology has been applied. */
   onFollowed(topology: Topology): void;
@@ -79,7 +88,10 @@ export class OwnerSlots {
     return this.followed;
   }
 
-  /** Whether the slots that need recovery have not been marked yet. */
+  /**
+   * Whether this node may have lost writes but has not marked its slots as recovering yet. It marks them when it
+   * applies its first topology.
+   */
   get isUndecided(): boolean {
     return this.mayHaveLostWrites;
   }
@@ -113,7 +125,10 @@ export class OwnerSlots {
     return this.owned[slot] === 1 && !this.isBlocked(slot);
   }
 
-  /** Applies the current topology: updates the owned slots and schedules the deletion of the others. */
+  /**
+   * Applies the current topology: updates the owned slots and schedules the deletion of the rows in slots that this
+   * node no longer owns.
+   */
   follow(): void {
     const { recall, view, onFollowed } = this.options;
     const { topology, self } = view;
@@ -134,7 +149,8 @@ export class OwnerSlots {
         isOwner = distinctOwners(entry.owners).includes(self);
         owning.set(entry.owners, isOwner);
       }
-      // A slot that was not owned before either has been deleted already or is scheduled for deletion.
+      // Schedule the deletion of a slot that this node does not own, unless it did not own the slot in the previous
+      // topology either. In that case the slot is already deleted or scheduled for deletion.
       if (!isOwner && (before === undefined || this.owned[slot] === 1)) left.push(slot);
       if (isOwner && entry.since > emptied && this.isNew(entry, before?.slots[slot], this.owned[slot] === 1)) {
         fresh.push(slot);
@@ -153,8 +169,9 @@ export class OwnerSlots {
   }
 
   /**
-   * Calls `onShare` when the node becomes clustered. A joining node that owns no slot yet is exempt: it has written
-   * nothing, and must be able to accept rows of any version.
+   * Calls `onShare`, which raises all promises, when a standalone node becomes part of a cluster. The call is skipped
+   * for a joining node that owns no slot yet: such a node has written nothing, and must be able to accept rows of any
+   * version.
    */
   private noteShared({ slots }: Topology): void {
     const { view, onShare } = this.options;
@@ -164,8 +181,9 @@ export class OwnerSlots {
   }
 
   /**
-   * Whether the slot is newly assigned, so that any local rows are left from an earlier assignment. That is so if a
-   * move to this node has just begun, or if the slot has moved here since the last topology that this node applied.
+   * Whether the slot is newly assigned, so that any local rows are left from an earlier assignment. A slot is newly
+   * assigned if a move to this node has just begun, or if the slot has moved here since the last topology that this
+   * node applied.
    */
   private isNew(entry: SlotEntry, before: SlotEntry | undefined, wasOwner: boolean): boolean {
     if (before !== undefined && before.since === entry.since) return false;
@@ -228,7 +246,10 @@ export class OwnerSlots {
     if (!this.isClosed) this.follow();
   }
 
-  /** Retries after a failed read. Until the read succeeds, this node serves no slot. */
+  /**
+   * Schedules another attempt to read `emptied` from the store after a failure. Until the read succeeds, this node
+   * serves no slot.
+   */
   private readLater(error: unknown): void {
     const { env, noteError } = this.options;
     this.isReading = true;

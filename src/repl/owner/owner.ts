@@ -78,20 +78,29 @@ export interface OwnerOptions {
   readonly state: KeyspaceState;
   readonly hlc: Hlc;
   /**
-   * The ballot that counts as promised for all rows after a restart. Promises are not stored, so this is the highest
-   * version at the clock ceiling that the previous process persisted.
+   * The ballot that counts as promised for all rows after a restart. Promises are not stored on disk, but the clock
+   * persists a ceiling that no timestamp exceeds (hlc.ts). This ballot is the highest version with the timestamp of
+   * that ceiling, so it is at least every promise made before the restart.
    */
   readonly promisedBefore: Version;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'onTopology'>;
-  /** Derived data about large collections, which the replica keeps up to date. */
+  /** The caches for large collections (cell-memory.ts), which the replica keeps up to date. */
   readonly cells?: CellMemory;
   /** A listener that is called for every row that is written. */
   readonly feed?: RowListener;
-  /** Fetches the large collections that this node lacks. Without it, collections are always sent whole. */
+  /**
+   * Fetches the large collections that this node lacks. If this option is absent, collections are always sent whole.
+   */
   readonly copies?: RowCopies;
-  /** Earlier processes may have lost writes, so every slot that is owned at startup must be recovered. */
+  /**
+   * Whether this node may have lost writes before this start. If so, it must recover every slot that it owns at
+   * startup.
+   */
   readonly mayHaveLostWrites?: boolean;
-  /** The replica votes on a slot only after a `RollCall`, which the caller must run, has confirmed it. */
+  /**
+   * If true, the replica votes on a slot only after the slot's other replicas have confirmed that this node's data
+   * directory was not rolled back. The caller must run a `RollCall` to ask them.
+   */
   readonly awaitsRollCall?: boolean;
   readonly limits?: Partial<RoomLimits>;
 }
@@ -292,7 +301,10 @@ export class Owner {
     return this.isThere(slot) && this.recall.votes(slot);
   }
 
-  /** Whether the slots that need recovery have not been marked yet. */
+  /**
+   * Whether this node may have lost writes but has not marked its slots as recovering yet. It marks them when it
+   * applies its first topology.
+   */
   get isUndecided(): boolean {
     return this.slots.isUndecided;
   }
@@ -328,9 +340,9 @@ export class Owner {
   }
 
   /**
-   * Like `ask`, but only if the answer is ready at once. Returns undefined, and does nothing, if the request would have
-   * to wait. The answer may reveal data that is not durable yet, so this raises `group.sequence`, and the caller must
-   * not send the answer before that sequence number is durable.
+   * Like `ask`, but returns the answer, and only if the answer is ready at once. If the request would have to wait, the
+   * method does nothing and returns undefined. The answer may reveal data that is not durable yet. The method therefore
+   * raises `group.sequence`, and the caller must not send the answer before the WAL is durable up to that number.
    */
   answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): Answer | undefined {
     if (isMarkRow(request.row)) return undefined;
@@ -367,7 +379,10 @@ export class Owner {
     return digest ?? ACCEPTED_BYTES;
   }
 
-  /** Whether writes can proceed: no flush marker is awaited, and the engine neither refuses nor delays them. */
+  /**
+   * Whether writes can proceed: no slot is holding back writes for a flush marker, and the engine neither refuses nor
+   * delays writes.
+   */
   private get takesWrites(): boolean {
     return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= 0;
   }
@@ -391,7 +406,8 @@ export class Owner {
    */
   held(row: RowName): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
-    // An unconfirmed slot is allowed here: callers only compare the result with the version that a quorum returned.
+    // A slot that still awaits the roll call may be read here, although its rows might be outdated. That is safe,
+    // because callers only compare the result with the version that a quorum returned.
     if (!this.isThere(slot) || this.recall.isSlotRecovering(slot)) return undefined;
     const { rows } = this;
     try {
@@ -403,7 +419,10 @@ export class Owner {
     return { version: rows.held, value: rows.stateRead };
   }
 
-  /** Returns the base for a fast-path write (`OwnProposals.baseForDirect`), if this node could accept the write now. */
+  /**
+   * Returns the local version and state on which a fast-path write can build (`OwnProposals.baseForDirect`). Returns
+   * undefined if this node could not accept the write now.
+   */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
     if (!this.takesWrites || !this.owns(slot)) return undefined;
@@ -422,7 +441,7 @@ export class Owner {
 
   /**
    * Returns the sequence number that must be durable before this node may reveal that it has accepted this version.
-   * Returns undefined if it has another version, or cannot check without a disk read.
+   * Returns undefined if the local row has another version, or if the node cannot check without a disk read.
    */
   acceptedAt(row: RowName, version: Version): number | undefined {
     if (!this.owns(slotOfRow(row))) return undefined;
@@ -497,7 +516,10 @@ export class Owner {
     return !this.slots.isOwned(slotOfRow(request.row)) && this.deferred.forEpoch(request, epoch, answer);
   }
 
-  /** Sends the answer once `sequence` is durable. With a group, it answers at once and makes the group wait instead. */
+  /**
+   * Passes `reply` to `answer` once the WAL is durable up to `sequence`. If `group` is given, the reply is passed at
+   * once and `group.sequence` is raised instead, so that whoever sends the group's answers does the waiting.
+   */
   private give(sequence: number, reply: Answer, answer: Answered, group?: DurableGroup): void {
     if (group !== undefined) {
       if (sequence > group.sequence) group.sequence = sequence;

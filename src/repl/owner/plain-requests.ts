@@ -8,7 +8,7 @@
  * - An ACCEPT that will succeed, of a short string without deadline, lock or siblings. The old row must be absent or
  *   consist only of a head.
  *
- * Any other request is left to the general path, and no row is changed.
+ * For any other request, this class changes no row and leaves the request to the general path (row-requests.ts).
  *
  * Requires: the node may vote on the row's slot.
  */
@@ -43,7 +43,7 @@ import { compareVersions, equalVersions, readVersionInto, type VersionCell } fro
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from '../../keyspace/state/row-state.ts';
 
-/** An uncached row with a longer name is left to the general path. */
+/** If a row is not cached and its name is longer than this, its request takes the general path (row-requests.ts). */
 const MAX_NAME_BYTES = 256;
 
 export class PlainRequests {
@@ -63,8 +63,8 @@ export class PlainRequests {
   private readonly stored = new Head();
   private readonly isCopying: () => boolean;
   /**
-   * The versions in the current request: its ballot, the ballot to promise next, the modification version, and the base
-   * of a fast-path write.
+   * The versions in the current ACCEPT: its ballot, the ballot to promise next, the version of the row's last
+   * modification, and the version on which a fast-path write builds.
    */
   private readonly ballot: VersionCell = { stamp: 0, actor: 0 };
   private readonly next: VersionCell = { stamp: 0, actor: 0 };
@@ -94,7 +94,10 @@ export class PlainRequests {
     this.head.type = rowType.STRING;
   }
 
-  /** Returns the encoded answer if bytes[start, end) is a plain digest READ, and undefined otherwise. */
+  /**
+   * Returns the encoded answer if bytes[start, end) is a digest READ that the row cache can answer. Returns undefined
+   * for any other request.
+   */
   digest(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     if (!isDigestRequest(bytes, start, end)) return undefined;
     if (this.proposals.hidden.hasAnyIn(slotOfRequest(bytes, start))) return undefined;
@@ -136,8 +139,9 @@ export class PlainRequests {
   }
 
   /**
-   * Accepts the request in bytes[start, end) if it is a plain ACCEPT. Returns false if it is not, or if the engine
-   * refuses the write. In the latter case only the promise has been raised.
+   * Accepts the request in bytes[start, end) if it is a plain ACCEPT, as defined at the top of this file. Returns false
+   * for any other request. Also returns false if the engine refuses the write; the row is then unchanged, but its
+   * promise has been raised.
    */
   accept(bytes: Uint8Array, start: number, end: number): boolean {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;

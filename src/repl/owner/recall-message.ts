@@ -12,11 +12,11 @@
  * ```
  *
  * RECALL lists and reads rows only once no journal entry is pending for them. RECALL_HELD does not wait, because its
- * sender reads the journals too (journal-recall.ts).
+ * sender gets the pending entries by reading the journals too (journal-recall.ts).
  *
  * `slots` is a list of ranges (slot-list.ts). Any other payload causes a `DamagedError`. Releases that do not purge
- * tombstones do not know request 4, and get request 1 instead. A replica that does not answer request 5 is asked with
- * RECALL.
+ * tombstones do not know request 4, and get request 1 instead. If a replica does not answer request 5, its rows are
+ * listed and read with RECALL instead of RECALL_HELD.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -37,7 +37,10 @@ export type RecallRequest =
       readonly kind: 'raise';
       readonly version: Version;
       readonly slots: readonly SlotRange[];
-      /** Whether the answer should include the purge watermarks. */
+      /**
+       * Whether the answer should include each slot's purge watermark, the timestamp up to which tombstones may have
+       * been purged.
+       */
       readonly floors: boolean;
     }
   | { readonly kind: 'journals'; readonly slots: readonly SlotRange[] }
@@ -92,11 +95,17 @@ export function encodeRaised(isTrusted: boolean, floors: readonly number[] = [])
 /** A replica's answer to a `raise` request. */
 export interface Raised {
   readonly isTrusted: boolean;
-  /** The purge watermark of each slot in order. Empty if the replica's release does not purge tombstones. */
+  /**
+   * For each requested slot in order, the timestamp up to which tombstones may have been purged (the purge watermark).
+   * Empty if the replica's release does not purge tombstones.
+   */
   readonly floors: readonly number[];
 }
 
-/** Returns undefined if the replica has not made the promise. */
+/**
+ * Decodes the answer to a `raise` request. Returns undefined if there was no answer, or if the replica has not promised
+ * the requested ballot.
+ */
 export function decodeRaised(answer: Uint8Array | undefined): Raised | undefined {
   if (answer?.[0] !== YES || answer.length % 8 !== 2) return undefined;
   const reader = new ByteReader(answer.subarray(2));

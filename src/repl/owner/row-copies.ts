@@ -19,8 +19,8 @@
  *
  * While this node lacks a row, it lets other replicas coordinate the row's slot (`isBehind`).
  *
- * Invariants: the number of copies is bounded. An unused copy is dropped, and its cells are garbage-collected, since
- * they have a garbage record until they become part of a row (cells-ahead.ts).
+ * Invariants: the number of copies is bounded, and an unused copy is dropped. The cells of a dropped copy are
+ * garbage-collected, because a record marks them as garbage until they become part of a row (cells-ahead.ts).
  */
 
 import { assert } from '../../util/assert.ts';
@@ -43,10 +43,13 @@ import type { BaseSource } from './owner-rows.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
-/** The number of copies that are fetched concurrently. The others wait. */
+/** The most collections that are fetched at the same time. Further collections wait for their turn. */
 const MAX_FILLING = 4;
 
-/** The limit on tracked copies. A further row is copied only when it is requested again. */
+/**
+ * The most collections that can be queued, in transfer or fetched but unused. Beyond this limit a request to copy a row
+ * is ignored, and the row is copied only if it is requested again later.
+ */
 const MAX_COPIES = 10_000;
 
 /** The number of deltas that are applied to a copy in one tick. */
@@ -77,7 +80,10 @@ export interface CopiesOptions {
     request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
     answered: (payload: Uint8Array | undefined) => void,
   ): void;
-  /** Reserves a generation for cells that no head refers to yet. `endCellsAhead` releases it (keyspace.ts). */
+  /**
+   * Reserves a generation: a number under which a copy's cells are stored before any head refers to them.
+   * `endCellsAhead` releases the generation (keyspace.ts).
+   */
   cellsAhead(row: { readonly head: Uint8Array; readonly headLength: number }, version: Version): CellsAhead;
   endCellsAhead(cells: CellsAhead): void;
   /** Starts a no-op write of the row after the missing data has arrived, so that this replica accepts the row. */
@@ -97,7 +103,10 @@ class RowCopy {
   readonly row: RowName;
   /** The oldest version that is acceptable. */
   readonly wanted: Version;
-  /** The local version, from which missed deltas may be enough. Zero means that all elements are needed. */
+  /**
+   * The version that this replica has. The source may send just the deltas since that version. `ZERO_VERSION` means
+   * that all elements must be sent.
+   */
   readonly have: Version;
   /** Set once all elements have arrived. */
   copied: CopiedRow | undefined = undefined;
@@ -150,12 +159,15 @@ export class RowCopies {
     return isDelta(state) && wholeLength(state) > this.limit;
   }
 
-  /** Whether this node lacks a row of this slot. */
+  /** Whether this node is fetching a large collection of this slot, or has fetched one that it has not accepted yet. */
   isBehind(slot: number): boolean {
     return this.copies.size > 0 && this.inSlot.has(slot);
   }
 
-  /** Logs a delta that this replica has received, if a copy may need it later. */
+  /**
+   * Adds a delta that this replica has received to the delta log, if the collection is being fetched or is too large to
+   * be sent whole. A replica that is behind may need the delta to catch up.
+   */
   note(row: RowName, version: Version, state: Uint8Array): void {
     if (this.isCopied(state) || this.copies.has(row)) this.deltas.add(row, version, state);
   }
@@ -165,7 +177,10 @@ export class RowCopies {
     return this.isCopied(state) ? this.deltas.record(row, version, state) : undefined;
   }
 
-  /** Returns the deltas that lead from the local version to `version`, if all are logged and there are few enough. */
+  /**
+   * Returns the logged deltas that lead from the local version `held` to `version`. Returns undefined if a delta is
+   * missing, if there are too many, or if the row's elements are being copied instead.
+   */
   changesTo(row: RowName, held: Version, version: Version): readonly KeptDelta[] | undefined {
     const copy = this.copies.get(row);
     // While elements are being copied, searching the log for every ACCEPT would take too long.
@@ -174,8 +189,9 @@ export class RowCopies {
   }
 
   /**
-   * Returns the copy at exactly this version, advancing it by logged deltas if necessary. Returns undefined if that is
-   * not possible. Throws `EngineError`.
+   * Returns the fetched copy of the row at exactly this version, after applying logged deltas to the copy if necessary.
+   * Returns undefined if there is no complete copy, or if the logged deltas do not lead to the version. Throws
+   * `EngineError`.
    */
   at(row: RowName, version: Version): CopiedRow | undefined {
     const copy = this.copies.get(row);
@@ -188,13 +204,15 @@ export class RowCopies {
   }
 
   /**
-   * Finds a way to the base of the delta that produces `version`: either logged deltas or a copy. `held` is the local
-   * version, or undefined if the row is not in cells and so cannot take logged deltas. Throws `EngineError`.
+   * Finds a way to reach `base`, the base version of the delta that produces `version`: either logged deltas or a
+   * fetched copy. Returns undefined if neither is available. `held` is the local version. The caller passes undefined
+   * for it if the row is not stored in cells, because logged deltas can be applied only to cells. Throws `EngineError`.
    */
   wayTo(row: RowName, held: Version | undefined, base: Version, version: Version): BaseSource | undefined {
     const changes = held === undefined ? undefined : this.changesTo(row, held, base);
     if (changes !== undefined) return { changes };
-    // The source of the copy may already have had the new version. Applying its delta a second time is harmless.
+    // The replica that sent the copy may already have applied the delta, so a copy at `version` will do too. Applying
+    // the delta a second time is harmless.
     const copied = this.at(row, base) ?? this.at(row, version);
     return copied === undefined ? undefined : { generation: copied.generation };
   }
@@ -224,8 +242,8 @@ export class RowCopies {
   }
 
   /**
-   * Copies this version of the row or a newer one. Returns undefined if that has failed for now, and `lost` if no other
-   * replica has all elements any more.
+   * Copies this version of the row or a newer one. Returns undefined if the copy has failed but may be tried again.
+   * Returns `lost` if no other replica has all elements any more.
    */
   async bring(row: RowName, version: Version): Promise<CopiedRow | 'lost' | undefined> {
     const { copied, isLost } = await new Promise<RowCopy>((resolve) => {
@@ -246,7 +264,8 @@ export class RowCopies {
   }
 
   /**
-   * Drops the copies in slots that have moved away or are newly assigned. All cells there get deleted (slot-drop.ts).
+   * Drops the copies in slots that have moved away or are newly assigned, because slot-drop.ts deletes all cells of
+   * such slots.
    */
   leave(isLeft: (slot: number) => boolean): void {
     for (const copy of this.copies.values()) if (isLeft(slotOfRow(copy.row))) this.drop(copy);
@@ -267,7 +286,10 @@ export class RowCopies {
     return this.deltas.path(row, copied?.version ?? have, version, MAX_CHANGES) !== undefined;
   }
 
-  /** Applies most of the deltas that arrived during the copy, in batches, so that few are left for the ACCEPT. */
+  /**
+   * Applies most of the deltas that arrived during the copy, in batches, so that the next ACCEPT of the row has only a
+   * few left to apply.
+   */
   private async follow(copy: RowCopy): Promise<void> {
     while (copy.copied !== undefined && !copy.isOver) {
       const path = this.deltas.path(copy.row, copy.copied.version, this.deltas.newestBase(copy.row));
@@ -346,7 +368,7 @@ export class RowCopies {
     settle(copy.row);
   }
 
-  /** Fetches the missing deltas or elements from one replica. Returns false if that has failed. */
+  /** Fetches the missing deltas or elements from one replica. Returns false if the fetch has failed. */
   private async copyFrom(from: MemberId, copy: RowCopy): Promise<boolean> {
     const { row, wanted, have } = copy;
     const answer = await this.ask(from, encodeCopyRequest({ kind: 'open', row, version: wanted, have }));
@@ -377,7 +399,8 @@ export class RowCopies {
     }
     const { version } = opened;
     const { generation } = cells;
-    // An incomplete copy must be rejected, or it would spread as the state of this version.
+    // A copy with fewer elements than its header says must be rejected. Otherwise this replica would store it as the
+    // true state of that version, and could pass it on to other replicas.
     const { count } = readCollectionHead(decodeRowState(opened.state).value);
     if (cells.count !== count)
       throw new DamagedError('the source replica has lost elements of the collection to a damaged SSTable');
@@ -385,7 +408,10 @@ export class RowCopies {
     return true;
   }
 
-  /** Pauses between parts, to leave time for clients on both nodes and for a flush or compaction that is behind. */
+  /**
+   * Pauses between two parts of a copy. The pause leaves time for clients on both nodes, and lets a memtable flush or a
+   * compaction catch up.
+   */
   private async pause(): Promise<void> {
     const { env, store } = this.options;
     const pauseMs = Math.max(PART_PAUSE_MS, store.writeDelayMs);
@@ -441,7 +467,10 @@ export class RowCopies {
   }
 }
 
-/** Encodes the state as an empty delta against its own version, with its elements in the cells of this generation. */
+/**
+ * Encodes the state of a copied collection without its elements, as an empty delta whose base is `version`. The result
+ * refers to the local cells that are stored under `generation`.
+ */
 function copiedState(bytes: Uint8Array, version: Version, generation: number): Uint8Array {
   const state = decodeRowState(bytes);
   const size = state.cells?.size ?? 0;

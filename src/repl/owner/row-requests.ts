@@ -31,13 +31,15 @@ export class RowRequests {
   }
 
   /**
-   * Serves the request. With a `group` (see `Owner.answerNow`), a request that would have to wait is left unanswered.
-   * Without one, it is deferred, and its answer waits for durability by itself.
+   * Serves the request. Normally a request that has to wait is deferred, and its answer is held back until it is
+   * durable. A caller that passes `group` wants only an immediate answer and waits for durability itself (see
+   * `Owner.answerNow`). A request that has to wait is then left unanswered.
    */
   take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { rows, journals, proposals, deferred } = this.options;
     if (!journals.isFree(slotOfRow(request.row)) && deferred.forJournal(request, epoch, answer, group)) return;
-    // A coordinator has usually just looked up its own copy of the row that it writes.
+    // If this node proposes the write itself, it has usually just looked the row up, and the ACCEPT can reuse that
+    // lookup.
     const isLookedUp = request.kind === 'accept' && rows.isLookedUp(request.row);
     if (!isLookedUp && this.lookUp(request) === lookup.MISS) {
       if (group === undefined) deferred.fetch(request, epoch, answer);
@@ -73,7 +75,8 @@ export class RowRequests {
       if (group === undefined) deferred.fetch(request, epoch, answer);
       return;
     }
-    // Refuse the PREPARE if this replica could not accept the write. Failing later would make the outcome uncertain.
+    // Refuse the PREPARE if this replica could not accept the write. If it refused only the ACCEPT, the proposer might
+    // not know whether the write took effect.
     const abstains = isJournalRow(request.row) && journals.abstaining.has(slotOfRow(request.row));
     if (store.refusal !== undefined || abstains) {
       counts.refused++;

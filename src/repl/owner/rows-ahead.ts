@@ -8,7 +8,7 @@ import type { Store } from '../../engine/store.ts';
 import { isDigestRequest, nameEndOf, nameStartOf } from '../register/owner-codec.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 
-/** The most slots that are prefetched at a time. Further ones are ignored, which only costs speed. */
+/** The most slots that are prefetched at a time. Further slots are not prefetched, which only costs speed. */
 const MAX_SLOTS = 512;
 
 export class RowsAhead {

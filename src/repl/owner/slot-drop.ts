@@ -1,7 +1,7 @@
 /**
  * Deletes the rows of slots that this node no longer owns, in small steps.
  *
- * A slot with few records loses them by point deletes, because a range delete slows every lookup until its memtable is
+ * A slot with few records is emptied by point deletes, because a range delete slows every lookup until its memtable is
  * flushed. A range of larger slots gets one range delete. Entries in the expiry index are left to the expiry sweep,
  * which drops those whose row is gone. Each batch also lists the dropped slots (`DROPPED_KEY`), so that WAL replay gets
  * the key counts right.
@@ -40,11 +40,16 @@ export class SlotDrop {
   private readonly state: KeyspaceState;
   private readonly waits = new Uint8Array(SLOT_COUNT);
   private count = 0;
-  /** Has a 1 for each pending slot that is urgent. */
+  /**
+   * Has a 1 for each slot that is to be emptied first, because it is newly assigned and cannot be served until it is
+   * empty.
+   */
   private readonly urgent = new Uint8Array(SLOT_COUNT);
   private urgentCount = 0;
   private onUrgentDone: () => void = () => undefined;
-  /** All slots are being dropped, together with the database-wide flush markers. */
+  /**
+   * Whether this node owns no slot, so that all slots are being dropped, together with the database-wide flush markers.
+   */
   private isWhole = false;
   private running: Promise<void> | undefined = undefined;
   private isClosed = false;
@@ -61,8 +66,9 @@ export class SlotDrop {
   }
 
   /**
-   * Starts deleting these slots. `done` is called when all urgent slots are empty, or immediately if there are none. It
-   * replaces the callback of an earlier call that is still waiting.
+   * Starts deleting the rows of `slots` and of `urgent`. The slots in `urgent` are emptied first. `done` is called when
+   * all urgent slots are empty, or immediately if there are none. If the `done` callback of an earlier call is still
+   * waiting, it is replaced and never called.
    */
   add(slots: readonly number[], urgent: readonly number[], done: () => void): void {
     for (const slot of slots) this.mark(slot);
@@ -107,7 +113,7 @@ export class SlotDrop {
     done();
   }
 
-  /** Resolves when no slot is pending. */
+  /** Resolves when no slot is left to delete. */
   async whenIdle(): Promise<void> {
     while (this.running !== undefined) await this.running;
   }
@@ -132,7 +138,10 @@ export class SlotDrop {
     }
   }
 
-  /** Deletes one batch of pending slots. It stops after a range delete, so that new urgent slots can come first. */
+  /**
+   * Empties one batch of the slots that await deletion. The batch ends after a range delete, so that urgent slots that
+   * were added meanwhile can go first.
+   */
   private async walk(): Promise<void> {
     const wanted = this.urgentCount > 0 ? this.urgent.slice() : this.waits.slice();
     const first = wanted.indexOf(1);
@@ -165,7 +174,7 @@ export class SlotDrop {
     await turnEnd(this.env.timers);
   }
 
-  /** Records that the slot was found empty, if it is one of the wanted slots. */
+  /** Takes a slot that was found empty off the list of slots to delete, provided that `wanted` has a 1 for it. */
   private emptied(wanted: Uint8Array, slot: number): void {
     if (wanted[slot] === 1) this.unmark(slot);
   }
@@ -218,7 +227,10 @@ export class SlotDrop {
   }
 }
 
-/** Adds one range delete for this slot and the wanted slots that directly follow it. */
+/**
+ * Adds one range delete that covers `slot` and the directly following slots for which `wanted` has a 1. Appends all
+ * these slots to `dropped`.
+ */
 function dropRun(batch: Batch, wanted: Uint8Array, slot: number, dropped: number[]): void {
   let end = slot;
   while (end < SLOT_COUNT && wanted[end] === 1) dropped.push(end++);
@@ -235,7 +247,10 @@ async function seekSlot(cursor: Cursor, slot: number): Promise<number> {
   }
 }
 
-/** Returns the keys of the slot's records, or undefined if there are too many. The cursor must be on the first one. */
+/**
+ * Returns the keys of the slot's records, or undefined if there are more than `FEW_CELLS`. The cursor must be on the
+ * slot's first record.
+ */
 async function fewCells(cursor: Cursor, slot: number): Promise<Uint8Array[] | undefined> {
   const keys = [copyOf(cursor.key)];
   while (keys.length <= FEW_CELLS) {

@@ -53,7 +53,7 @@ export interface ListedRow {
   /** The type is 0 for a tombstone. */
   readonly type: RowType;
   readonly version: Version;
-  /** The deadline, which may have passed already, or 0 if the row has none. */
+  /** The row's expiry time, which may have passed already, or 0 if the row does not expire. */
   readonly expiresAtMs: number;
 }
 
@@ -196,7 +196,8 @@ function flag(byte: number): boolean {
 }
 
 /**
- * Decodes a replica's answer to LIST. Returns undefined if there was no answer, or if it is malformed, which is logged.
+ * Decodes a replica's answer to LIST. Returns undefined if there was no answer or the answer is malformed. A malformed
+ * answer is logged.
  */
 export function listOf(answer: Uint8Array | undefined, from: MemberId, log: Log): RowList | undefined {
   try {

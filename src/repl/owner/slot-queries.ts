@@ -112,14 +112,18 @@ export class SlotQueries {
   /** Returns the home slots of the open journals of these slots, and of all open wide journals. */
   private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
     const { journals } = this.owner;
-    // No entry is older than the stamp -1, so this waits for no entry and only loads the journals' states.
+    // `stillness` loads the slots' journals, and waits for the pending entries up to a timestamp. No entry is as old as
+    // -1, so this call only loads the journals.
     await journals.stillness(slots, -1);
     const isAsked = (home: number): boolean => slots.some(({ from, end }) => from <= home && home < end);
     const homes = journals.opened.map(({ home }) => home);
     return encodeHomes(homes.filter((home) => isAsked(home) || (journals.isWide(home) && !journals.isCovered(home))));
   }
 
-  /** Answers LIST. With `isRecall`, it also answers for slots that this node is recovering. */
+  /**
+   * Answers LIST. `isRecall` means that a recovering peer is asking, and the method then also answers for slots that
+   * this node is recovering.
+   */
   async list(payload: Uint8Array, epoch: number, isRecall = false, waits = true): Promise<Uint8Array | Failed> {
     const request = decodeListRequest(payload);
     const refusal = this.refusalOf(request.slots, epoch, isRecall);

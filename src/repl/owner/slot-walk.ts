@@ -44,8 +44,8 @@ export async function listRows(deps: WalkDeps, request: ListRequest): Promise<Ro
 }
 
 /**
- * Calls `visit` with the head of each row of the slot after `after`, until it returns false. Tombstones are included,
- * even those below the purge watermark. Rejects with an `EngineError`.
+ * Calls `visit` with the head of each row of the slot after `after`, until `visit` returns false. Tombstones are
+ * included, even those that are already due to be purged. Rejects with an `EngineError`.
  */
 export async function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor, after?: RowName): Promise<void> {
   const slots = [{ from: slot, end: slot + 1 }];
@@ -64,7 +64,7 @@ export type RowVisitor = (key: Uint8Array, head: Head) => boolean;
 class Walk {
   private readonly deps: WalkDeps;
   private readonly request: ListRequest;
-  /** Without a visitor, the rows are collected in `rows`. */
+  /** The callback for each row. If it is undefined, the rows are collected in `rows` instead. */
   private readonly visit: RowVisitor | undefined;
   private readonly cursor: Cursor;
   private readonly head = new Head();
@@ -142,7 +142,9 @@ class Walk {
     return true;
   }
 
-  /** Whether the slot can be skipped, because only live rows are wanted and it has none in that database. */
+  /**
+   * Whether the slot can be skipped, because only live rows are wanted and the slot has none in the requested database.
+   */
   private isEmpty(slot: number): boolean {
     const { database, deleted } = this.request;
     return !deleted && database !== ANY_DATABASE && this.deps.state.counts.inSlot(database, slot) === 0;

@@ -2,8 +2,8 @@
  * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide*
  * span). The lease's journal is stored in the span's lowest slot, which is called its *home* (`anchor` in forwarding/).
  *
- * Only the first few slots can be the home of a wide span, so a starting node finds all wide journals by reading those.
- * A replica set that has none of these slots has no wide span.
+ * Only the first `HOMES` slots can be the home of a wide span, so a starting node finds all wide journals by reading
+ * just those slots. A set of replicas that stores none of those slots has no wide span.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -12,7 +12,7 @@ import { sameMembers } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
 
-/** Only slots below this number can be the home of a wide span. */
+/** Only slots below this number can be the home slot of a wide lease. */
 export const HOMES = 64;
 
 export interface Span {
@@ -33,7 +33,10 @@ function wideSpan(home: number, slots: readonly number[]): Span {
   return { home, isWide: true, slots, has: (slot) => members[slot] === 1 };
 }
 
-/** The wide spans of the current topology. Slots that are moving belong to none. */
+/**
+ * Groups the slots of the current topology into wide spans: sets of slots that have the same replicas, and that one
+ * wide lease can cover. A slot that is moving belongs to no wide span.
+ */
 export class WideSpans {
   private readonly view: Pick<ClusterView, 'topology'>;
   private topology: Topology | undefined = undefined;
@@ -59,7 +62,8 @@ export class WideSpans {
   }
 
   /**
-   * Returns the span at `home` extended by these slots, even if they are moving; undefined if their replicas differ.
+   * Returns the wide span whose home slot is `home`, extended by `slots`, even if those slots are moving. Returns
+   * undefined if one of them has different current replicas than `home`.
    */
   including(home: number, slots: readonly number[]): Span | undefined {
     const ownersOf = (slot: number): readonly MemberId[] => this.view.topology?.slots[slot]?.owners.current ?? [];

@@ -3,15 +3,16 @@
 import type { Timer, Timers } from '../../env/env.ts';
 
 /**
- * How long requests wait before the replica asks for the journal to be closed. The leaseholder reports the outcome of
- * an entry promptly, but its machine may be busy. The replica asks again each time the total wait has doubled.
+ * How long requests wait before the replica asks for the journal to be closed. The leaseholder normally reports the
+ * outcome of an entry at once, and this delay allows for its machine being busy. The replica asks again each time the
+ * total wait has doubled.
  */
 const CLOSE_AFTER_MS = 150;
 
 /** Requests that have waited this long are refused at the next timeout, because their coordinators have given up. */
 const MAX_WAIT_MS = 1_000;
 
-/** Exactly one of the two methods is called, once. */
+/** A request that waits for a journal. Exactly one of the two methods is called, once. */
 export interface Waiter {
   /** Handles the request again from the start. */
   again(): void;
@@ -52,12 +53,15 @@ export class WaitingLine {
     return waiting;
   }
 
-  /** Runs all requests again. Those that still have to wait add themselves anew. */
+  /** Runs all waiting requests again. A request that still has to wait adds itself to the queue again. */
   takeUp(): void {
     if (this.waiting.length > 0) for (const waiter of this.take()) waiter.again();
   }
 
-  /** Runs all requests again in the next microtask, and resolves after that. Returns undefined if none is waiting. */
+  /**
+   * Runs all waiting requests again in the next microtask, and resolves once they have run. Returns undefined if no
+   * request is waiting.
+   */
   served(): Promise<void> | undefined {
     if (this.waiting.length === 0) return undefined;
     this.serving ??= Promise.resolve().then(() => {

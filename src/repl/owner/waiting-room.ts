@@ -10,7 +10,7 @@ import type { OwnerRequest } from '../register/owner-message.ts';
 /** The most requests that may wait at a time. */
 const MAX_DEFERRED = 20_000;
 
-/** The limit on the total bytes of their row names and states. */
+/** The limit on the total size of the row names and states in all waiting requests. */
 const MAX_DEFERRED_BYTES = 64 * 1024 * 1024;
 
 export interface RoomLimits {

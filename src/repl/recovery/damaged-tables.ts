@@ -11,8 +11,8 @@
  * `RECOUNT` and `HEALING` are set before the SSTable is replaced, and cleared at the end. After a crash in between,
  * they make the next start recover all slots.
  *
- * Records that belong to no slot are rebuilt: the expiry indexes, the counts and the flush markers. Hints may be lost
- * with them, so in that case the other replicas are compared too.
+ * Records that belong to no slot are rebuilt: the expiry indexes, the counts and the flush markers. If such records
+ * were lost, hints for other nodes may have been lost too, so anti-entropy is told to compare the replicas.
  *
  * Invariant: an SSTable is replaced only if every slot that it may hold has another replica, and all replicas of those
  * slots are reachable.
@@ -59,7 +59,10 @@ export interface DamagedTablesOptions {
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'isShared'>;
   readonly owner: Pick<Owner, 'recall' | 'isUndecided'>;
-  /** Called for slots that are about to lose records. It must mark them as recovering and start their recovery. */
+  /**
+   * Called for slots that are about to lose records. The callback must mark the slots as recovering and start their
+   * recovery.
+   */
   lost(slots: readonly number[]): void;
   /** Called when all lost records have been recovered. */
   regained(): void;
@@ -92,7 +95,8 @@ export class DamagedTables {
       await sleep(env.timers, CHECK_INTERVAL_MS);
       if (this.isClosed || store.refusal !== undefined) continue;
       try {
-        // Replace all damaged SSTables first, because one of them may block the recovery of another's rows.
+        // Replace all damaged SSTables first, because recovering the rows of one SSTable may need to read another
+        // damaged one.
         for (const table of store.damagedTables) if (this.mayHeal(table)) await this.replace(table);
         if (this.open > 0) await this.finishIfRecovered();
       } catch (error) {
@@ -134,7 +138,8 @@ export class DamagedTables {
     await store.endSalvage(saved, true);
     for (const slot of slots) state.upset(slot);
     this.lacksLocal ||= losesMoreThanRows(saved);
-    // This write also invalidates the caches of rows, which watch the store's write count.
+    // Writing the key counts also invalidates the row caches, because they discard their entries when the store's write
+    // count changes unexpectedly.
     this.writeCounts();
     env.log.warn('replaced a damaged SSTable with its readable part; recovering the lost keys from other replicas', {
       table: table.number,
@@ -152,8 +157,8 @@ export class DamagedTables {
   }
 
   /**
-   * Rebuilds lost local records, and ends the repair if no slot is recovering any more. Rejects with an `EngineError`,
-   * for example if another SSTable is damaged.
+   * Rebuilds the lost records that belong to no slot, and ends the repair if no slot is recovering any more. Rejects
+   * with an `EngineError`, for example if another SSTable is damaged.
    */
   private async finishIfRecovered(): Promise<void> {
     const { env, store, state, owner, lostHints, regained } = this.options;
@@ -185,7 +190,10 @@ export class DamagedTables {
     store.write(batch);
   }
 
-  /** Recounts the rows of slots. Requires: this node does not vote on them yet, so that they are not written. */
+  /**
+   * Recounts the rows of these slots and rebuilds their entries in the expiry indexes. Requires: this node does not
+   * vote on the slots yet, so that no row is written during the count.
+   */
   async count(slots: readonly number[]): Promise<void> {
     const { counts } = this.options.state;
     for (const slot of slots) {
@@ -198,7 +206,7 @@ export class DamagedTables {
 
   /**
    * Rebuilds the slot's entries in the expiry indexes, and returns its number of live rows by database. If a row
-   * changes meanwhile, its stale entry is dropped when it falls due.
+   * changes meanwhile, its outdated index entry is harmless: the expiry sweep drops the entry when it falls due.
    */
   private async index(slot: number): Promise<ReadonlyMap<number, number>> {
     const { store, state, env } = this.options;
@@ -221,7 +229,10 @@ export class DamagedTables {
   }
 }
 
-/** Returns the slots that the keys in [lower, upper] may belong to. Local records after the last slot are ignored. */
+/**
+ * Returns the slots that the keys in [lower, upper] may belong to. Keys that sort after the last slot belong to no
+ * slot, and are ignored.
+ */
 function slotsBetween(lower: Uint8Array, upper: Uint8Array): number[] {
   const from = slotOfHead(lower);
   const end = Math.min(slotOfHead(upper) + 1, SLOT_COUNT);

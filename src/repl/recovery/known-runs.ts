@@ -2,8 +2,9 @@
  * Remembers the latest *run* (process lifetime) of each other member. If a member's data directory is replaced by an
  * older copy, this node can then warn it before it votes (roll-call.ts).
  *
- * A run is recognised by the clock ceilings that it persisted (hlc.ts). An intact data directory has the newest of
- * them, and a directory that lacks it is an older copy.
+ * A running node regularly persists a *clock ceiling*, a timestamp that its clock will not exceed (hlc.ts). A run is
+ * recognised by the ceilings that it persisted. An intact data directory has the newest of them, and a directory that
+ * lacks the newest ceiling is an older copy.
  *
  * ```
  * RUN request   u64 the ceiling found in the directory, or 0 | u64 the id of this run | u64 its newest ceiling
@@ -17,8 +18,8 @@
  *
  * The durable value "known-runs" repeats `identity (20 bytes) | u64 id of the run | u64 newest ceiling`.
  *
- * Invariant: a new run is stored durably before it gets the answer that no later run is known. Only if that write fails
- * is it just kept in memory.
+ * Invariant: this node stores a member's new run durably before it answers that no later run is known. If that write
+ * fails, the node answers anyway and keeps the run only in memory.
  */
 
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
@@ -36,17 +37,25 @@ const ENTRY_BYTES = IDENTITY_BYTES + 16;
 
 const REQUEST_BYTES = 25;
 
-/** How far the stored ceiling of a member may lag behind the one that it has reported. */
+/**
+ * How far a member's clock ceiling (hlc.ts) on this node's disk may lag behind the ceiling that the member has last
+ * reported.
+ */
 const LAG_MS = 60_000;
 
-/** The most members to remember. Beyond that, those whose runs were seen first are forgotten. */
+/**
+ * The most members to remember. Beyond this limit, the members whose latest run was registered longest ago are
+ * forgotten.
+ */
 const MAX_RUNS = 4_096;
 
-/** What a node reports about its current run. The numbers are HLC timestamps (hlc.ts). */
+/** What a node reports about its current run (process lifetime). The numbers are HLC timestamps (hlc.ts). */
 export interface Run {
-  /** The clock ceiling that the node found in its data directory at startup. */
+  /**
+   * The clock ceiling that the node found in its data directory at startup. No timestamp in the directory is higher.
+   */
   readonly before: number;
-  /** The id of the run, which is slightly below the first ceiling that the run has persisted. */
+  /** The id of the run: a timestamp slightly below the first clock ceiling (hlc.ts) that the run has persisted. */
   readonly first: number;
   readonly newest: number;
   /** Whether the node already knows that it may have lost writes, and recovers them before it votes. */
@@ -62,7 +71,7 @@ export class KnownRuns {
   private readonly values: DurableValues;
   private readonly log: Log;
   private readonly runs = new Map<NodeName, KnownRun>();
-  /** The newest ceiling of each member that is durable here. */
+  /** For each member, the newest of its clock ceilings (hlc.ts) that this node has stored durably. */
   private readonly written = new Map<NodeName, number>();
 
   constructor(options: { values: DurableValues; log: Log }) {
@@ -77,7 +86,10 @@ export class KnownRuns {
     }
   }
 
-  /** Handles a member's RUN request. `answer` gets the id of a later run that the member's directory lacks, or 0. */
+  /**
+   * Handles a member's RUN request. If this node knows a run (process lifetime) of the member that is later than the
+   * member's data directory, `answer` gets the id of that run. Otherwise `answer` gets 0.
+   */
   take(name: NodeName, run: Run, answer: (laterRun: number) => void): void {
     const known = this.runs.get(name);
     if (known !== undefined && known.first !== run.first && known.newest > run.before && !run.isRecovering) {
@@ -145,9 +157,12 @@ export function decodeRun(bytes: Uint8Array): Run {
   return { before, first, newest, isRecovering: bytes[24] === 1 };
 }
 
-/** What a member has seen of this node's earlier runs. */
+/** What a member has seen of this node's earlier runs (process lifetimes). */
 export interface Witnessed {
-  /** A run whose clock ceiling was higher than the one in this node's data directory, or 0 if there is none. */
+  /**
+   * The id of an earlier run of this node whose clock had advanced further than the data directory shows, which proves
+   * a rollback. The value is 0 if the member knows no such run.
+   */
   readonly laterRun: number;
   readonly progress: Progress | undefined;
   /** Whether the member saw this node's process end after the report `progress`. */
@@ -166,7 +181,7 @@ export function encodeRunAnswer(
     .finish();
 }
 
-/** Decodes the answer to RUN. `witnessed` is undefined if it comes from an earlier release, or if it is malformed. */
+/** Decodes the answer to RUN. `witnessed` is undefined if the answer comes from an earlier release or is malformed. */
 export function decodeRunAnswer(bytes: Uint8Array): { readonly isLater: boolean; readonly witnessed?: Witnessed } {
   const isLater = bytes[0] === 1;
   if (bytes.length <= 1) return { isLater };

@@ -8,8 +8,8 @@
  *                                    | u32 for each member that the next run's recovery need not wait for
  * ```
  *
- * The end of a run is recorded at the next start and never changes. So an older copy is still recognised if it was
- * started and stopped again before it reached any member.
+ * The end of a run is recorded at the next start and never changes. So an older copy of the directory is still
+ * recognised even if a node was started on that copy, and stopped again before it reached any member.
  */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
@@ -22,11 +22,14 @@ const MAX_RUNS = 64;
 
 export interface OwnRunsOptions {
   readonly values: DurableValues;
-  /** The id of this run. Later runs have higher ids. */
+  /** The id of this run (process lifetime). Later runs have higher ids. */
   readonly run: number;
   /** The engine's last sequence number when this run started. */
   readonly sequence: number;
-  /** Whether this run recovers everything that earlier runs may have lost. They then need no further checks. */
+  /**
+   * Whether this run recovers everything that earlier runs may have lost. If so, the earlier runs are no longer checked
+   * for lost writes.
+   */
   readonly isRecovering: boolean;
 }
 
@@ -71,12 +74,15 @@ export class OwnRuns {
     return this.ends.get(run);
   }
 
-  /** Whether the directory lacks records of an earlier run that wrote up to this sequence. */
+  /**
+   * Whether the data directory lacks writes of an earlier run, given a member's report that `run` wrote up to the
+   * sequence number `sequence`.
+   */
   lacks({ run, sequence }: { readonly run: number; readonly sequence: number }): boolean {
     return run !== this.options.run && run >= this.oldest && sequence > (this.ends.get(run) ?? 0);
   }
 
-  /** Records that the next run may recover without these members. */
+  /** Records that, after the next restart, this node may recover its slots without waiting for these members. */
   excuse(members: readonly MemberId[]): Promise<void> {
     const writer = new ByteWriter().u64(this.oldest).u8(this.ends.size + 1);
     for (const [run, end] of this.ends) writer.u64(run).u64(end);

@@ -18,12 +18,12 @@ const PAUSE_MS = 10;
 
 interface Peer {
   readonly key: Uint8Array;
-  /** Empty if the member has not reported anything. */
+  /** The member's newest progress report, encoded. Empty if the member has not reported anything. */
   report: Uint8Array;
   isStored: boolean;
   /**
-   * `running` if the report came over the current connection, and `ended` if the member's process then closed that
-   * connection.
+   * `running` if the report came over the current connection. `ended` if the member's process closed the connection
+   * after that report. `unknown` if the member fell silent, or has not reported since this node started.
    */
   state: 'running' | 'ended' | 'unknown';
 }
@@ -111,7 +111,7 @@ export class PeerProgress {
     });
   }
 
-  /** Returns false if there was nothing to store. */
+  /** Writes the reports that are not stored yet. Returns false if there was nothing to write. */
   private store(): boolean {
     const { batch, peers } = this;
     if (this.isClosed) return false;
@@ -122,7 +122,8 @@ export class PeerProgress {
       this.options.write(batch);
       for (const peer of peers.values()) peer.isStored = true;
     } catch (error) {
-      // The disk is full. The reports stay in memory, and are stored later.
+      // An `EngineError` means that the engine refuses writes, as on a full disk. The reports stay in memory, and are
+      // stored later.
       if (!(error instanceof EngineError)) throw error;
     }
     return true;

@@ -9,15 +9,15 @@
  * RUN is repeated every REPORT_INTERVAL_MS, and whenever a member becomes reachable again
  * ```
  *
- * Members know how far this node had written (write-progress.ts), which reveals a copy of any age. They also know how
- * far its clock had advanced (known-runs.ts). That reveals an older copy to members that missed its writes, and to
- * earlier releases.
+ * Members know how far this node had written (write-progress.ts), which reveals an older copy of the directory, however
+ * recent. They also know how far this node's clock had advanced (known-runs.ts). The clock reveals an older copy even
+ * to members that missed the node's writes, and to members that run earlier releases.
  *
  * There are enough answers when the replicas that gave them form a quorum with this node. In addition, the node waits
- * for the first request to every replica to end, because only one of them may have seen the lost writes. Answering
- * needs no vote, so nodes that start together confirm each other, and a cluster that was shut down completely starts as
- * soon as a majority is up. A node that reaches no other has no quorum anyway; it still serves the levels that need
- * only one replica (`one`, `available`).
+ * until its first request to each replica has been answered or has failed, because the lost writes may be known to just
+ * one replica. Answering needs no vote, so nodes that start together confirm each other, and a cluster that was shut
+ * down completely starts as soon as a majority is up. A node that reaches no other node has no quorum anyway; it still
+ * serves the levels that need only one replica (`one`, `available`).
  *
  * A rollback goes undetected while every member that saw the lost part of the run is unreachable.
  *
@@ -34,14 +34,21 @@ import type { Env, Timer } from '../../env/env.ts';
 /** The interval between requests to members that have not answered. */
 const RETRY_MS = 50;
 
-/** The interval between requests once the roll call is over. They keep the members' knowledge of this run current. */
+/**
+ * The interval between RUN requests once the roll call is over. The repeated requests tell the members how far this
+ * node's clock has advanced, so that they can detect a later rollback.
+ */
 const REPORT_INTERVAL_MS = 10_000;
 
-/** A warning is logged if slots are still unconfirmed after this many rounds. */
+/**
+ * A warning is logged if some slots still lack confirmations from their other replicas after this many rounds of
+ * requests.
+ */
 const WARN_AFTER_ROUNDS = 40;
 
 /**
- * `later`: the member knows of something that the directory lacks. `none`: it does not. `missed`: it did not answer.
+ * The result of a RUN request. `later` means that the member knows of writes or a run that this node's data directory
+ * lacks. `none` means that the member knows of nothing later. `missed` means that the member did not answer.
  */
 export type RunAnswer = 'later' | 'none' | 'missed';
 
@@ -87,14 +94,20 @@ export class RollCall {
     this.timer?.cancel();
   }
 
-  /** Asks a member that is reachable again, because it may be the only one that has seen the lost writes. */
+  /**
+   * Sends RUN to a member that is reachable again. If this node's data directory was rolled back, that member may be
+   * the only one that has seen the lost writes.
+   */
   reached(name: string): void {
     const id = this.options.view.topology?.members.find(({ identity }) => identity === name)?.id;
     const called = id === undefined ? undefined : this.called.get(id);
     if (id !== undefined && called?.isUnderway === false && !this.isClosed) this.call(id, called);
   }
 
-  /** Whether this node may vote in a register with these replicas. True if there are none, or it is not one of them. */
+  /**
+   * Whether enough of these replicas have confirmed this node's data directory for it to vote with them. Also true if
+   * `owners` is undefined, or if this node is not one of the replicas.
+   */
   mayVote(owners: Owners | undefined): boolean {
     const { self } = this.options.view;
     if (owners === undefined) return true;
@@ -112,7 +125,7 @@ export class RollCall {
     return answered >= Math.floor(set.length / 2);
   }
 
-  /** Asks new members immediately, because their answers may be needed before this node can vote. */
+  /** Sends RUN to new members immediately, because their answers may be needed before this node can vote. */
   private callNewMembers(): void {
     const { topology, self } = this.options.view;
     if (topology?.members.every(({ id }) => id === self || this.called.has(id)) !== false) return;
@@ -120,7 +133,10 @@ export class RollCall {
     this.round();
   }
 
-  /** Asks the members that have not confirmed yet. Once the roll call is over, it asks all members. */
+  /**
+   * Sends RUN to the members that have not yet confirmed this node's data directory, and schedules the next round. Once
+   * the roll call is over, each round goes to all members.
+   */
   private round(): void {
     const { env, recall, view } = this.options;
     if (this.isClosed) return;

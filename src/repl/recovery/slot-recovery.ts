@@ -3,33 +3,36 @@
  * a loss of records (node/boot.ts). The replica votes on none of these slots until it has fetched their rows from the
  * other replicas. For each batch of slots with the same replicas:
  *
- * 1. Raise: the others promise at least what this replica ever promised, and so refuse all older ballots.
- * 2. Journals: it fetches the open journals with their pending entries (owner/journal-recall.ts).
- * 3. List: the others list their rows.
- * 4. Read: it fetches each row of which another replica has a newer version. It then votes again.
+ * 1. Raise: the other replicas promise at least what this replica ever promised, and so refuse all older ballots.
+ * 2. Journals: this replica fetches the open journals with their pending entries (owner/journal-recall.ts).
+ * 3. List: the other replicas list their rows.
+ * 4. Read: this replica fetches each row of which another replica has a newer version. It then votes again.
  *
  * No step needs a vote, so replicas that are all recovering do not wait for each other.
  *
- * Who must answer, among the current replicas and, during a move, among the incoming ones: either all others, or so
- * many that are not recovering themselves that every quorum which included this replica includes one of them. For n
- * replicas and quorums of q, that is n − q + 1. With three replicas both rules mean both others. A rolled-back node
- * need not wait for an unreachable replica that took part in no write since the copy was made (node/run-check.ts).
+ * Enough of the current replicas must answer and, during a move, enough of the incoming ones. It is enough if all other
+ * replicas answer. It is also enough if every quorum that included this replica includes a replica that answers and is
+ * not recovering itself. For n replicas and quorums of q, that takes n − q + 1 answers. With three replicas, either
+ * rule requires both other replicas. A node whose data directory was rolled back to an older copy need not wait for an
+ * unreachable replica that took part in no write since the copy was made (node/run-check.ts).
  *
  * Why no chosen version is lost: take a version that was chosen with this replica's vote. Another member of that quorum
- * is asked. Either it accepted the version before it promised, and so lists it. Or it never will, because the ballot is
- * below the promise: every ballot that this replica accepted is below its durable clock ceiling. Versions that are not
- * known to be chosen may be copied too, because no ballot is left that could choose another value without having seen
- * them. If all replicas have lost a write, it stays lost, as `appendfsync everysec` allows.
+ * is asked. If that member accepted the version before it promised in step 1, it lists the version. Otherwise it will
+ * never accept the version, because the ballot is below the promise: the promise is this replica's durable clock
+ * ceiling (hlc.ts), which is above every ballot that this replica accepted. Versions that are not known to be chosen
+ * may be copied too, because no ballot is left that could choose another value without having seen them. If all
+ * replicas have lost a write, it stays lost, as `appendfsync everysec` allows.
  *
  * Tombstones are eventually purged (purge/purge.ts), so a row that no other replica has may be one whose deletion this
- * replica has lost. That is the case if its version is at or below the purge watermark (`floor`) that another replica
- * reports, since all replicas had the same rows up to there. Such a row is deleted.
+ * replica has lost. Each replica reports its purge watermark (`floor`), a timestamp up to which all replicas had the
+ * same rows. If no other replica has a row whose version is at or below that watermark, the row must have been deleted
+ * and purged, so this replica deletes it too.
  *
  * After `kvorum repair` or a damaged SSTable (damaged-tables.ts) has lost records, the records beside a row's head may
  * be missing or outdated without any sign: elements, a long string, or the record derived from a flush marker. Such
  * rows are fetched again even if the versions are equal. A version that no other replica has is kept, unless a part of
- * it is found to be missing. It is then discarded, because every later write would build on it and no other replica
- * could ever copy it.
+ * it is found to be missing. An incomplete version is discarded, because every later write would build on it and no
+ * other replica could ever copy it.
  *
  * The messages are defined in owner/recall-message.ts.
  *
@@ -88,7 +91,7 @@ export interface RecoveryOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners'>;
   readonly owner: Pick<Owner, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
-  /** A ballot that is at least as high as every promise of earlier processes. */
+  /** A ballot that is at least as high as every promise that this node made before it restarted. */
   readonly promisedBefore: Version;
   /** Whether `kvorum repair` has lost records on this node. */
   readonly hasLostRecords: boolean;
@@ -96,7 +99,10 @@ export interface RecoveryOptions {
   isExcused?(member: MemberId): boolean;
   /** Calls `see` for each local row of a slot. Rejects with an `EngineError`. */
   visit?(slot: number, see: (row: RowName, version: Version) => void): Promise<void>;
-  /** Stores the purge watermarks that the other replicas have reported, by slot. */
+  /**
+   * Stores the purge watermarks that the other replicas have reported, by slot. A watermark is the timestamp up to
+   * which a slot's tombstones may have been purged.
+   */
   adoptFloors?(floors: ReadonlyMap<number, number>): Promise<void>;
   /**
    * Called for slots that lost records while the node ran, after they are recovered and before this node votes on them
@@ -114,7 +120,7 @@ export interface RecoveryOptions {
 }
 
 interface Batch {
-  /** Identifies the set of replicas. All batches with the same replicas have the same name. */
+  /** Identifies the batch's set of replicas. All batches with the same replicas have the same name. */
   readonly name: string;
   readonly owners: Owners;
   readonly slots: number[];
@@ -141,9 +147,15 @@ export class SlotRecovery {
   private promisedBefore: Version;
   /** Has a 1 for each slot that has lost records while this process ran, until it is recovered. */
   private readonly losing = new Uint8Array(SLOT_COUNT);
-  /** The number of calls of `lost`. An attempt during which it changes must start over. */
+  /**
+   * How often `lost` has been called. If this number changes during an attempt to recover a batch, the attempt must
+   * start over.
+   */
   private losses = 0;
-  /** The rows that have been fetched again completely since records were last lost. */
+  /**
+   * The rows that have been fetched in full since this node last lost records. They are known to be complete, so they
+   * need not be fetched from a further replica.
+   */
   private readonly renewed = new Set<RowName>();
   /** The number of rows that recovery has written since the process started. */
   restored = 0;
@@ -161,7 +173,10 @@ export class SlotRecovery {
     this.renewed.clear();
   }
 
-  /** Recovers all slots that need it. Resolves when none is left, and never after `close`. */
+  /**
+   * Recovers all slots that need it. Resolves when no slot is left to recover. After `close`, the returned `Promise`
+   * never resolves.
+   */
   run(): Promise<void> {
     this.running ??= this.recoverAll().finally(() => {
       this.running = undefined;
@@ -186,8 +201,9 @@ export class SlotRecovery {
       if (this.isClosed) break;
       if (postponed.has(batch.name)) continue;
       if (await this.recover(batch)) isAnyDone = true;
-      // Promising for the home slot of a wide journal stops its entries. Until that has worked, they may change
-      // any slot with the same replicas, so the other batches of these replicas must wait.
+      // This batch failed, and it may contain the home slot of a wide journal. That journal can commit entries until
+      // the other replicas have raised their promise for its home slot. The entries may change any slot with the same
+      // replicas, so the other batches of these replicas must wait.
       else if (batch.slots.some((slot) => slot < HOMES)) postponed.add(batch.name);
     }
     return isAnyDone;
@@ -232,7 +248,8 @@ export class SlotRecovery {
     const raised = await Promise.all(others.map((id) => this.raise(id, ranges, epoch)));
     const answered = new Map(others.map((id, at) => [id, raised[at]]));
     const trusted = (id: MemberId): boolean | undefined => answered.get(id)?.isTrusted;
-    // A member is excused only for a rollback, and not for records that were lost while this process ran.
+    // Recovery may skip an unreachable member only after a rollback of the data directory. It may not do so if records
+    // were lost while this process ran.
     const isExcused = (id: MemberId): boolean => losses === 0 && this.options.isExcused?.(id) === true;
     if (!sets.every((set) => isEnough(set, self, trusted) || isEnoughWithout(set, self, trusted, isExcused)))
       return false;
@@ -272,7 +289,10 @@ export class SlotRecovery {
     }
   }
 
-  /** Asks a replica for its promise. Returns undefined if it has not promised. */
+  /**
+   * Asks a replica to promise `promisedBefore` for these slots, so that it refuses all older ballots. Returns undefined
+   * if the replica has not promised.
+   */
   private async raise(to: MemberId, slots: readonly SlotRange[], epoch: number): Promise<Raised | undefined> {
     const { promisedBefore: version } = this;
     const ask = (floors: boolean): Promise<Uint8Array | undefined> =>
@@ -280,15 +300,18 @@ export class SlotRecovery {
     let answer = await ask(true);
     if (answer === undefined) {
       const plain = await ask(false);
-      // The first request may have failed only by timing out, so ask for the watermarks once more.
+      // Older releases reject the request that asks for purge watermarks, hence the second request without them. But
+      // the first request may just have timed out, so if the replica answers now, it is asked for the watermarks once
+      // more.
       answer = plain === undefined ? undefined : ((await ask(true)) ?? plain);
     }
     return decodeRaised(answer);
   }
 
   /**
-   * Fetches the journals that the members have open for these slots. This must come before the lists, so that the lists
-   * include every entry that is no longer pending. Returns undefined if the batch has to start over.
+   * Fetches the journals that the members have open for these slots. The journals must be fetched before the members
+   * list their rows: an entry that is no longer pending in a fetched journal is then sure to be in the listed rows.
+   * Returns undefined if the batch has to start over.
    */
   private async recallJournals(
     members: readonly MemberId[],
@@ -307,7 +330,8 @@ export class SlotRecovery {
     const attempt: Attempt = { epoch, sources, journals: new Map() };
     for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
       if (!slots.includes(home)) {
-        // This is a wide journal, which covers all slots with the same replicas as its home slot.
+        // A journal whose home slot is outside the batch is a wide journal. It covers all slots that have the same
+        // replicas as its home slot.
         if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
         if (owner.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
       }
@@ -353,7 +377,10 @@ export class SlotRecovery {
     return this.options.hasLostRecords || this.losing[slotOfRow(row)] === 1;
   }
 
-  /** Deletes the rows at or below these purge watermarks that no other replica has listed. */
+  /**
+   * Deletes the local rows that the other replicas have deleted and purged. Such a row is in no other replica's list,
+   * and its version is at or below its slot's purge watermark in `floors`. Returns false if the caller must try again.
+   */
   private async dropGone(floors: ReadonlyMap<number, number>, listed: ReadonlySet<RowName>): Promise<boolean> {
     const { owner, visit, adoptFloors, env } = this.options;
     if (floors.size === 0 || visit === undefined) return true;
@@ -401,7 +428,10 @@ export class SlotRecovery {
     }
   }
 
-  /** Fetches the row if the source's `version` is newer than the local one. Without a version, it always fetches it. */
+  /**
+   * Fetches the row from the replica `from` if `version`, which that replica has listed, is newer than the local
+   * version. If `version` is undefined, the row is always fetched. Returns false if the batch has to start over.
+   */
   private async copyRow(from: Source, row: RowName, version: Version | undefined, attempt: Attempt): Promise<boolean> {
     const { owner, env } = this.options;
     const hasLostRecords = this.hasLostRecords(row);
@@ -469,7 +499,10 @@ export function isEnough(
   return others.filter((id) => trusted(id) === true).length >= set.length - quorum + 1;
 }
 
-/** Whether each other replica either votes or is excused, and those that vote form a quorum with `self`. */
+/**
+ * Whether recovery can proceed without some replicas. Each replica that is silent or recovering must be excused, which
+ * means that it took part in no write that this node has lost. The remaining replicas must form a quorum with `self`.
+ */
 function isEnoughWithout(
   set: readonly MemberId[],
   self: MemberId,

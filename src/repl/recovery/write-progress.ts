@@ -7,9 +7,9 @@
  *                                                          └▶ report to all members, unless they have just had one
  * ```
  *
- * A proposer logs its own vote after it has sent its request, so its report needs a frame of its own. While all members
- * are healthy, these reports are limited to about a thousand per second, since all replicas get the write anyway. While
- * a member is down, the row's other replicas get the report immediately.
+ * A proposer logs its own vote after it has sent its request, so its report cannot travel with the request and needs a
+ * frame of its own. While all members are healthy, these reports are limited to about a thousand per second, since all
+ * replicas get the write anyway. While a member is down, the row's other replicas get the report immediately.
  *
  * ```
  * PROGRESS notice   u64 run | u64 sequence number of the engine
@@ -36,7 +36,10 @@ const PAUSE_MS_PER_MEMBER = 1;
 export interface Progress {
   readonly run: number;
   readonly sequence: number;
-  /** For each member that was down: the sequence number after which no write was proposed by it or sent to it. */
+  /**
+   * For each member that was down, the sequence number of the last write that the member took part in. No later write
+   * was proposed by the member or sent to it.
+   */
   readonly absent: ReadonlyMap<MemberId, number>;
 }
 
@@ -73,7 +76,10 @@ export class WriteProgress implements RowListener {
   private readonly owed = new Map<MemberId, number>();
   /** For each member, the sequence number that was last reported to it. */
   private readonly reported = new Map<MemberId, number>();
-  /** The proposers of the rows written since the last report. `slots` has the slots of this node's own proposals. */
+  /**
+   * The node ids of the proposers of the rows that were written since the last report. While a member is down, `slots`
+   * collects the slots of the rows that this node proposed itself.
+   */
   private actors: number[] = [];
   private slots: number[] = [];
   /** The sequence of the last row that was written. */
@@ -91,7 +97,7 @@ export class WriteProgress implements RowListener {
     return this.options.view.isShared;
   }
 
-  /** Whether this run has written a row as a member of a cluster. */
+  /** Whether this process has written a row as a member of a cluster. */
   get hasWritten(): boolean {
     return this.written > 0;
   }
@@ -109,7 +115,10 @@ export class WriteProgress implements RowListener {
     }
   }
 
-  /** Sets whether the member understands reports. If so, it gets one now, because it may have missed earlier ones. */
+  /**
+   * Sets whether the member's release understands progress reports. A member that does is sent the current report,
+   * because it may have missed earlier ones.
+   */
   setListening(member: MemberId, isListening: boolean): void {
     if (isListening) this.listeners.add(member);
     else this.listeners.delete(member);
@@ -120,7 +129,8 @@ export class WriteProgress implements RowListener {
   /** Must be called when the membership or the health of a member changes. */
   membersChanged(): void {
     const { view } = this.options;
-    // Account for earlier writes first, because they were sent to the members that were healthy until now.
+    // Record which members took part in the writes so far before `absent` is updated, because those writes were sent to
+    // the members that were healthy until now.
     this.noteProposers();
     this.absent = this.others().filter((member) => !view.isHealthy(member));
     this.report();
