@@ -14,8 +14,8 @@
  *
  * Invariants:
  * - A write is sent to a second node only when it is certain that the first one has not made it, and never will.
- * - A forwarded write ends once, at the latest about one phase after its deadline. It stops waiting soon after its
- *   target becomes unhealthy, so that a hanging node does not hold up clients.
+ * - A forwarded write ends once, at the latest about `PHASE_TIMEOUT_MS` after its deadline. The forwarder stops waiting
+ *   soon after the target becomes unhealthy, so that a hanging node does not hold up clients.
  * - The number of forwarded writes in flight is bounded.
  */
 
@@ -42,7 +42,7 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** The first byte of an answer that declines a request. The node has not started it. */
+/** The first byte of an answer that declines a request. The answering node has not started the request. */
 export const NOT_NOW = 0;
 
 /** The most requests in flight. Further requests are refused before anything is sent. */
@@ -57,10 +57,16 @@ export const FORWARD_TIMEOUT_MS = 600;
 /** How often the requests in flight are checked for unhealthy targets. */
 const CHECK_INTERVAL_MS = 100;
 
-/** How long to wait for this node's copy to confirm a learner reply before asking the coordinator. */
+/**
+ * A coordinator may reply early, on condition that this node's copy of the key gets a certain version (a learner
+ * reply). This node waits this long for its copy, and then asks the coordinator whether the version was chosen.
+ */
 const OWN_COPY_MS = 50;
 
-/** After this node's copy has failed to confirm a learner reply, it requests none for this long. */
+/**
+ * How long this node stops requesting early replies (learner-reply.ts) after its copy of a key has failed to get the
+ * version that such a reply depended on.
+ */
 const LEARNER_COOLDOWN_MS = 1_000;
 
 /** The time that is added to a deadline to allow for the round trip. */
@@ -69,15 +75,21 @@ const ROUND_TRIP_MS = 100;
 /** The pause before a read without an answer is sent again. */
 const READ_AGAIN_MS = 10;
 
-/** The text with which every release refuses a forwarded command that it does not have, before it runs anything. */
+/**
+ * The error text with which a node of any release refuses a forwarded command that it does not know. The node has run
+ * no part of the request.
+ */
 export const UNKNOWN_COMMAND = 'a command that this node does not know';
 
-/** After any failure but `uncertain`, the request has had no effect. */
+/** Why a forwarded request has failed. With `uncertain` it may have taken effect; with any other reason it has not. */
 export type ForwardFailure = 'uncertain' | 'overloaded' | 'no-quorum' | 'unknown-command';
 
-/** A request that is being forwarded. Exactly one of its methods is called, once. */
+/** A request that is being forwarded. The forwarder calls exactly one of these methods, once. */
 export interface ForwardTask {
-  /** Says how to recover from a lost answer. If it is undefined, the task then fails as `uncertain`. */
+  /**
+   * What the forwarder does if the answer is lost. With `read` it sends the request again. With a `WriteKind` it finds
+   * out whether the write took effect. If the field is undefined, the task fails as `uncertain`.
+   */
   readonly recovery?: WriteKind | 'read' | undefined;
   /** The first key, if the request is a transaction. */
   readonly firstRow?: RowName;
@@ -94,12 +106,15 @@ export interface ForwarderOwner {
   whenDurable(sequence: number, run: () => void): void;
 }
 
-/** A learner reply, which becomes valid once this node's copy has its version (learner-reply.ts). */
+/**
+ * A coordinator's early reply to a write. The reply becomes valid once this node's copy of the key has the version that
+ * the reply names (learner-reply.ts).
+ */
 interface Learned extends LearnerNotice {
   /** A copy of the message, which includes the answer for the task. */
   readonly reply: Uint8Array;
   readonly sinceMs: number;
-  /** Whether this node's copy has the version, and only waits for the disk. */
+  /** Whether this node has accepted the version, so that the reply only waits for that write to become durable. */
   isHere: boolean;
   isAsked: boolean;
 }
@@ -108,15 +123,15 @@ interface Learned extends LearnerNotice {
 class Underway implements Outgoing {
   readonly method = busMethod.FORWARD;
   readonly priority = priority.CLIENT;
-  /** The deadline for the bus: the client's deadline plus one phase and the round trip. */
+  /** When the bus gives up: the client's deadline, plus the timeout of one Paxos phase, plus a round trip. */
   readonly deadlineMs: number;
   epoch = 0;
-  /** The bytes that are sent: the request, inside an envelope if it is tracked. */
+  /** The bytes that are sent: the request, wrapped with an id and an expiry if it is tracked (tracked-request.ts). */
   payload: Uint8Array;
   readonly request: Uint8Array;
   readonly clientDeadlineMs: number;
   tracking: Tracking | undefined = undefined;
-  /** How often the request has been postponed. */
+  /** How many times a coordinator has returned the request without running it, for example because it had expired. */
   postponed = 0;
   readonly row: RowName;
   readonly task: ForwardTask;
@@ -145,9 +160,9 @@ export class Forwarder implements Asker<Underway> {
   private readonly bus: CoordinatorBus;
   private readonly owner: ForwarderOwner;
   private readonly mayCoordinate: (slot: number) => boolean;
-  /** Set by the node. */
+  /** What the forwarder knows about leases. It is set after construction, when the node wires its parts together. */
   leases: (Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
-  /** This node requests no learner replies before this time. */
+  /** Until this time, this node does not ask coordinators for early replies (learner-reply.ts). */
   private noLearnerUntilMs = 0;
   private readonly underway: Underway[] = [];
   private timer: Timer | undefined = undefined;
@@ -196,7 +211,11 @@ export class Forwarder implements Asker<Underway> {
     return view.self;
   }
 
-  /** Returns the learner field of a request: this node's number if its own copy can confirm the write, else 0. */
+  /**
+   * Returns the value for the `learner` field of a forwarded request. This node's member id asks the coordinator for an
+   * early reply, which this node confirms with its own copy of the key (learner-reply.ts). Zero asks for an ordinary
+   * reply.
+   */
   learnerFor(slot: number): MemberId {
     const { view } = this;
     if (this.noLearnerUntilMs !== 0 && this.nowMs() >= this.noLearnerUntilMs) this.noLearnerUntilMs = 0;
@@ -319,7 +338,10 @@ export class Forwarder implements Asker<Underway> {
     }
   }
 
-  /** Asks the coordinator whether the version was chosen, because this node has not accepted it or its disk is slow. */
+  /**
+   * Asks the coordinator whether the version in its early reply was chosen. This node cannot tell by itself, because it
+   * has not accepted that version, or because its disk is slow to make the version durable.
+   */
   private askIfChosen(change: Underway, learned: Learned): void {
     learned.isAsked = true;
     this.counts.forwardsAsked++;
@@ -336,7 +358,8 @@ export class Forwarder implements Asker<Underway> {
       if (change.isOver) return;
       const isTold = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
       if (isTold && outcome.message.payload[0] === LEARNER) this.handAnswer(change, learned.reply, learned.start);
-      // If this node has the version, the request ends when that is durable, so it keeps waiting.
+      // The coordinator has not confirmed the version. If this node has accepted that version, keep waiting: the
+      // request ends once the version is durable here.
       else if (!learned.isHere) this.giveUp(change);
     });
   }
@@ -387,7 +410,9 @@ export class Forwarder implements Asker<Underway> {
     task.failed('uncertain');
   }
 
-  /** Resends a request that has had no effect. It gets a new `Underway`, so a late answer to the old one is ignored. */
+  /**
+   * Resends a request that has had no effect. A new `Underway` is created, so that a late answer to `old` is ignored.
+   */
   private sendAgain(old: Underway, target = this.coordinatorOf(slotOfRow(old.row))): void {
     const { row, request, task, clientDeadlineMs } = old;
     old.isOver = true;
@@ -406,7 +431,7 @@ export class Forwarder implements Asker<Underway> {
     const nowMs = this.nowMs();
     const before = nowMs - FORWARD_TIMEOUT_MS;
     for (const change of this.underway.slice()) {
-      // The callback of an earlier task in this loop may have ended this one.
+      // The callback of a request earlier in this loop may have ended the current request.
       if (change.isOver) continue;
       const { learned } = change;
       if (learned?.isAsked === false && learned.sinceMs < nowMs - OWN_COPY_MS) this.askIfChosen(change, learned);

@@ -11,12 +11,12 @@
  *           a link is missing                unknown
  * ```
  *
- * This is safe because the write is proposed only under a modification version in (id, expiry] (tracked-request.ts),
- * and a proposal's ballot is never above its modification version. After the fence, such a proposal is either in the
- * history of the chosen state or can never be chosen. Modification versions rise along that history (link-recorder.ts),
- * so the walk meets every write in it that is above the id.
+ * The search is safe for the following reasons. The write is proposed only under a modification version in (id, expiry]
+ * (tracked-request.ts), and a proposal's ballot is never above its modification version. So after the fence, a proposal
+ * that includes the write is either in the history of the chosen state or can never be chosen. Modification versions
+ * rise along that history (link-recorder.ts), so the walk meets every write whose version is above the id.
  *
- * Writes that are in doubt at the same time share their fences and one query.
+ * Searches that run at the same time share their no-op writes, and one query for links.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -25,27 +25,33 @@ import type { LinkQuery } from '../lineage/link-log.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** The pause before a fence or a query is repeated. */
+/** The pause before a no-op write is repeated, and before each query for links. */
 const RETRY_MS = 20;
 
 /** How many queries are made before a missing link is considered lost. */
 const MAX_QUERIES = 3;
 
-/** A link above a write's id may be this much older than the write, because clocks differ. */
+/**
+ * How much further back than the start of a write the query for links looks. Clocks differ, so a link whose version is
+ * above the write's id may have been recorded before the write began.
+ */
 const CLOCK_MARGIN_MS = 2_000;
 
+/** A write whose outcome is not known. */
 export interface Doubt<T> {
   readonly registers: readonly RowName[];
   /** If the registers are the journals of leases, a key that those leases may cover. */
   readonly coveredRow: RowName | undefined;
-  /** The write has a modification version above `since`, and up to `expiry`. */
+  /** If the write took effect, the stamp of its modification version is above `since` and at most `expiry`. */
   readonly since: number;
   readonly expiry: number;
   /** On the monotonic clock: when the write began, when its expiry is reached, and when to give up. */
   readonly beganMs: number;
   readonly expiresMs: number;
   readonly deadlineMs: number;
-  /** Returns the write's result if the proposal with this version and these receipts includes it. */
+  /**
+   * Returns the write's result if the proposal with this version and these receipts includes the write, else undefined.
+   */
   match(modified: Version | undefined, receipts: readonly Receipt[]): T | undefined;
 }
 
@@ -75,7 +81,7 @@ interface Known {
 export class OutcomeFinder {
   private readonly deps: OutcomeFinderDeps;
   private readonly looks = new Map<RowName, Promise<Fence | undefined>>();
-  /** The next query, which further writes in doubt can still join. */
+  /** The query for links that is about to be sent. Searches for other writes can still join it. */
   private next: { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> } | undefined = undefined;
   private isClosed = false;
 
@@ -107,8 +113,9 @@ export class OutcomeFinder {
   private async fence(row: RowName, { coveredRow, expiry, deadlineMs }: Doubt<unknown>): Promise<Fence | undefined> {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
-      // A no-op write of the key revokes a lease whose leaseholder is gone. Until then, replicas may refuse the
-      // journal's last entry under its old version.
+      // If the register is a lease's journal, first make a no-op write of a key under that lease. This revokes the
+      // lease if its leaseholder is gone. Until then, replicas may refuse the journal's last entry under its old
+      // version.
       const isReady = coveredRow === undefined || (await this.look(coveredRow, deadlineMs)) !== undefined;
       const fence = isReady ? await this.look(row, deadlineMs) : undefined;
       if (fence !== undefined && fence.version.stamp > expiry) return fence;
@@ -153,7 +160,8 @@ export class OutcomeFinder {
   }
 
   private judge<T>(doubt: Doubt<T>, fences: ReadonlyMap<RowName, Fence>, { lineages, isComplete }: Known): Outcome<T> {
-    // A member that does not answer may be of an earlier release, which does not keep modification versions rising.
+    // The write can be ruled out only if every member that was asked has answered. A member that does not answer may
+    // run an earlier release, under which modification versions do not always rise, so the walk could stop too early.
     let isRuledOut = isComplete;
     for (const [row, { modified }] of fences) {
       const lineage = lineages.get(row) ?? new Lineage();

@@ -1,11 +1,13 @@
 /**
- * A node's part in finding the outcome of forwarded writes (docs/design/forwarding.md): as their origin, as their
- * coordinator, and as a replica that keeps links.
+ * Implements a node's three roles in finding the outcome of a forwarded write (docs/design/forwarding.md): as the
+ * client's node (the origin), as the write's coordinator, and as a replica that keeps the key's recent history (its
+ * lineage).
  *
- * A write of one key is looked for in that key's lineage. A transaction is looked for in the lineages of the journals
- * whose leases may have run it (outcome-finder.ts). A two-phase commit is decided in a transaction record that the
- * origin cannot know. So its coordinator first announces the lock and the answer to the origin. The origin agrees only
- * while it still waits, and can read that record later.
+ * The origin looks for a write of one key in that key's lineage. It looks for a transaction in the lineages of the
+ * journals whose leases may have run the transaction (outcome-finder.ts). A two-phase commit is decided in a
+ * transaction record that the origin cannot know. So before it commits, the coordinator announces its answer and its
+ * lock, which names that record, to the origin. The origin agrees only if it is still waiting for the transaction. If
+ * the answer is then lost, the origin reads the record.
  *
  * The bus method is OUTCOME, and numbers are big-endian. A notice carries links (link-log.ts). A request is one of:
  *
@@ -37,28 +39,38 @@ import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
 const requestKind = { QUERY: 1, ANNOUNCE: 2 } as const;
 
 /**
- * How long a coordinator may take to propose a request. The window doubles each time the request is postponed. After a
- * failure, the origin must wait for the window to end before it can find the outcome.
+ * How long a coordinator may take to propose a request before the request expires. This window doubles each time the
+ * coordinator returns the request without running it. After a failure, the client's node must wait for the window to
+ * end before it can find the outcome.
  */
 const WINDOW_MS = 400;
 
-/** A request that was postponed this often is sent untracked, so that it cannot starve. */
+/**
+ * After coordinators have returned a request this many times without running it, the request is sent without an expiry,
+ * so that it cannot starve. Its outcome can then not be looked up.
+ */
 const MAX_POSTPONED = 3;
 
 const QUERY_TIMEOUT_MS = 1_000;
 
-/** This is shorter than the time after which other nodes abort an undecided transaction. */
+/**
+ * How long a coordinator waits for the client's node to agree to a commit. The timeout is shorter than the time after
+ * which other nodes abort an undecided transaction.
+ */
 const ANNOUNCE_TIMEOUT_MS = 400;
 
 export type WriteKind = 'row' | 'transaction';
 
-/** What the origin remembers of a tracked request. */
+/** What the client's node remembers of a forwarded write, so that it can find the outcome if the answer is lost. */
 export interface Tracking extends TrackedRequest {
   readonly kind: WriteKind;
   readonly row: RowName;
   readonly beganMs: number;
   readonly expiresMs: number;
-  /** The last commit that the coordinator has announced. It announces another only after that one was aborted. */
+  /**
+   * The two-phase commit that the coordinator last announced for this request, if any. The coordinator announces a new
+   * commit only after the previous one was aborted.
+   */
   announced: { readonly lock: RowLock; readonly answer: Uint8Array } | undefined;
 }
 
@@ -73,7 +85,7 @@ export interface OutcomesDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: ClusterView;
   readonly hlc: Hlc;
-  /** Returns a copy of the answer; undefined if there is none. */
+  /** Sends a request to a member. Resolves to a copy of the answer, or to undefined if the member does not answer. */
   ask(to: MemberId, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array | undefined>;
   tell(to: MemberId, payload: Uint8Array): void;
 }
@@ -87,7 +99,10 @@ export class Outcomes {
   private readonly spans: WideSpans;
   /** Forwarded transactions that may still commit, by id. */
   private readonly awaited = new Map<number, Tracking>();
-  /** How far the clocks of other members were ahead when they last postponed a request. */
+  /**
+   * For each member, how far its clock was ahead of this node's when it last returned a request without running it. The
+   * expiry of later requests to that member is extended by this much.
+   */
   private readonly aheadMs = new Map<MemberId, number>();
   /** Counters for INFO, since the node started. */
   readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
@@ -117,7 +132,10 @@ export class Outcomes {
 
   // --- as the origin -----------------------------------------------------------------------------------------------
 
-  /** Begins to track a request. Returns undefined if it has to be sent untracked; otherwise `release` must follow. */
+  /**
+   * Gives a request an id and an expiry, so that its outcome can be found later. Returns undefined if the request has
+   * to be sent without them. Otherwise the caller must call `release` when it stops waiting for the answer.
+   */
   track(target: MemberId, row: RowName, kind: WriteKind, postponed: number): Tracking | undefined {
     const id = postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
     if (id === undefined) return undefined;
@@ -138,12 +156,17 @@ export class Outcomes {
     return tracking;
   }
 
-  /** Stops waiting for the request. From now on, an announcement of its two-phase commit is refused. */
+  /**
+   * Stops waiting for the request. If its coordinator later asks to commit it by two-phase commit, this node refuses.
+   */
   release({ kind, id }: Tracking): void {
     if (kind === 'transaction') this.awaited.delete(id);
   }
 
-  /** Records that the target has postponed a request. `stamp` shows how far its clock is ahead. */
+  /**
+   * Records that `target` has returned a request without running it. `stamp` is the target's newest HLC timestamp,
+   * which shows how far its clock is ahead.
+   */
   postponed(target: MemberId, stamp: number): void {
     this.counts.forwardsPostponed++;
     const aheadMs = msOfStamp(stamp) - this.deps.env.clock.wallMs();
@@ -221,7 +244,10 @@ export class Outcomes {
     return this.spans.of([slotOfRow(row)])?.home ?? NO_ANCHOR;
   }
 
-  /** Asks the origin of a transaction whether it may commit under this lock, with this answer. */
+  /**
+   * Asks the client's node whether a forwarded transaction may commit under this lock, with this answer. Resolves to
+   * false if that node refuses or does not respond.
+   */
   async announce({ origin, id }: TrackedRequest, lock: RowLock, answer: Uint8Array): Promise<boolean> {
     const lockBytes = new Uint8Array(LOCK_BYTES);
     writeLock(lockBytes, 0, lock);
@@ -262,8 +288,8 @@ export class Outcomes {
   }
 
   /**
-   * Returns a new request id. Returns undefined if other nodes would refuse this node's stamps, or if the clock cannot
-   * persist its upper bound.
+   * Returns a new request id, which is an HLC timestamp. Returns undefined if the HLC is so far from the wall clock
+   * that other nodes would refuse the id, or if the HLC cannot write its upper bound to disk.
    */
   private newId(): number | undefined {
     const { hlc, env } = this.deps;

@@ -6,9 +6,10 @@
  * postponed   u8 7 | u64 the newest stamp of the answering node          an answer: nothing happened
  * ```
  *
- * Id and expiry are stamps of the hybrid logical clock. The request may be proposed only under a modification version between
- * them. So once a version above the expiry is chosen for a register, the request can no longer get into it, however long its
- * coordinator was paused. A request that has expired is postponed, and its origin sends it again.
+ * Id and expiry are stamps of the hybrid logical clock. The request may be proposed only under a modification version
+ * between them. So once a version above the expiry is chosen for a register, the request can no longer change that
+ * register, however long its coordinator was paused. A coordinator answers an expired request with "postponed", and the
+ * client's node sends the request again.
  */
 
 import { copyInto, pooledBytes } from '../../util/bytes.ts';
@@ -73,7 +74,10 @@ export function encodePostponed(newestStamp: number): Uint8Array {
   return bytes;
 }
 
-/** Returns the stamp in an answer that postpones a request, or undefined for any other answer. */
+/**
+ * If the answer says that the request was not run and must be sent again, returns the answering node's newest stamp.
+ * Returns undefined for any other answer.
+ */
 export function decodePostponed(answer: Uint8Array): number | undefined {
   return answer[0] === POSTPONED && answer.length === POSTPONED_BYTES ? readStamp(answer, 1) : undefined;
 }

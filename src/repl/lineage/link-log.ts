@@ -19,7 +19,10 @@ import { type Link, readLink, writeLink } from './link.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 
-/** The oldest links are dropped beyond either limit. */
+/**
+ * When a chunk is added, the oldest chunks are dropped if the log would exceed `MAX_BYTES`, or if they are older than
+ * `MAX_AGE_MS`.
+ */
 const MAX_BYTES = 24 * 1024 * 1024;
 const MAX_AGE_MS = 10_000;
 
@@ -67,7 +70,7 @@ export class LinkLog {
     return chunk;
   }
 
-  /** Returns the encoded answer. Throws `DamagedError`. */
+  /** Returns the links that match the query, encoded. Throws `DamagedError` if a stored link is malformed. */
   answer({ ageMs, origin, since, rows }: LinkQuery, nowMs: number): Uint8Array {
     const writer = new ByteWriter();
     for (const { bytes, end, lastMs } of this.chunks) {
@@ -97,7 +100,7 @@ export function readQuery(reader: ByteReader): LinkQuery {
   return query;
 }
 
-/** Decodes a notice or the answer to a query. Throws `DamagedError`. */
+/** Decodes the links that another node has sent, with a proposal or in answer to a query. Throws `DamagedError`. */
 export function decodeLinks(bytes: Uint8Array): Link[] {
   const links: Link[] = [];
   for (const reader = new ByteReader(bytes); reader.left > 0;) links.push(readLink(reader));

@@ -6,7 +6,7 @@
  * - The modification version of a key only rises.
  * - A proposal with a tracked request has a modification version above the request's id.
  *
- * A write on the fast path has no link unless it was forwarded, because it is the hot path.
+ * To keep the fast path cheap, a write on it gets no link unless another node has forwarded the write.
  */
 
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
@@ -30,18 +30,21 @@ export interface RunReceipt extends Receipt {
 
 /** A write that is part of a proposal. */
 export interface Receipted {
-  /** Returns the receipts of the forwarded requests in its last run. */
+  /** Returns a receipt for each forwarded request that the latest execution of this write included. */
   receipts?(): readonly RunReceipt[];
-  /** Returns the runs on other keys that its last run includes. A lease's journal entry has such runs. */
+  /**
+   * Returns the writes of other keys that the latest execution of this write included. For example, a lease's journal
+   * entry includes writes of the leased keys.
+   */
   includedRuns?(): readonly ProposedRun[];
 }
 
-/** A run of tasks whose result is proposed. */
+/** One execution of a batch of writes (`tasks`) on a row. The resulting state, `after`, is proposed to the replicas. */
 export interface ProposedRun {
   readonly row: RowName;
   /** The modification version that the tasks were given. */
   readonly ballot: Version;
-  /** The modification version of the state that they ran on. */
+  /** The modification version of the state that the tasks ran on. */
   readonly parent: Version;
   readonly after: Uint8Array | undefined;
   readonly tasks: readonly Receipted[];
@@ -51,7 +54,7 @@ export interface LinkRecorderDeps {
   readonly view: Pick<ClusterView, 'owners' | 'self'>;
   readonly hlc: Pick<Hlc, 'observe'>;
   nowMs(): number;
-  /** Sends links to a member, unless it runs an earlier release. */
+  /** Sends links to a member. Does nothing if the member is unhealthy, or runs a release that does not know links. */
   send(to: MemberId, links: Uint8Array): void;
 }
 
@@ -69,7 +72,10 @@ export class LinkRecorder implements RowListener {
     this.deps = deps;
   }
 
-  /** Notes a tracked request. Returns false if its id is too far ahead of this node's clock. */
+  /**
+   * Advances this node's clock past the id of a forwarded request, so that the request can be given a modification
+   * version above its id. Returns false if the id is too far ahead of this node's clock.
+   */
   admit(id: number): boolean {
     if (!this.deps.hlc.observe(id)) return false;
     if (id > this.newestRequest) this.newestRequest = id;
@@ -77,11 +83,12 @@ export class LinkRecorder implements RowListener {
   }
 
   /**
-   * Whether a write on this state needs a modification version above its ballot. If so, the clock's next stamp is high
-   * enough.
+   * Whether a write on this state needs a fresh stamp as its modification version, because its ballot is too low. The
+   * version must be above the state's modification version, and above the id of every forwarded request that has
+   * arrived. If the result is true, the clock's next stamp is high enough.
    */
   needsNewStamp(row: RowName, ballot: Version, state: Uint8Array | undefined): boolean {
-    // The version of a flush marker must be its ballot, and a flush is never forwarded.
+    // A flush marker must have its ballot as its version. A flush is never forwarded, so it needs no fresh stamp.
     if (isMarkRow(row)) return false;
     const { stamp } = modifiedOf(state);
     if (stamp < ballot.stamp) return ballot.stamp <= this.newestRequest;
@@ -90,8 +97,9 @@ export class LinkRecorder implements RowListener {
   }
 
   /**
-   * Advances the clock past a stored key's modification version. Repair copies a key without its next ballot, and this
-   * node's later writes must still come after that version.
+   * Called when a key is stored. Advances the clock past the key's modification version, so that this node's later
+   * writes get higher versions. This is needed because repair copies a key without the higher ballot that the key's
+   * replicas promised when they accepted the write.
    */
   wrote(_key: Bytes, _start: number, _end: number, _before: Head | undefined, after: Head): void {
     if (after.modifiedStamp > after.stamp) this.deps.hlc.observe(after.modifiedStamp);
@@ -100,8 +108,8 @@ export class LinkRecorder implements RowListener {
   record({ row, ballot, parent, after, tasks }: ProposedRun): void {
     const modified = modifiedOf(after);
     const isModified = !equalVersions(modified, parent);
-    // A late hint keeps the version of its original write. Several proposals may share that version, so it gets no
-    // link.
+    // A hint that is applied through a proposal (handoff/late-hints.ts) keeps the version of its original write.
+    // Several proposals may then share that version, so the version cannot identify a link, and none is recorded.
     if (isModified && !equalVersions(modified, ballot)) return;
     let receipts: Receipt[] | undefined;
     for (const task of tasks) {

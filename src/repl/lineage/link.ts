@@ -8,8 +8,9 @@
  * receipt   u32 the member that sent the request | u64 its id | u32 length, answer; empty: it was too long to keep
  * ```
  *
- * Big-endian; a version is u64 stamp, u32 actor. A link whose two versions are equal has modified nothing. It exists only for
- * requests that publish messages, which must not be run again either.
+ * Numbers are big-endian, and a version is a u64 stamp and a u32 actor. A link whose two versions are equal has
+ * modified nothing. Such a link is recorded only for a request that publishes messages, because that request must not
+ * run twice even though it wrote nothing.
  */
 
 import { EMPTY } from '../../util/bytes.ts';
@@ -19,7 +20,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 
-/** The longest answer in a receipt. Every replica gets a copy of it. */
+/** The longest answer that a receipt keeps. The size is limited because every replica gets a copy of the receipt. */
 export const MAX_RECEIPT_BYTES = 256 * 1024;
 
 /** Says that a proposal includes a forwarded request. */
@@ -71,8 +72,9 @@ export class Lineage {
   }
 
   /**
-   * Walks from the modification version of a chosen state back to the stamp `since`, and returns the first result of
-   * `match`. Returns `none` if the walk is complete and nothing matched, and `gap` if a link is missing.
+   * Follows the links from `newest`, the modification version of a chosen state, back to the stamp `since`. Calls
+   * `match` for each version, and returns the first result that is not undefined. Returns `none` if the walk is
+   * complete and nothing matched, and `gap` if a link is missing.
    */
   find<T>(
     newest: Version,

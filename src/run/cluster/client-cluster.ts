@@ -1,8 +1,9 @@
 /**
  * The state of one client connection in a cluster.
  *
- * Invariant: the session token covers every version that the connection has seen. Before the token exists, those
- * versions are at most `highest`, and the ones that a majority of replicas may lack are at most `highestWeak`.
+ * Invariant: the session token covers every version that the connection has seen. Until the token is created, two
+ * fields stand in for it. `highest` is an upper bound on all versions seen, and `highestWeak` on those that a majority
+ * of replicas may lack.
  */
 
 import type { Level } from '../../repl/coordinator/level.ts';
@@ -15,17 +16,19 @@ import { type Order, PipelineOrder } from './pipeline-order.ts';
 const WRITES_KEPT = 16;
 
 export class ClientCluster {
-  /** Set by KV.LEVEL. If undefined, the key's policy or the server's default applies. */
+  /** The consistency level set by KV.LEVEL. If undefined, the key's policy or the server's default applies. */
   level: Level | undefined = undefined;
-  /** Set by KV.WITH for the next command. */
+  /** The consistency level for the next command only, set by KV.WITH. */
   once: Level | undefined = undefined;
-  /** Until it has run this many commands, the client is treated as `redis-cli --cluster` (layout/shard.ts). */
+  /**
+   * The client is treated as `redis-cli --cluster` until its count of commands exceeds this number (layout/shard.ts).
+   */
   toolUntil = 0;
   /** The position of a bare INFO among the connection's commands, counted from 1. Zero if there was none. */
   infoAt = 0;
   /** The number of pipelined scripts that are not answered yet (pipelined-scripts.ts). */
   scripts = 0;
-  /** Set by KV.ORDER. If undefined, the default of the port or the server applies. */
+  /** The order of pipelined commands, set by KV.ORDER. If undefined, the default of the port or the server applies. */
   order: Order | undefined = undefined;
   /** The connection's single-key commands that are not answered yet. */
   readonly pipeline = new PipelineOrder();
@@ -37,13 +40,16 @@ export class ClientCluster {
   private writes: { readonly row: RowName; readonly version: Version }[] = [];
 
   /**
-   * The number of writes since WAITAOF last found all writes fsynced on a majority. Infinity if one of them is not
-   * listed in `writes`.
+   * The number of writes since WAITAOF last found all writes fsynced on a majority. It is Infinity after a write that
+   * cannot be recorded in `writes`, such as a transaction.
    */
   private unsynced = 0;
-  /** Whether one of the unsynced writes was made below quorum. */
+  /** Whether a write that WAITAOF has not yet found fsynced was made at a level below quorum. */
   hasWeakWrites = false;
-  /** If true, the next write resets `unsynced` and `hasWeakWrites`. */
+  /**
+   * Whether WAITAOF has found all writes fsynced on a majority. The next write then resets `unsynced` and
+   * `hasWeakWrites`.
+   */
   private isSynced = false;
 
   /** The level that the client has chosen for the current command, if any. */
@@ -72,7 +78,10 @@ export class ClientCluster {
     return this.token ?? this.startSession();
   }
 
-  /** Returns the session token if a read at this level must be at least as new as the token. */
+  /**
+   * Returns the session token if the level is `session`, where a read must be at least as new as the token. Returns
+   * undefined for other levels.
+   */
   sessionAt(level: Level): SessionToken | undefined {
     return level.name === 'session' ? this.session : undefined;
   }

@@ -9,7 +9,7 @@
  * The command starts when the connection's pipeline order allows it (pipeline-order.ts). A write at a level above
  * `quorum` is confirmed with further replicas before the client is answered (level-run.ts).
  *
- * Invariant: the command ends exactly once, in `finish`, which settles it as a `PendingReply`.
+ * Invariant: the command ends exactly once, in `finish`, which hands the reply to the connection.
  */
 
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
@@ -98,11 +98,16 @@ export class ClientCommand
   isRunning = false;
   isOvertaken = false;
   follows: OrderedCommand | undefined = undefined;
-  /** Set when the fast path has declined the write, or the write has collided there. */
+  /**
+   * Set when the fast path has declined the write, or when the write has collided with another write on the fast path.
+   */
   isFastPathDeclined = false;
   /** The route that the command took last, for KV.EXPLAIN. Undefined if it has not been routed. */
   lastRoute: Route | undefined = undefined;
-  /** When the command arrived. Undefined if it is part of another command, and so is not counted separately. */
+  /**
+   * When the command arrived. Undefined if this command is part of another one, and so is not counted in the
+   * statistics.
+   */
   private startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
   private workUs = 0;
@@ -118,7 +123,10 @@ export class ClientCommand
   private notes: readonly Note[] = NO_NOTES;
   /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
-  /** The runs at this node that changed the key. They are needed to resolve an uncertain outcome. */
+  /**
+   * The executions of the handler at this node that changed the key. If the outcome of the write is uncertain, the
+   * key's recent history is searched for them.
+   */
   private runs: OwnRun<RowResult> | undefined = undefined;
   /** How many reads have found that this node's copy does not have the newest version. */
   private tries = 0;
@@ -177,8 +185,8 @@ export class ClientCommand
       return;
     }
     const { deps } = this;
-    // Time spent waiting for earlier commands does not count against the timeout. The exception is when no majority is
-    // reachable, because each command of a pipeline would then wait for a full timeout of its own.
+    // Time spent waiting for earlier commands does not count against the timeout, so the deadline is renewed. It is not
+    // renewed if no majority is reachable, because each command of a pipeline would then wait for a full timeout.
     if (!this.isFastPathDeclined && (this.level !== QUORUM || deps.hasMajority(this.row)))
       this.deadlineMs = deps.deadlineMs();
     if (this.deadlineMs <= deps.coordinator.nowMs()) this.failed('no-quorum');
@@ -225,13 +233,17 @@ export class ClientCommand
     const reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION);
     const { level, client } = this;
     if (reply instanceof ErrorReply) this.finish(reply);
-    // The session may have seen a newer stamp from a node whose clock is ahead. This write must come after it.
+    // The session may have seen a stamp from a node whose clock is ahead. The new write must get a higher stamp, so
+    // advance this node's clock first, and fail if that is not possible.
     else if (level.name === 'session' && !deps.levelRun.follow(client.cluster.session.highest))
       this.failed('no-quorum');
     else deps.levelRun.write(this.row, this.level, this, this.deadlineMs);
   }
 
-  /** Starts the command as a write, from the first rule of `route`. A read does this to delete an expired key. */
+  /**
+   * Starts the command as a write, and allows the fast path again. A read also calls this, for example to delete an
+   * expired key.
+   */
   change(): void {
     this.isFastPathDeclined = false;
     this.followRoute();
@@ -343,7 +355,7 @@ export class ClientCommand
       // After a local disk error the read is retried, since another replica may have the data.
       else if (reply === undefined && !(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
     }
-    // This includes the ticks of other clients, as on a standalone node.
+    // The measured time includes work for other clients between the slices, as it does on a standalone node.
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
     if (isDamaged) this.readWhole();
     else if (reply === undefined) this.elsewhere();
@@ -371,7 +383,8 @@ export class ClientCommand
     const startMs = coordinator.nowMs();
     const reply = handler.runOnRow(this, this.client.context, this.row, state, ballot);
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
-    // Elements of a large collection are in the engine's memory, and are valid only until the tick ends.
+    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
+    // ends. So such a reply is copied.
     this.isOwned = isDelta(state);
     return this.isOwned ? ownBytes(reply) : reply;
   }
@@ -414,7 +427,8 @@ export class ClientCommand
       this.fallBack();
       return;
     }
-    // A later write of a series may have been refused only because an earlier one was, so it may try again.
+    // Pipelined writes can be sent together as a series (pipeline-order.ts). Replicas may have refused a later write of
+    // the series only because they refused an earlier one. So all but the first write may try the fast path again.
     this.isFastPathDeclined = this.place === 0;
     this.client.cluster.pipeline.dropped(this);
   }
@@ -427,7 +441,8 @@ export class ClientCommand
       this.deps.handler.publish(this.notes);
       this.acknowledge(this.modified, this.own(this.result));
     } else if (this.tries > MAX_TRIES && this.deps.coordinator.nowMs() < this.deadlineMs) {
-      // This is a read, and reads see through locks. If it waited, one transaction after another could starve it.
+      // The command is a read that was run as a write, and has found the key locked. Restart it as a read, which does
+      // not wait for locks. If it waited, one transaction after another could starve it.
       this.tries = 0;
       this.read();
     } else {
@@ -441,7 +456,8 @@ export class ClientCommand
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
-    // The key is no longer hidden, so a reader may have seen a later write of the series without this one.
+    // The write took effect, but perhaps out of pipeline order. This node stopped hiding the key from readers when the
+    // outcome became uncertain. So a reader may have seen a later write of the pipeline without this write.
     else if (mayBeOvertaken(this)) this.failed('uncertain');
     else {
       this.deps.handler.publish(outcome.result.notes);
@@ -449,7 +465,7 @@ export class ClientCommand
     }
   }
 
-  /** Replies to a write that a majority has accepted, after confirming it if its level is above quorum. */
+  /** Replies to a write that a majority has accepted. At a level above quorum, first waits for the further replicas. */
   private acknowledge(version: Version, reply: Reply): void {
     const { deps, row, level } = this;
     deps.noteChange(this.client, row, version, false);
@@ -468,7 +484,7 @@ export class ClientCommand
   stateFor(version: Version): Uint8Array | undefined {
     const { handler } = this.deps;
     this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version);
-    // The handler leaves no state for a key that expires at once, so a tombstone is written.
+    // If the key expires at once, the handler returns no state. A tombstone is then written instead.
     this.notes = handler.notes;
     return handler.state ?? deletedRowState(version);
   }
@@ -482,7 +498,8 @@ export class ClientCommand
   // --- ForwardTask -------------------------------------------------------------------------------------------------
 
   get recovery(): ForwardTask['recovery'] {
-    // The forwarder must not resend a read as a write. `failed` restarts it as a read.
+    // A read is forwarded here only when it runs as a write. If its answer is lost, the forwarder must not resend it in
+    // that form. Without a recovery mode the forwarder calls `failed`, which restarts the command as a read.
     if (this.isRead) return undefined;
     return this.deps.onlyReads(this) ? 'read' : 'row';
   }
@@ -527,8 +544,8 @@ export class ClientCommand
   }
 
   /**
-   * Copies the reply if it may refer to reused memory. A plain byte string is part of an argument or state, and is
-   * safe.
+   * Copies the reply if it may refer to memory that will be reused. A reply that is a single byte string needs no copy,
+   * because it points into the command's arguments or the key's state, which are not reused.
    */
   private own(reply: Reply): Reply {
     if (this.isOwned) return reply;

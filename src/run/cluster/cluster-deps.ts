@@ -14,7 +14,7 @@ export interface ClusterDeps {
   readonly table: CommandTable<ClientContext>;
   /** Returns the error if the client may not run the command. */
   refusal(client: Client, command: AnyCommand | undefined, args: Args): ErrorReply | undefined;
-  /** Resolves to the reply, or to an error reply if the promise rejects. */
+  /** Resolves to the reply in `promised`, or to an error reply if `promised` rejects. */
   orError(promised: Promise<Reply>): Promise<Reply>;
   /** Runs a command from a MULTI queue that touches no key. */
   runLocally(queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply>;

@@ -21,7 +21,9 @@ interface ExplainDeps {
   readonly clock: Clock;
 }
 
-/** Runs a command on one key and reports how it ran. If a write had to fall back, its last route is reported. */
+/**
+ * Runs a command on one key and reports how it ran. If a write was routed more than once, the last route is reported.
+ */
 export async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Promise<Reply> {
   const { view, routeView, clock } = deps;
   const { row, command } = run;

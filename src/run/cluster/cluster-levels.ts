@@ -1,8 +1,8 @@
 /**
  * Determines the consistency level of a command, and applies the policies of key prefixes (docs/consistency.md).
  *
- * The first of these that is set gives the level: KV.WITH, KV.LEVEL, READONLY (for reads), the policy with the longest
- * prefix of the key, `default-level`.
+ * The level comes from the first of the following that is set: KV.WITH, KV.LEVEL, READONLY (for reads), the policy with
+ * the longest prefix of the key, and the option `default-level`.
  */
 
 import { minOf } from '../../util/arrays.ts';
@@ -108,7 +108,10 @@ export class ClusterLevels {
     return this.policies.length > 0 || ownersAskedFor(this.defaultLevel) > 0;
   }
 
-  /** Captures the client's current level, to find out later which keys need more than a majority. */
+  /**
+   * Returns a function that gives a key's write level if that level needs more than a majority, else undefined. The
+   * function uses the client's level as it is now, even if the client changes it later.
+   */
   beyondOf(client: Client): Beyond {
     const { named } = client.cluster;
     return (row) => {
@@ -127,7 +130,7 @@ export class ClusterLevels {
     return level.writeNeeds(this.ownersOf(row)) === 'more';
   }
 
-  /** Whether the row's policy keeps siblings. */
+  /** Whether the key's policy keeps the values of concurrent writes side by side (siblings, as in Dynamo). */
   keepsSiblings(row: RowName): boolean {
     const { policies } = this;
     return policies.length > 0 && policyOf(policies, keyTextOf(row))?.conflict === 'siblings';

@@ -5,8 +5,8 @@ import type { CommandRow } from '../../commands/command.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
 /**
- * `LOCAL` uses no key, and `ROW` one key. `READ` reads several keys, and `ROWS` may write several. `KEYSPACE` works on
- * whole databases.
+ * The kinds of command. A `LOCAL` command uses no key, and a `ROW` command one key. `READ` reads several keys, and
+ * `ROWS` may write several. `EXEC` runs a MULTI queue, and `KEYSPACE` works on whole databases.
  */
 export const plan = { LOCAL: 0, ROW: 1, READ: 2, EXEC: 3, KEYSPACE: 4, ROWS: 5 } as const;
 export type Plan = (typeof plan)[keyof typeof plan];

@@ -14,7 +14,7 @@
  * Invariants:
  * - A connection's single-key commands keep their order (pipeline-order.ts). Any other command starts when all earlier
  *   ones are answered (`mustWait`).
- * - The client's node counts commands, hits and misses.
+ * - The statistics of commands, hits and misses are kept at the client's node, wherever the handler runs.
  */
 
 import { sleep } from '../../env/env.ts';
@@ -98,7 +98,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   private readonly planned = new Planned();
   /** The value of `cluster-pipeline-order`. */
   private order: Order = 'all';
-  /** The row name that `mustWait` built last, and its arguments. `carryOut` usually needs the same name next. */
+  /**
+   * Caches the row name that `mustWait` built last, because `carryOut` usually needs the same name next. `namedFor`
+   * holds the arguments that the name was built from.
+   */
   private named: RowName = '';
   private namedFor: Args | undefined = undefined;
 
@@ -198,7 +201,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return !this.view.isShared && this.view.topology !== undefined;
   }
 
-  /** Whether the command must wait until earlier ones of this connection are answered. */
+  /** Whether the command must wait until the connection's earlier commands are answered. */
   mustWait(client: Client, command: AnyCommand, args: Args): boolean {
     this.namedFor = undefined;
     const { count, scripts } = client.cluster;
@@ -295,7 +298,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
   }
 
-  /** Returns the MOVED error for a client at a shard port, if any. The first key decides, as it does in the client. */
+  /**
+   * Returns the MOVED error for a client at a shard port, or undefined if the command runs here. Only the command's
+   * first key is checked, because Redis Cluster clients also choose the node by the first key.
+   */
   private movedText(client: Client, command: AnyCommand, args: Args): string | undefined {
     const { cluster } = this.server;
     const keyAt = this.planned.kind === plan.ROW ? this.planned.keyAt : keyIndexes(command, args)[0];
@@ -321,7 +327,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.view.isShared && this.levels.keepsSiblings(latin1(name));
   }
 
-  /** Whether an MSET runs as one SET for each key. It does if all keys are below quorum, where it cannot be atomic. */
+  /**
+   * Whether an MSET runs as one SET for each key. It does if every key is written at a level below quorum, because an
+   * MSET cannot be atomic at such a level.
+   */
   private isSplit(client: Client, command: AnyCommand, args: Args): boolean {
     if (command.eachPairAs === undefined || args.count % 2 === 0) return false;
     for (let i = 1; i < args.count; i += 2) {
@@ -342,7 +351,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return Promise.all(parts).then(replyOfParts);
   }
 
-  /** Returns an error if a command in MULTI has its own level above quorum, which EXEC would otherwise ignore. */
+  /**
+   * Returns an error if KV.WITH gives a command inside MULTI a level above quorum. EXEC would silently ignore that
+   * level.
+   */
   misplacedLevel(client: Client): ErrorReply | undefined {
     const { once } = client.cluster;
     if (once === undefined || !this.view.isShared || this.levels.beyondOf(client)(ANY_ROW) === undefined)
@@ -373,7 +385,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return undefined;
   }
 
-  /** Whether the command is a flush at a level above quorum. A flush is only promised to reach a majority. */
+  /**
+   * Whether the command is a FLUSHDB or FLUSHALL at a level above quorum. Such a level cannot be met, because a flush
+   * is only guaranteed to reach a majority.
+   */
   private isFlushBeyond(client: Client, command: AnyCommand): boolean {
     const isFlush = isOnDatabases(command) && isWrite(command) && command.needsUnsharedRows !== true;
     return isFlush && client.cluster.named !== undefined && this.levels.beyondOf(client)(ANY_ROW) !== undefined;
@@ -484,7 +499,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   // --- several rows ------------------------------------------------------------------------------------------------
 
-  /** Runs `work` on a copy of the arguments, then counts the command. `workUs` is passed to the observer. */
+  /**
+   * Runs `work` on a copy of the arguments, then counts the command in the statistics. `workUs` is the execution time
+   * to record, or `TOLD` if that time has been recorded elsewhere.
+   */
   private async counted(
     client: Client,
     command: AnyCommand,
@@ -495,7 +513,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   ): Promise<Reply> {
     const words = args.copy();
     const { writes } = this;
-    // An EXEC may only read. If it writes, its transaction is counted instead.
+    // An EXEC is not counted as a write in flight here, because it might contain only reads. If it does write, its
+    // transaction is counted instead.
     const isChange =
       command.runs !== 'queue' && isWrite(command) && !this.server.scripts.isReadOnlyCall(command, words);
     if (isChange) writes.underWay++;
@@ -514,7 +533,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return reply;
   }
 
-  /** Runs a command on whole databases, or on users or functions. Its arguments must not change until it ends. */
+  /**
+   * Runs a command on whole databases, or on ACL users or function libraries. The caller must not change `words` until
+   * the command ends.
+   */
   runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Reply> {
     const { systemRow } = command;
     if (systemRow === undefined) return this.keyspace.run(client, command, words);
@@ -570,8 +592,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 }
 
 /**
- * Combines the replies of an MSET that was split. An error that says "nothing was changed" is true only if every part
- * returned it.
+ * Combines the replies of the SETs into which an MSET was split. An error is passed on only if every SET returned it,
+ * because it may say that nothing was changed. Otherwise the client is told that the MSET was written in part.
  */
 function replyOfParts(replies: readonly Reply[]): Reply {
   const failed = replies.find((reply) => reply instanceof ErrorReply);

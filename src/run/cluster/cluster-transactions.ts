@@ -57,7 +57,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   private readonly waiters: LockWaiters;
   private readonly affinity: RowAffinity;
   private readonly routeView: RouteView;
-  /** Steps that start at the end of this tick. */
+  /** The steps of two-phase commits, such as locking a key, that will start at the end of this tick. */
   private soon: OpTask[] = [];
   private readonly env: ClusterTransactionsOptions['env'];
   private readonly coordinator: Coordinator;
@@ -98,8 +98,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   /**
-   * Starts all steps of one tick together, in order. A key can then be unlocked by one transaction and locked by the
-   * next in a single ACCEPT.
+   * Queues a step of two-phase commit. All steps that are queued in one tick start together at its end, in order. A key
+   * can then be unlocked by one transaction and locked by the next in a single ACCEPT.
    */
   private runSoon(task: OpTask): void {
     if (this.soon.push(task) > 1) return;
@@ -184,7 +184,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   async decisionOf(lock: RowLock, deadlineMs: number): Promise<'committed' | 'aborted' | 'unknown'> {
     const outcome = await this.protocol.decidedBy(lock, deadlineMs);
-    // If a later transaction has reused the record, this one has ended, but its outcome is no longer known.
+    // If a later transaction has reused the transaction record, the lock's transaction has ended, but its outcome is no
+    // longer known.
     return outcome.kind === 'done' && outcome.reply.kind === 'decided' ? outcome.reply.decision.kind : 'unknown';
   }
 
@@ -196,7 +197,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   // --- for the bus -------------------------------------------------------------------------------------------------
 
-  /** Serves a step that another node has forwarded. */
+  /** Serves a step of two-phase commit, such as locking a key, that another node has forwarded. */
   serve(payload: Uint8Array, answer: Answer): void {
     let request: ReturnType<typeof decodeRowOp>;
     try {
@@ -229,8 +230,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   // --- for commands that meet a lock -------------------------------------------------------------------------------
 
   /**
-   * Waits for the lock on a key. Calls `again` when the lock is gone or after a short wait, and `failed` if the
-   * deadline has passed.
+   * Waits for the lock on a key to be released. Calls `again` when the lock is gone or after a short wait, so the key
+   * may still be locked. Calls `failed` instead if the deadline has passed.
    */
   whenUnlocked(
     row: RowName,
@@ -255,8 +256,9 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   /**
-   * Asks the key's coordinator for its state, for a read that has found a write in progress. Returns false if this node
-   * is the coordinator. If another node completed that write with a no-op write, its outcome would become uncertain.
+   * Asks the key's coordinator for the key's state, on behalf of a read that has found a write in progress. The reading
+   * node does not complete that write itself with a no-op write, because the coordinator would then be uncertain of the
+   * write's outcome. Returns false, without asking, if this node is the coordinator.
    */
   private readonly look: LookElsewhere = (row, elements, deadlineMs, found) => {
     if (this.forwarder.coordinatorOf(slotOfRow(row)) === this.view.self) return false;
@@ -278,7 +280,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       if (outcome.kind === 'done' && outcome.reply.kind === 'locked') {
         const { state } = outcome.reply;
         if (!isLockedState(state)) return outcome.version;
-        // A transaction that is still undecided came after all committed ones, and has read their writes.
+        // If the lock's transaction is still undecided, it locked the key after all committed transactions had written
+        // it. So this version already includes their writes.
         const resolution = await this.protocol.resolveLock(row, lockOfState(state), deadlineMs);
         if (resolution === 'standing') return outcome.version;
         if (resolution === 'gone') continue;

@@ -1,10 +1,10 @@
 /**
  * Splits the queue of a MULTI into atomic parts.
  *
- * The commands on keys in a part run as one write if they and WATCH concern a single key (exec-run.ts), and as a
- * transaction otherwise. Commands without keys run afterwards at the client's node. So do commands on whole databases
- * (KEYS, DBSIZE, FLUSHDB). Those are not atomic with the rest, and the commands after one form a new part. Replies keep
- * the order of the queue.
+ * Within a part, the commands that use keys run atomically. They run as one write if they and WATCH all concern the
+ * same key (exec-run.ts), and as a transaction otherwise. Commands without keys run afterwards, at the client's node.
+ * Commands on whole databases (KEYS, DBSIZE, FLUSHDB) also run afterwards, and are not atomic with the rest. Such a
+ * command ends its part: the next command that uses keys begins a new one. Replies keep the order of the queue.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -23,7 +23,9 @@ import { keyIndexes } from '../../commands/table.ts';
 const HERE = -1;
 export const AFTERWARDS = -2;
 
-/** Consecutive commands of a queue. Those on keys run first, atomically. */
+/**
+ * Consecutive commands of a MULTI queue. The commands that use keys run first, atomically, and the others afterwards.
+ */
 export interface ExecPart {
   /** The keys named by the commands and by WATCH, with their watched versions. */
   readonly rows: ReadonlyMap<RowName, readonly RowMark[]>;
@@ -33,8 +35,8 @@ export interface ExecPart {
 }
 
 /**
- * Splits a client's queue into parts that run one after another. The first part checks the watched versions. Returns an
- * error if the queue cannot run in a cluster.
+ * Splits a client's MULTI queue into parts that run one after another. The first part checks whether a watched key has
+ * changed. Returns an error if the queue cannot run in a cluster.
  */
 export function planExec(
   queue: readonly QueuedCommand[],

@@ -28,13 +28,13 @@ export class ExecRun implements RowTask, ForwardTask {
   private readonly plan: ExecPart;
   private readonly row: RowName;
   private readonly marks: readonly RowMark[];
-  /** The key's state, if the last run found it locked by a transaction. */
+  /** The key's state, if the last attempt found the key locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private readonly deadlineMs: number;
   private readonly ended: (reply: Reply) => void;
   private reply: Reply = null;
   private modified: Version = ZERO_VERSION;
-  /** The notifications from the last run. */
+  /** The notifications from the last execution of the commands. */
   private notes: readonly Note[] = NO_NOTES;
   private runs: OwnRun<RowResult> | undefined = undefined;
 
@@ -82,7 +82,8 @@ export class ExecRun implements RowTask, ForwardTask {
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
     const reply = handler.runAll(calls, this.marks, this.client, this.row, state, ballot);
-    // Elements of a large collection are in the engine's memory, and are valid only until the tick ends.
+    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
+    // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
     this.modified = modifiedOf(handler.state);
     this.notes = handler.notes;

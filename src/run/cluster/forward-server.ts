@@ -13,7 +13,7 @@
  * The requests that a node forwards in one tick arrive as one batch.
  *
  * Invariant: a request that may have waited at this node for a long time is not started. Its client may already have
- * received `-UNCERTAIN`, seen that the write did not happen, and acted on that.
+ * received `-UNCERTAIN`, read the key, and acted on seeing that the write did not happen.
  */
 
 import { pooledCopy, utf8 } from '../../util/bytes.ts';
@@ -127,15 +127,17 @@ export class ForwardServer implements ServedDeps {
   }
 
   /**
-   * Stops starting new writes, and holds them back until `retire`. If they were declined at once, the next replica
-   * would outbid the writes that are still in flight here. Steps of transactions continue, because other nodes wait for
-   * them.
+   * Begins a shutdown: newly forwarded writes are held back until `retire` is called. If they were declined at once,
+   * they would go to the next replica, whose higher ballots would preempt the writes that are still in flight here.
+   * Steps of two-phase commits are still served, because other nodes wait for them.
    */
   finish(): void {
     this.held ??= [];
   }
 
-  /** Declines the held requests and all future ones, so that their origins try the next replica. */
+  /**
+   * Declines the requests that `finish` has held back, and all future ones, so that their senders try the next replica.
+   */
   retire(): void {
     this.isRetired = true;
     const held = this.held ?? [];
@@ -143,7 +145,10 @@ export class ForwardServer implements ServedDeps {
     for (const answer of held) answer(NOT_BEGUN);
   }
 
-  /** Holds back or declines a request if this node is stopping, and then returns true. Learners are always answered. */
+  /**
+   * If this node is stopping, holds back or declines the request and returns true. Returns false if the request should
+   * be served. A question whether a version was chosen is always served.
+   */
   private isRefusedWhileStopping(format: number, answer: Answer): boolean {
     if (this.held === undefined || format === QUESTION_FORMAT) return false;
     if (this.isRetired) answer(NOT_BEGUN);
@@ -223,21 +228,24 @@ export class ForwardServer implements ServedDeps {
     const deadlineMs = coordinator.nowMs() + request.leftMs;
     const run = new ForwardedChange(this, { request, calls, deadlineMs, tracked, answer });
     this.underway++;
-    // A forwarded write is never forwarded again. If another node holds the lease, the coordinator sends the write back.
+    // A forwarded write is never forwarded again. If another node holds the lease on the key, this node declines the
+    // write, and the sender chooses another target.
     if (!this.isForFastPath(run) || !coordinator.changeDirectly(row, run, deadlineMs)) this.submit(run);
   }
 
   private isForFastPath({ row, single }: ForwardedChange): boolean {
     if (single === undefined) return false;
     const { command, args } = single;
-    // The origin confirms a higher level itself, and does not forward eventual writes.
+    // Every forwarded write can be routed as level `quorum`. For a higher level, the client's node waits for the
+    // further replicas itself. Eventual writes are never forwarded.
     const write = { kind: 'command', row, command, args, level: QUORUM, isFastPathDeclined: false } as const;
     return route(write, this.options.routeView).path === 'fast-path';
   }
 
   /**
-   * Tells a learner whether a version was chosen. This node first makes a no-op write of the key, which needs a quorum.
-   * Once that has run, the earlier proposal has ended, and its outcome is either known or known to be uncertain.
+   * Tells a node that got an early reply (learner-reply.ts) whether the version in that reply was chosen. This node
+   * first makes a no-op write of the key, which needs a quorum. Once the no-op write has run, the proposal of that
+   * version has ended, so its outcome is either known or known to be uncertain.
    */
   private answerLearner({ row, version }: ReturnType<typeof decodeQuestion>, answer: Answer): void {
     const { coordinator } = this.options;

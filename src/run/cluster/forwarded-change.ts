@@ -1,10 +1,10 @@
 /**
- * A write of one key that another node has forwarded, while it runs at this node.
+ * Runs a write of one key that another node, the origin, has forwarded to this node.
  *
  * Invariants:
  * - The write ends exactly once, and its origin gets one answer.
- * - A tracked request (repl/forwarding/tracked-request.ts) changes its key only under a modification version that its
- *   envelope allows, and gives the key that version.
+ * - A request with an id and an expiry (repl/forwarding/tracked-request.ts) changes its key only under a modification
+ *   version between the two. The key always gets that version, so that the origin can find the write later.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -35,11 +35,11 @@ export interface ServedDeps {
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
   /** The client object that handlers see in place of the client at the other node. */
   readonly standIn: Client;
-  /** Versions that were sent in learner replies, but were not chosen. */
+  /** The versions that this node has named in early replies (learner-reply.ts), but that were then not chosen. */
   readonly notChosen: NotChosen;
-  /** Returns the answer that makes the origin send a tracked request again. */
+  /** Returns the answer which says that the request was not run, and that the client's node should send it again. */
   postponement(): Uint8Array;
-  /** Submits the write to this node's coordinator, for the first time or again. */
+  /** Queues the write to be proposed by this node, for the first time or again. */
   submit(run: ForwardedChange): void;
   /** Called once, when the write has ended. */
   release(): void;
@@ -49,7 +49,7 @@ export interface ForwardedChangeOptions {
   readonly request: Pick<ForwardedRequest, 'row' | 'isResp3' | 'isExec' | 'learner' | 'marks'>;
   /** The commands of the request. Without EXEC there is exactly one. */
   readonly calls: readonly RowCommand[];
-  /** On the coordinator's clock. */
+  /** The client's deadline, on this node's monotonic clock. */
   readonly deadlineMs: number;
   readonly tracked: TrackedRequest | undefined;
   readonly answer: Answer;
@@ -64,23 +64,28 @@ export class ForwardedChange implements DirectTask {
   private readonly request: ForwardedChangeOptions['request'];
   private readonly calls: readonly RowCommand[];
   private readonly tracked: TrackedRequest | undefined;
-  /** Sends the answer to the origin. */
+  /** Sends the answer to the node that forwarded the write. */
   private readonly asked: LearnerReply;
   private readonly deps: ServedDeps;
-  /** The key's state, if the last run found it locked by a transaction. */
+  /** The key's state, if the last attempt found the key locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private reply: Reply = null;
   private modified: Version = ZERO_VERSION;
-  /** The notifications from the last run. */
+  /** The notifications from the handler's last run. */
   private notes: readonly Note[] = NO_NOTES;
-  /** Set if the last run started a read over several ticks (long-read.ts). Resolves to undefined if that fails. */
+  /**
+   * The result of a read that takes several ticks (long-read.ts), if the last attempt started one. Resolves to
+   * undefined if the read fails.
+   */
   private long: Promise<LongRead | undefined> | undefined = undefined;
   private mayReadInSlices = true;
-  /** Whether the last run came after the expiry of the tracked request, and so changed nothing. */
+  /**
+   * Whether the request had expired (tracked-request.ts) by the time of the last attempt, which then changed nothing.
+   */
   private isExpired = false;
-  /** Whether any run has changed the row. */
+  /** Whether any run of the handler has produced a new state for the row. */
   private hasChanged = false;
-  /** Caches the encoded answer of the last run. */
+  /** Caches the encoded answer of the handler's last run. */
   private answer: Uint8Array | undefined = undefined;
 
   constructor(deps: ServedDeps, { request, calls, deadlineMs, tracked, answer }: ForwardedChangeOptions) {
@@ -115,7 +120,8 @@ export class ForwardedChange implements DirectTask {
       single === undefined
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
         : handler.runOnRow(single, standIn.context, row, state, ballot);
-    // Elements of a large collection are in the engine's memory, and are valid only until the tick ends.
+    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
+    // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
     const after =
       this.tracked === undefined || handler.state === state ? handler.state : traceable(handler.state, ballot);
@@ -133,7 +139,7 @@ export class ForwardedChange implements DirectTask {
     ];
   }
 
-  /** Whether the last run has produced the reply. */
+  /** Whether the last attempt ran the handler to its end, so that `reply` holds its result. */
   private get hasReply(): boolean {
     return !this.isExpired && this.locked === undefined && this.long === undefined;
   }
@@ -147,11 +153,14 @@ export class ForwardedChange implements DirectTask {
     if (!handler.isLong(single, states)) return undefined;
     this.modified = modifiedOf(state);
     this.notes = NO_NOTES;
-    // After a failure the command runs again within one tick, and that run reports the error.
+    // If the read in slices fails, `endLong` runs the command again without slices, and that run reports the error.
     return readInSlices(handler.server, single, standIn.context, states).catch(() => undefined);
   }
 
-  /** Answers when the long read has ended. Requires: the state that it started from has been chosen. */
+  /**
+   * Waits for a read that takes several ticks, and sends its reply. If the read failed or may have seen several
+   * versions, runs the command again without slices. Requires: the state that the read started from has been chosen.
+   */
   private async endLong(long: Promise<LongRead | undefined>): Promise<void> {
     const read = await long;
     if (read?.isOfOneMoment === true) {
@@ -164,7 +173,8 @@ export class ForwardedChange implements DirectTask {
   }
 
   /**
-   * Sends the reply early, unless the write has notifications, which must be published before the client is answered.
+   * Sends the reply to the client's node before the write is chosen (learner-reply.ts). Does nothing if the write has
+   * notifications, because they must be published before the client is answered.
    */
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
     if (this.hasReply && areTraces(this.notes)) this.asked.tellLearner(version, this.encodedAnswer, home);
@@ -175,13 +185,13 @@ export class ForwardedChange implements DirectTask {
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;
-    // A request that has changed nothing in any run is safe to send again.
+    // If no run of the handler has changed the key, even an uncertain request is safe to send again, so decline it.
     if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
     else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
     else if (this.isExpired) this.end(deps.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);
     else if (this.asked.isTold) {
-      // The origin already has its reply. The last run may still have lines for MONITOR to publish.
+      // The client's node already has an early reply. The handler may still have left lines for MONITOR to publish.
       if (locked === undefined) deps.handler.publish(this.notes);
       deps.release();
     } else if (locked !== undefined) {
@@ -210,8 +220,9 @@ export class ForwardedChange implements DirectTask {
 }
 
 /**
- * Gives the state a new modification version if it lacks one. Consumer group commands keep a stream's modification
- * version so that WATCH ignores them. The lineage would then miss them too, and they could be applied twice.
+ * Sets the state's modification version to `ballot` if the handler has not done so. Consumer group commands leave a
+ * stream's modification version unchanged, so that WATCH ignores them. But the search for a write whose answer was lost
+ * goes by that version. It would miss such a command, which could then be applied twice.
  */
 function traceable(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
   if (state === undefined || isDeletedState(state) || equalVersions(modifiedOf(state), ballot)) return state;

@@ -48,7 +48,7 @@ export interface ForwardedRead {
   readonly isAlone: boolean;
   /** Whether any copy will do: the level is `one` or `available`. */
   readonly takesAnyCopy: boolean;
-  /** The collection that the origin lacks. */
+  /** The large collection that the client's node lacks. */
   readonly row: RowName;
   readonly command: ForwardedCommand;
 }
@@ -61,7 +61,10 @@ function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, row, command }: F
   return out.finish();
 }
 
-/** The arguments are views of `payload`, which must not change while they are in use. Throws `DamagedError`. */
+/**
+ * Decodes a forwarded read. The command's arguments point into `payload`, so `payload` must not change while they are
+ * in use. Throws `DamagedError`.
+ */
 function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
   const from = new ByteReader(payload);
   if (from.u8() !== READ_FORMAT) throw new DamagedError('forwarded read has an unknown format');

@@ -49,7 +49,10 @@ export class LocalTransaction {
   last = NOTHING;
   private readonly options: LocalTransactionOptions;
   private readonly versions = new Map<RowName, Version>();
-  /** The runs whose writes were proposed under a lease. */
+  /**
+   * The executions of the commands whose writes were proposed in a lease's journal. If the outcome is uncertain, the
+   * journal's recent history is searched for them.
+   */
   private journaled: OwnRun<Produced> | undefined = undefined;
   private usesLocks = false;
   private hasWritten = false;
@@ -58,7 +61,10 @@ export class LocalTransaction {
     this.options = options;
   }
 
-  /** Returns the reply of the last run. If `at` is given, it is the version of all written keys. */
+  /**
+   * Returns the replies from the last execution of the commands, and the written keys with their versions. If `at` is
+   * given, it is used as the version of every written key.
+   */
   reply(at?: Version): TransactionReply {
     const { replies, changed } = this.last;
     const written = new Map<RowName, Version>();
@@ -72,10 +78,11 @@ export class LocalTransaction {
     for (;;) {
       const outcome = await this.attempt(rows);
       if (outcome !== 'uncertain') return outcome;
-      // A read may have deleted an expired key, which is safe to repeat.
+      // A transaction of reads may have written too, by deleting an expired key. That deletion is safe to repeat, so it
+      // does not count as a write.
       const isWrite = this.hasWritten && !calls.every((call) => deps.onlyReads(call));
-      // Two-phase commit has already polled its transaction record until the deadline. For a forwarded transaction, the
-      // origin finds the outcome itself.
+      // In two cases this node does not search for the outcome. A two-phase commit has already polled its transaction
+      // record until the deadline. For a forwarded transaction, the client's node does the search.
       if (isWrite && (this.usesLocks || told !== undefined)) return outcome;
       const found = await findOwnOutcome(deps, isWrite ? this.journaled : undefined, deadlineMs);
       if (typeof found === 'object') {
@@ -148,7 +155,10 @@ export class LocalTransaction {
     return this.options.told?.receipt(() => this.reply(written));
   }
 
-  /** Announces the commit to the origin. A run without effects is safe to repeat, and needs no announcement. */
+  /**
+   * Asks the client's node whether a forwarded transaction may commit. A transaction that writes and publishes nothing
+   * is safe to repeat, so it may commit without asking.
+   */
   private async mayCommit(told: ServedTransaction, lock: RowLock): Promise<boolean> {
     const { changed, notes } = this.last;
     return (changed.size === 0 && areTraces(notes)) || (await told.mayCommit(lock, this.reply()));

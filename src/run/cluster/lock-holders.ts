@@ -1,6 +1,7 @@
 /**
- * Finds the node that runs a lock's transaction, and decides whether to wait for it. A wrong answer costs time or a
- * retry, but never a write: a node that stops waiting must still abort the transaction in its transaction record.
+ * Finds the node that runs a lock's transaction, and decides whether to wait for that node. A wrong decision costs time
+ * or a retry, but never loses a write. That is because a node that stops waiting must still abort the transaction in
+ * its transaction record.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -14,7 +15,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 export class LockHolders {
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy'>;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
-  /** The wall-clock time at which each node last became reachable, by its actor number. */
+  /** The wall-clock time at which each node last became reachable, keyed by the node id that its versions carry. */
   private readonly reachedMs = new Map<number, number>();
 
   constructor(view: LockHolders['view'], own: LockHolders['own']) {
@@ -32,8 +33,8 @@ export class LockHolders {
   }
 
   /**
-   * Whether the lock's node is unreachable, or has been since the transaction began. A restarted node has forgotten the
-   * transaction.
+   * Whether the node that took the lock is unreachable now, or was unreachable at some time after the transaction
+   * began. In the second case the node may have restarted, and so forgotten the transaction.
    */
   isGone(lock: RowLock): boolean {
     const { actor, stamp } = lock.id;

@@ -2,11 +2,11 @@
  * Reads a large collection in slices, with other work in between, as dispatch.ts does on a standalone node. Otherwise a
  * long HGETALL would block the event loop until other nodes consider this one down.
  *
- * A reply must show one version of each key. A state that was sent here whole never changes. But the elements of a
- * large collection are read from this node's store, which is known to have the right version only in the tick in which
- * that was checked. Cursors that the first slice opens in that tick keep showing that version. Cursors opened later, as
- * by random sampling, may see a newer one. The result reports that, and the caller must then check whether the key has
- * changed.
+ * A reply must show one version of each key. A state that another node has sent whole never changes. But the elements
+ * of a large collection are read from this node's store, which is known to have the right version only during the tick
+ * in which the version was checked. Cursors that the first slice opens in that tick keep showing that version. Cursors
+ * that are opened later, for example for random sampling, may see a newer version. `isOfOneMoment` is then false, and
+ * the caller must check whether the key has changed.
  */
 
 import { GivenRows } from '../../keyspace/state/given-rows.ts';
@@ -20,7 +20,7 @@ import { overTurns } from '../../commands/sliced.ts';
 export interface LongRead {
   /** The reply, which refers to no shared memory. */
   readonly reply: Reply;
-  /** Holds the keys that the read has looked up. */
+  /** The read's view, which lists the keys that were looked up, for the hit and miss statistics. */
   readonly view: View;
   /** Whether all cells were read as they were in the first slice. */
   readonly isOfOneMoment: boolean;
@@ -38,7 +38,7 @@ export async function readInSlices(
 ): Promise<LongRead> {
   const given = new GivenRows();
   for (const [row, state] of states) given.give(row, state);
-  // The read needs its own view, because the shared one serves other commands between the slices.
+  // The read needs its own view, because the view of `RowHandler` serves other commands between the slices.
   const view = new View(keyspace, keyspace.store, given);
   view.begin(call.database, env.clock.wallMs());
   const runSliced = call.command.runSliced as NonNullable<AnyCommand['runSliced']>;

@@ -13,8 +13,9 @@ export interface RowResult {
 }
 
 /**
- * Returns the run that took effect, or `again` if none did and there is time to retry. `runs` is undefined if no run
- * has changed anything, and then the outcome is never uncertain.
+ * Finds out which execution of a write's handler, among `runs`, took effect, and returns it. If none did, returns
+ * `again`, or `no-quorum` once the deadline has passed. Returns `uncertain` if the search cannot tell. The caller
+ * passes undefined for `runs` if no execution changed anything, and the write then certainly had no effect.
  */
 export async function findOwnOutcome<T>(
   { coordinator, forwarder }: { readonly coordinator: Coordinator; readonly forwarder: Forwarder },

@@ -13,14 +13,16 @@
  *
  * Invariants:
  * - The running commands of a line belong to one series.
- * - A dropped command starts again only when no command behind it is running, and never after one of them has ended.
+ * - A command that was dropped from its series starts again only when no later command of its line is running. It never
+ *   starts again once a later command has ended.
  */
 
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 
 /**
- * With `all`, each command takes effect after the previous one. With `slot`, it takes effect after the previous one in
- * its slot, as in Redis Cluster.
+ * The order in which a connection's pipelined commands take effect. With `all`, each command takes effect after the
+ * previous command. With `slot`, a command takes effect after the previous command in the same slot, as in Redis
+ * Cluster.
  */
 export type Order = 'all' | 'slot';
 
@@ -35,25 +37,39 @@ export function orderOf({ cluster, connection }: Sender, ofServer: Order): Order
 }
 
 /**
- * Bounds on the length of a series. When a command is dropped, all commands behind it are sent again, so a connection's
- * series get shorter while drops occur.
+ * Bounds on the length of a series, which is a run of pipelined commands that are sent in one message. When a command
+ * drops out of a series, all commands behind it must be sent again. So a connection's series are made shorter while
+ * commands drop out.
  */
 const MIN_SERIES = 4;
 const MAX_SERIES = 256;
 
 export interface OrderedCommand {
   readonly row: RowName;
-  /** Only `PipelineOrder` sets these five fields. `place` is the command's index in its series. */
+  /**
+   * Only `PipelineOrder` sets these five fields. `before` and `after` are the neighbouring commands in the pipeline
+   * order. `place` is the command's index in its series, the run of commands that are sent in one message.
+   * `isOvertaken` is true if a later command has ended before this command.
+   */
   before: OrderedCommand | undefined;
   after: OrderedCommand | undefined;
   place: number;
   isRunning: boolean;
   isOvertaken: boolean;
-  /** Starts the command, which is the first of its line. `hasWaited` is false if it has only just arrived. */
+  /**
+   * Starts the command, which has no earlier command left to wait for. `hasWaited` is false if it has only just
+   * arrived.
+   */
   begin(hasWaited: boolean): void;
-  /** Begins the command in the series of `before`. Returns false, having done nothing, if it cannot join. */
+  /**
+   * Starts the command without waiting for its predecessor `before`, by adding it to the same message to the replicas.
+   * Returns false, having done nothing, if that is not possible.
+   */
   join(hasWaited: boolean): boolean;
-  /** Ends the command with an error. It has had no effect, but a later command may have had one. */
+  /**
+   * Ends the command with an error. The command has had no effect, but it cannot run again, because a later command may
+   * already have taken effect.
+   */
   giveUp(): void;
 }
 
@@ -74,7 +90,7 @@ export class PipelineOrder {
     return false;
   }
 
-  /** Starts the command, now or later. A changed order applies once no command is in flight. */
+  /** Starts the command as soon as the order allows. A change of `order` applies only when no command is in flight. */
   add(command: OrderedCommand, order: Order): void {
     const { underWay } = this;
     if (underWay.length === 0) this.order = order;
@@ -90,7 +106,10 @@ export class PipelineOrder {
     this.join(command, before, false);
   }
 
-  /** Restarts, in its turn, a command that has left its series without any effect. */
+  /**
+   * Handles a command that was sent together with others, but has had no effect. The command starts again when all
+   * commands before it have ended.
+   */
   dropped(command: OrderedCommand): void {
     command.isRunning = false;
     if (command.place > 0) this.maxSeries = Math.max(MIN_SERIES, Math.min(this.maxSeries, 2 * command.place));
@@ -99,7 +118,10 @@ export class PipelineOrder {
     this.resume(first);
   }
 
-  /** Removes a command that has ended. Returns the first command of its line, for `resume`. */
+  /**
+   * Removes a command that has ended. Returns the oldest remaining command of those that were ordered with it, which
+   * the caller must pass to `resume`. Returns undefined if none remains.
+   */
   remove(command: OrderedCommand): OrderedCommand | undefined {
     const { underWay } = this;
     const { before, after } = command;
@@ -115,7 +137,10 @@ export class PipelineOrder {
     return first;
   }
 
-  /** Starts the first command of a line if that is allowed, and then those that can join its series. */
+  /**
+   * Starts `first`, which has no earlier command left to wait for, unless it or a command behind it is still running.
+   * Then starts the following commands that can be sent in the same message.
+   */
   resume(first: OrderedCommand): void {
     if (first.isRunning || hasRunningBehind(first)) return;
     first.isRunning = true;
@@ -146,12 +171,15 @@ export class PipelineOrder {
   }
 }
 
-/** Whether a later command of its series has taken effect, or may have. */
+/** Whether a later command of the pipeline has taken effect, or may have, while `command` is still unanswered. */
 export function mayBeOvertaken(command: OrderedCommand): boolean {
   return command.isOvertaken || hasRunningBehind(command);
 }
 
-/** The search stops at place 0, because neither that command nor any behind it has joined a series. */
+/**
+ * Whether a later command in the same line of the pipeline is running. The search stops at a command whose `place` is
+ * 0. That command has not joined a series, so neither it nor any command behind it has started.
+ */
 function hasRunningBehind({ after }: OrderedCommand): boolean {
   for (let each = after; each !== undefined && each.place > 0; each = each.after) if (each.isRunning) return true;
   return false;

@@ -5,8 +5,8 @@
  *
  * Invariants:
  * - A client has at most one such transaction in flight, so its scripts run in the order in which they were sent.
- * - A script joins a batch only if it shares a key with it. A script that may query a whole database never joins,
- *   because the query would not see the writes of the scripts before it.
+ * - A script joins a batch only if the two have a key in common. A script that may query a whole database never joins,
+ *   because the query would not see the writes of the earlier scripts in the batch.
  * - If a batch fails in a way that one script may have caused, nothing has changed, and each script runs again alone.
  */
 
@@ -19,15 +19,18 @@ import { keyIndexes } from '../../commands/table.ts';
 import { PendingReply } from '../pending-reply.ts';
 
 /**
- * The most scripts in one batch. A batch blocks the event loop for about 0.2 ms for each job queue script, and an
- * uncertain outcome affects all its scripts.
+ * The most scripts in one batch. The size is limited for two reasons. Each typical job queue script blocks the event
+ * loop for about 0.2 ms, and an uncertain outcome affects all scripts of the batch.
  */
 const MAX_TOGETHER = 25;
 
 /** The most bytes of arguments in one batch, which must fit into one message. */
 const MAX_TOGETHER_BYTES = 1 << 20;
 
-/** Commands on whole databases. A script may use one if its source quotes the name, or an argument is the name. */
+/**
+ * The names of the commands on whole databases. A script is assumed to call such a command if the name appears in
+ * quotes in the script's source, or is one of the script's arguments.
+ */
 const ASKS_WHOLE = /["'](?:keys|scan|dbsize|randomkey|kv\.range)["']/i;
 const WHOLE: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey', 'kv.range']);
 const MAX_WHOLE = 9;
@@ -41,7 +44,7 @@ interface Sender {
   readonly cluster: { scripts: number; readonly named: unknown };
 }
 
-/** Returns undefined unless the key's level needs more replicas than a majority. */
+/** Returns the key's consistency level if that level needs more replicas than a majority, else undefined. */
 type Beyond = (row: RowName) => unknown;
 
 interface SentScript<C, K, B> {
@@ -74,7 +77,10 @@ export interface PipelinedScriptsDeps<C, K, B> {
   orError(promised: Promise<Reply>): Promise<Reply>;
 }
 
-/** Whether the command is a script after which further scripts are accepted before it is answered. */
+/**
+ * Whether the command is a script that may write. While such a script is unanswered, the connection accepts further
+ * scripts, so that they can be batched.
+ */
 export function isPipelined({ runs, access }: CommandRow): boolean {
   return (runs === 'script' || runs === 'digest') && access !== 'read';
 }
@@ -83,7 +89,9 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
   private readonly deps: PipelinedScriptsDeps<C, K, B>;
   /** The waiting scripts of each client that has a script in flight. */
   private readonly lines = new Map<C, SentScript<C, K, B>[]>();
-  /** Caches, by SHA1, whether a script quotes a command on whole databases. */
+  /**
+   * Caches, by SHA1, whether a script's source contains the quoted name of a command on whole databases, such as KEYS.
+   */
   private readonly asksWhole = new Map<string, boolean>();
 
   constructor(deps: PipelinedScriptsDeps<C, K, B>) {
@@ -133,7 +141,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     pending.settle(reply);
   }
 
-  /** Returns how many scripts from the front of the line can run as one batch. */
+  /** Returns how many of the waiting scripts, counted from the oldest, can run as one batch. */
   private countTogether(line: readonly SentScript<C, K, B>[]): number {
     const [first] = line;
     if (line.length === 1 || first === undefined || !this.mayJoin(first)) return 1;
@@ -158,7 +166,7 @@ export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends 
     const known = this.asksWhole.get(name);
     if (known !== undefined) return !known;
     const body = this.deps.bodyOf(name);
-    // This node lacks the source, so the script runs alone and fetches it from another node.
+    // If this node lacks the script's source, the script runs alone. The source is then fetched from another node.
     if (body === undefined) return false;
     const asks = ASKS_WHOLE.test(latin1(body));
     if (this.asksWhole.size >= MAX_KNOWN) this.asksWhole.clear();

@@ -11,7 +11,7 @@
  * the lease has ended on arrival         two-phase commit at that node             Transactions.run
  * ```
  *
- * The opposite also happens: a write that reaches a node which has just acquired a lease runs under that lease.
+ * A write can also move to a lease: if it reaches a node that has just acquired one, it runs under that lease.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -22,10 +22,13 @@ import { MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { type Level, QUORUM } from '../../repl/coordinator/level.ts';
 
-/** Longer arguments would produce a state that is too large for the fast path. */
+/** The most bytes of arguments in a fast-path write. Longer arguments would produce too large a state for that path. */
 const MAX_FAST_PATH_BYTES = MAX_INLINE_BYTES + 256;
 
-/** The fast path needs this node and any one other replica to be a majority. */
+/**
+ * The most replicas that a key may have for the fast path, where this node and any one other replica must be a
+ * majority.
+ */
 const MAX_FAST_PATH_REPLICAS = 3;
 
 /** One command that writes one key. */
@@ -47,11 +50,11 @@ export interface KeyWrite {
 /** Commands that must change several keys atomically. */
 export interface TransactionWrite {
   readonly kind: 'transaction';
-  /** All its declared keys. A script may declare none. */
+  /** All keys that the transaction declares. A script may declare none. */
   readonly rows: readonly RowName[];
-  /** False if it needs this node's functions or ACL user, or does not fit into a message. */
+  /** False if the transaction needs this node's function libraries or ACL user, or does not fit into a message. */
   readonly isForwardable: boolean;
-  /** A large collection that an earlier attempt needed, and of which the node that ran it had no copy. */
+  /** Set if an earlier attempt stopped because its node had no copy of a large collection. Names that collection. */
   readonly missingRow: RowName | undefined;
 }
 
@@ -62,11 +65,14 @@ export interface RouteView {
   readonly self: MemberId;
   replicasOf(slot: number): readonly MemberId[];
   isHealthy(member: MemberId): boolean;
-  /** Returns undefined if the slot has no lease, or its leaseholder is unreachable. */
+  /** Returns the slot's leaseholder, or undefined if the slot has no lease or the leaseholder is unreachable. */
   leaseholderOf(slot: number): MemberId | undefined;
   /** Returns the slot's leaseholder, else its first healthy replica, else this node. */
   coordinatorOf(slot: number): MemberId;
-  /** Returns the node that runs transactions on these keys, if their locks were recently contended. */
+  /**
+   * If transactions have recently contended for these keys, returns the node at which they should all run. Returns
+   * undefined otherwise.
+   */
   affinityOf(rows: readonly RowName[]): MemberId | undefined;
   keepsSiblings(row: RowName): boolean;
   /** Whether a write of the key could publish a keyspace notification. */
@@ -83,7 +89,7 @@ export interface Route {
   readonly reason: string;
 }
 
-// These two are constants, so that routing a SET allocates nothing.
+// These two routes are constants, so that routing a SET allocates nothing.
 const EVENTUAL: Route = { path: 'eventual', forwardTo: undefined, reason: 'an overwrite at a level below quorum' };
 const FAST_PATH: Route = { path: 'fast-path', forwardTo: undefined, reason: 'a short write at a replica of the key' };
 
@@ -144,7 +150,8 @@ function routeAt(view: RouteView, path: Path, node: MemberId, reason: string): R
 
 function isWeakOverwrite({ level, command, args, row }: CommandWrite, replicas: number, view: RouteView): boolean {
   if (level === QUORUM || level.writeNeeds(replicas) !== 'fewer') return false;
-  // A blind write would remove siblings that its client has not seen.
+  // If the key's policy keeps concurrent values (siblings), the write must read the key first. A blind overwrite would
+  // remove values that its client has not seen.
   return ignoresOldValue(command, args) && !view.keepsSiblings(row);
 }
 

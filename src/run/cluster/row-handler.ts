@@ -49,7 +49,7 @@ export interface RowCommand {
 /** States of rows by their names. */
 export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
-/** A collection with a smaller state has too few elements to be read in slices. */
+/** The smallest state of a collection that may be read in slices. A smaller state has too few elements to need that. */
 const MIN_LARGE_BYTES = 8192;
 
 function hasLarge(states: States): boolean {
@@ -59,17 +59,17 @@ function hasLarge(states: States): boolean {
   return false;
 }
 
-/** How long a run waits before it retries after finding a damaged SSTable. */
+/** How long a command waits before it retries after finding a damaged SSTable. */
 const DAMAGED_AGAIN_MS = 50;
 
 /**
- * Thrown if elements of a large collection are in a damaged SSTable of this node. It voids the whole run, since an
- * ordinary command error would let the rest of an EXEC commit. A read then gets the elements from other replicas. A
- * write is retried until the SSTable is repaired or the deadline passes.
+ * Thrown if elements of a large collection are in a damaged SSTable of this node. The exception discards the whole
+ * attempt, since an ordinary command error would let the rest of an EXEC commit. A read then gets the elements from
+ * other replicas. A write is retried until the SSTable is repaired or the deadline passes.
  */
 export class DamagedCopy extends Miss {}
 
-/** Converts an exception to an error reply. Returns undefined unless the command or its data caused it. */
+/** Converts an exception to an error reply, if the command or its data caused it. Returns undefined otherwise. */
 export function errorOf(thrown: unknown): ErrorReply | undefined {
   if (thrown instanceof CommandError) return thrown.reply;
   return thrown instanceof DamagedError ? new ErrorReply(DAMAGED_ROW) : undefined;
@@ -96,21 +96,28 @@ export interface HandlingServer {
 export class RowHandler {
   readonly view: View;
   readonly given = new GivenRows();
-  /** Set if the last run queried a whole database, which this node cannot answer alone. */
+  /** Set if the last command queried a whole database, as KEYS in a script does. This node cannot answer that alone. */
   wanted: WholeWanted | undefined = undefined;
-  /** The key's new state, after a run with a ballot. */
+  /** The key's new state, after `runOnRow` or `runAll` has been called with a ballot. */
   state: Uint8Array | undefined = undefined;
   /** Returns the policy's TTL for a key that is written without one, or 0 if there is none. */
   ttlMsOf: ((row: RowName) => number) | undefined = undefined;
-  /** Returns a new dot if the row's policy keeps siblings. */
+  /**
+   * If the key's policy keeps concurrent values (siblings), returns a new version that identifies the value being
+   * written: its "dot" in a dotted version vector. Returns undefined for other keys.
+   */
   dotOf: ((row: RowName) => Version | undefined) | undefined = undefined;
   /** The notifications since `begin`. They are published when the command has taken effect. */
   notes: readonly Note[] = NO_NOTES;
   /**
-   * Whether the last command threw, which voids its changes. A script that writes and returns an error does not count.
+   * Whether the last command threw an exception, in which case its changes are discarded. It stays false for a script
+   * that writes and then returns an error.
    */
   private threw = false;
-  /** The error that has made the whole run void (handler-faults.ts). */
+  /**
+   * Set after an unexpected exception in a handler (handler-faults.ts). The changes of all commands since `begin` are
+   * then discarded, and this error is the reply.
+   */
   private fault: ErrorReply | undefined = undefined;
   /** The total size of all replies since `begin`. */
   private replyBytes = 0;
@@ -135,7 +142,10 @@ export class RowHandler {
     return false;
   }
 
-  /** Begins a run. The caller then fills `given`, and calls `reply` for each command. */
+  /**
+   * Resets the view for a new run of one or more commands. The caller then puts the keys' states into `given`, and
+   * calls `reply` for each command.
+   */
   begin(database: number): void {
     this.given.clear();
     this.wanted = undefined;
@@ -150,14 +160,14 @@ export class RowHandler {
   reply(command: AnyCommand, args: Args, context: ClientContext): Reply {
     const { notify, following } = this.server;
     this.view.expiryMs = following.expiryMs(context.client, command, this.view.nowMs);
-    // An abandoned run may have left notifications behind.
+    // An earlier command that was aborted by an exception may have left notifications behind.
     notify.clear();
     const before = notify.isActive ? notify.mark(this.view) : undefined;
     const reply = this.replyOf(command, args, context);
     if (before !== undefined) notify.collect(this.view, command, args, before);
     const told = notify.take();
     const { notes } = this;
-    // Drop the notifications of a run that is void, or that will be repeated with more rows.
+    // Drop the notifications if the commands' changes are discarded, or if the commands will run again with more data.
     if (this.given.missed !== undefined || this.wanted !== undefined || this.fault !== undefined) this.notes = NO_NOTES;
     else if (notes.length > 0) pushAll(notes as Note[], told);
     else if (told.length > 0) this.notes = told;
@@ -174,7 +184,7 @@ export class RowHandler {
       return command.isLong(this.view, args);
     } catch (thrown) {
       if (thrown instanceof Miss && this.given.missed === undefined) throw thrown;
-      // The ordinary run will hit the same problem and report it.
+      // The command then runs without slices, hits the same problem, and reports it.
       return false;
     }
   }
@@ -210,7 +220,10 @@ export class RowHandler {
     return slices === undefined ? new ErrorReply(notAtomic(command.name)) : inOneGo(slices);
   }
 
-  /** Makes the run void and returns its error, if the exception is unexpected. Throws it again otherwise. */
+  /**
+   * Handles an exception from a handler. For an unexpected exception, discards the changes of all commands since
+   * `begin` and returns an error reply. An expected exception, such as `Miss`, is thrown again.
+   */
   private abandon(thrown: unknown, command: string): ErrorReply {
     const fault = asFault(thrown, command, this.server.env.log);
     if (!(fault instanceof HandlerFault)) throw thrown;
@@ -224,8 +237,8 @@ export class RowHandler {
 
   /**
    * Runs one command on one row. The state of a large collection may be a delta against this node's copy
-   * (keyspace/state/row-delta.ts): the run may then throw `Miss`, and must be repeated. With a ballot, `state` becomes the
-   * row's new state.
+   * (keyspace/state/row-delta.ts). The call may then throw `Miss`, and the caller must repeat it once the data is
+   * loaded. If `ballot` is given, the row's new state is left in `this.state`.
    */
   runOnRow(
     call: RowCommand,
@@ -243,7 +256,9 @@ export class RowHandler {
     return ballot === undefined || this.threw ? reply : this.become(row, state, ballot, reply);
   }
 
-  /** Whether this is a SET whose new state depends only on its arguments: no options, policies or notifications. */
+  /**
+   * Whether the command is a SET whose new state depends only on its arguments: no options, policies or notifications.
+   */
   isPlainSet({ command, args }: RowCommand): boolean {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
     return this.ttlMsOf === undefined && this.dotOf === undefined && !this.server.notify.isActive;
@@ -275,8 +290,8 @@ export class RowHandler {
   }
 
   /**
-   * Runs the commands of an EXEC on their only key. Returns a null array if a watched version has changed, or the error
-   * OTHER_ROWS if a command needs other keys. In both cases nothing changes.
+   * Runs the commands of an EXEC on their only key, and returns their replies. Returns a null array if the key has
+   * changed since WATCH, or the error OTHER_ROWS if a command needs other keys. In those two cases nothing changes.
    */
   runAll(
     calls: readonly RowCommand[],
@@ -307,9 +322,10 @@ export class RowHandler {
   }
 
   /**
-   * Runs the commands of a transaction. Returns copies of their replies and the new states of the keys. If further keys
-   * or data on disk are needed first, returns those instead. The new states have the version `ballot`, which is
-   * replaced when they are written. `guess` supplies the states of keys that are not given. Throws `WholeWanted`.
+   * Runs the commands of a transaction. Returns copies of their replies and the new states of the keys. If the commands
+   * first need further keys or data from disk, returns what they lack instead. The new states carry `ballot` as a
+   * placeholder version, which is replaced when they are written. `guess` supplies the presumed states of keys that are
+   * not in `states`. Throws `WholeWanted` if a script queries a whole database.
    */
   runRows(
     calls: readonly RowCommand[],
@@ -324,7 +340,7 @@ export class RowHandler {
       const missed = this.missIfDamaged(thrown);
       if (!(missed instanceof Miss)) throw thrown;
       const { load } = missed;
-      // A read error will show again in the next run.
+      // An error while loading can be ignored here, because the commands will hit it again when they are retried.
       return { load: () => load().catch(() => undefined) };
     }
   }
@@ -368,7 +384,10 @@ export class RowHandler {
     return { replies: replies.map(ownBytes), writes };
   }
 
-  /** Runs one of several commands, and records its duration here, since the client's node may be another one. */
+  /**
+   * Runs one command of an EXEC or a transaction, and records its duration at this node. The client's node cannot
+   * measure the duration, since it may be another node.
+   */
   private observed({ command, args, database }: RowCommand, client: Client): Reply {
     const { env, observer } = this.server;
     const startUs = env.clock.monotonicUs();
@@ -405,7 +424,10 @@ export class RowHandler {
   }
 }
 
-/** Whether the clock refused a new stamp because it could not persist its next upper bound. */
+/**
+ * Whether the exception means that the HLC refused to issue a timestamp, because it could not write its next upper
+ * bound to disk.
+ */
 function isWithoutStamps(thrown: unknown): boolean {
   return thrown instanceof EngineError && thrown.code === 'refused';
 }

@@ -26,7 +26,7 @@ export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8A
   return encodeForwardAnswer({ kind: 'done', version: outcome.version, reply });
 }
 
-/** One step in flight. `ended` is called once. */
+/** One step of two-phase commit that is in flight, such as locking a key. `ended` is called once. */
 export class OpTask implements RowTask, ForwardTask {
   readonly elements: ElementsNeeded;
   readonly looks: boolean;
@@ -37,7 +37,10 @@ export class OpTask implements RowTask, ForwardTask {
   private readonly clock: Env['clock'];
   private readonly waiters: LockWaiters;
   private hasWaited = false;
-  /** The origin of a forwarded step, if it can act as a learner. `asked` sends the answer to the origin. */
+  /**
+   * For a forwarded step, `learners` lists the sending node if that node has asked for an early reply
+   * (learner-reply.ts). `asked` sends the answer to the sending node.
+   */
   learners: readonly MemberId[] = [];
   asked: LearnerReply | undefined = undefined;
   private readonly ended: (outcome: ChangeOutcome<RowOpResult>) => void;
@@ -75,7 +78,8 @@ export class OpTask implements RowTask, ForwardTask {
     // A lock changes only the head of a large collection. The elements are returned only if they were requested.
     const isTold = result.kind === 'locked' && isDelta(result.state) && this.elements !== 'none';
     const mayBeLarge = op.kind !== 'lock' || op.whole === true;
-    // A collection that does not fit into a message is returned by reference instead.
+    // If a collection does not fit into a message, a reference to the replica's copy is returned instead of the
+    // elements.
     const isWhole =
       isTold &&
       wholeLength(result.state) <= MAX_STATE_BYTES &&
@@ -86,7 +90,8 @@ export class OpTask implements RowTask, ForwardTask {
 
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
     const { op, result } = this;
-    // Under a lease, `version` belongs to the journal. The answer needs the key's version, so it is not sent early.
+    // Under a lease (`home` is set), `version` is that of the lease's journal. The answer must contain the key's own
+    // version, so no early reply is sent.
     if (home !== undefined) return;
     if (result === undefined || (op.kind === 'lock' && op.waits && this.mayWait())) return;
     this.asked?.tellLearner(version, () => answerTo(op, { kind: 'done', version, reply: result }));
@@ -112,7 +117,10 @@ export class OpTask implements RowTask, ForwardTask {
     this.runHere();
   }
 
-  /** Starts the step. A lock request queues behind those that already wait for the key, so that they cannot starve. */
+  /**
+   * Starts the step. A lock request queues behind the requests that already wait for the key, so that it cannot starve
+   * them.
+   */
   runInLine(): void {
     if (this.op.kind === 'lock' && this.waiters.has(this.row)) void this.wait();
     else this.runHere();

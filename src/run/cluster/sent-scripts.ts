@@ -1,9 +1,10 @@
 /**
  * Decides whether a forwarded script is sent with its source or only by its SHA1. The first time, EVALSHA becomes EVAL,
- * since the other node may not have the script. After that only the SHA1 is sent, because job queue libraries have
- * scripts of 20 kB.
+ * since the receiving node may not have the script. After that only the SHA1 is sent, because sources can be large: job
+ * queue libraries have scripts of 20 kB.
  *
- * A node that has lost a script fetches it (script-exchange.ts). An earlier release answers NOSCRIPT (see `isMissing`).
+ * A receiver that has lost a script fetches it from another node (script-exchange.ts). A receiver that runs an earlier
+ * release answers NOSCRIPT instead (see `isMissing`).
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -19,7 +20,7 @@ const BY_BODY: ReadonlyMap<string, string> = new Map([
   ['evalsha_ro', 'eval_ro'],
 ]);
 
-/** The most scripts that are remembered for one member. At the limit, its set is cleared. */
+/** The most scripts that this node remembers having sent to one member. At the limit, it forgets all of them. */
 const MAX_KNOWN = 1_000;
 
 const NONE: ReadonlySet<string> = new Set();
@@ -45,7 +46,10 @@ export class SentScripts {
     return { command: this.commands.get(name) as Command, args: words, database };
   }
 
-  /** Returns the calls to send to a member. Each script that it may lack is included once with its source. */
+  /**
+   * Returns the calls to send to a member. If the member may lack a script, the first call of that script carries its
+   * source.
+   */
   callsFor(member: MemberId, calls: readonly RowCommand[]): RowCommand[] {
     const known = this.known.get(member) ?? NONE;
     const sent = new Set<string>();
@@ -57,7 +61,9 @@ export class SentScripts {
     });
   }
 
-  /** Records that the member has the scripts of these calls, unless the reply says otherwise. */
+  /**
+   * Records that the member now has the scripts of these calls, unless the transaction failed or a script got NOSCRIPT.
+   */
   ran(member: MemberId, calls: readonly RowCommand[], reply: Reply): void {
     if (!Array.isArray(reply) || reply.some(isNoScript)) return;
     for (const call of calls) {
@@ -76,7 +82,7 @@ export class SentScripts {
   }
 }
 
-/** Returns the SHA1 by which the command names its script, if it does. */
+/** Returns the script's SHA1 if the command is EVALSHA or EVALSHA_RO, else undefined. */
 function nameOf({ command, args }: RowCommand): string | undefined {
   return BY_BODY.has(command.name) ? args.text(1).toLowerCase() : undefined;
 }

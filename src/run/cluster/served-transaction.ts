@@ -1,10 +1,11 @@
 /**
- * A transaction that another node has forwarded, while it runs here. This class decides what the origin is told, and
- * when.
+ * Represents a transaction that another node, the origin, has forwarded to this node. This class decides what the
+ * origin is told, and when.
  *
- * Invariant: a tracked transaction (repl/forwarding/) commits only in ways that its origin can find out about. Either
- * it commits before its expiry under a lease whose journal the origin would search, or the origin has agreed to its
- * lock. Otherwise it writes nothing and is postponed.
+ * Invariant: a transaction with an id and an expiry (repl/forwarding/tracked-request.ts) commits only in ways that the
+ * origin can find out about later. Under a lease, it must commit before its expiry, in a journal that the origin would
+ * search. In a two-phase commit, the origin must first have learned the lock and agreed to the commit. Otherwise the
+ * transaction writes nothing, and the origin is told to send it again.
  */
 
 import type { Answer } from '../../cluster/bus.ts';
@@ -26,7 +27,7 @@ export interface ServedTransactionOptions {
   readonly outcomes: Outcomes | undefined;
   readonly tracked: TrackedRequest | undefined;
   readonly firstRow: RowName;
-  /** The origin, if it can act as a learner, else 0. */
+  /** The member id of the client's node if that node asks for an early reply (learner-reply.ts), else 0. */
   readonly learner: MemberId;
   readonly answer: Answer;
 }
@@ -34,7 +35,10 @@ export interface ServedTransactionOptions {
 export class ServedTransaction {
   readonly learner: MemberId;
   readonly asked: LearnerReply;
-  /** The reply of the last run does not fit into a message, so that run has changed nothing. */
+  /**
+   * Whether the latest execution of the commands produced a reply that does not fit into a message. If so, its writes
+   * were discarded.
+   */
   isTooLong = false;
   isCommitted = false;
   /** Whether the transaction runs by two-phase commit rather than under a lease. */
@@ -55,7 +59,7 @@ export class ServedTransaction {
     return this.options.tracked !== undefined;
   }
 
-  /** Whether the last run has produced the reply. */
+  /** Whether the latest attempt has executed the commands and produced a reply that can be sent. */
   get hasRun(): boolean {
     return !this.isTooLong && !this.isPostponed;
   }
@@ -73,14 +77,17 @@ export class ServedTransaction {
     return !this.isPostponed;
   }
 
-  /** Returns the receipt for the journal entry that contains the last run. */
+  /**
+   * Returns the receipt that lets the client's node find the transaction in the history of the lease's journal
+   * (repl/lineage/link.ts). Returns undefined if the request has no id, or the latest attempt produced no reply.
+   */
   receipt(done: () => TransactionReply): RunReceipt | undefined {
     const { tracked } = this.options;
     if (tracked === undefined || !this.hasRun) return undefined;
     return { origin: tracked.origin, id: tracked.id, answer: encodeTransactionReply(done()), publishes: false };
   }
 
-  /** Asks the origin whether the last run may commit under this lock. */
+  /** Asks the client's node whether the transaction may commit under this lock, with the reply `done`. */
   async mayCommit(lock: RowLock, done: TransactionReply): Promise<boolean> {
     const { tracked, outcomes } = this.options;
     if (tracked === undefined || outcomes === undefined || !this.hasRun) return true;
@@ -89,7 +96,7 @@ export class ServedTransaction {
     return !this.isRefused;
   }
 
-  /** Answers that nothing has happened, and that the origin is to send the transaction again. */
+  /** Answers that the transaction has had no effect, and that the client's node should send it again. */
   postpone(): void {
     this.asked.end(encodePostponed(this.options.coordinator.newestStamp));
   }

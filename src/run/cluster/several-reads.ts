@@ -1,10 +1,10 @@
 /**
  * Runs a read of several keys. Each key is read separately at its level, and then the handler runs on the results.
  *
- * Large collections are read from this node's copies. A copy must still have the version that was read in the tick in
- * which the handler starts. Otherwise the key is read again. After a few tries another node runs the command
- * (forwarded-reads.ts), or the whole collection is fetched. If it is too large for that, several-rows.ts locks the
- * keys.
+ * The elements of a large collection are read from this node's copy. In the tick in which the handler starts, that copy
+ * must still have the version that the replicas reported. Otherwise the key is read again. After a few tries another
+ * node runs the command (forwarded-reads.ts), or the whole collection is fetched. If the collection is too large to
+ * fetch, several-rows.ts locks the keys and reads them in a transaction.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -35,7 +35,7 @@ export interface Fetch {
   readonly states: Map<RowName, Uint8Array | undefined>;
   readonly deadlineMs: number;
   readonly levelOf: (row: RowName) => Level;
-  /** Whether another node may run the command, if this one lacks a large collection. */
+  /** Whether the command may be forwarded to another node if this node lacks a large collection. */
   readonly mayForward: boolean;
 }
 
@@ -57,7 +57,10 @@ export class SeveralReads {
     this.host = host;
   }
 
-  /** WATCH only records the versions of keys for this client. It needs no elements and is never forwarded. */
+  /**
+   * Runs WATCH, which only records the versions of keys for this client. So it needs no elements of collections, and is
+   * never forwarded.
+   */
   private async watch(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
     const failure = await this.bring(client, fetch, (row, options) =>
       this.runs.reader.readLater(row, { ...options, elements: 'none' }),
@@ -168,7 +171,10 @@ export class SeveralReads {
     return ended.find((reply) => reply instanceof ErrorReply);
   }
 
-  /** Retries a few times, because this node's copy usually gets the newest version just after the majority. */
+  /**
+   * Reads a key whose elements should come from this node's copy. If that copy is outdated, retries a few times,
+   * because the copy usually gets the newest version just after a majority has.
+   */
   private async awaitCopy(row: RowName, options: RowOptions): Promise<RowRead> {
     const { reader, transactions } = this.runs;
     for (let tries = 0; ; tries++) {
@@ -177,7 +183,9 @@ export class SeveralReads {
     }
   }
 
-  /** Deletes an expired key by running EXISTS as a write. */
+  /**
+   * Deletes an expired key by running EXISTS on the write path, where any command deletes a key that it finds expired.
+   */
   private deleteExpired(client: Client, row: RowName): Promise<Reply> {
     const exists = this.host.table.get('exists') as AnyCommand;
     const words = Args.of('exists', keyOfHead(Buffer.from(row, 'latin1')));

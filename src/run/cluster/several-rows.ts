@@ -2,7 +2,7 @@
  * Runs multi-key commands, scripts and EXEC in a cluster. Each becomes parallel reads, a write of one key, or a
  * transaction (transaction-runner.ts).
  *
- * A script or SORT may name further keys while it runs. The missing keys are then added, and it runs again.
+ * A script or SORT may name further keys while it runs. The command then runs again with those keys added.
  */
 
 import { type Level, QUORUM } from '../../repl/coordinator/level.ts';
@@ -55,8 +55,8 @@ import {
 const AT_QUORUM = (): Level => QUORUM;
 
 /**
- * `OF_NODES` are errors caused by the state of the cluster. `OF_ONE` are errors that one script may cause for its whole
- * batch.
+ * Errors that a batch of pipelined scripts can get. Those in `OF_NODES` are caused by the state of the cluster, so they
+ * apply to every script. Those in `OF_ONE` may be caused by a single script, so each script is then retried alone.
  */
 const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
 const OF_ONE: ReadonlySet<string> = new Set([TOO_LARGE, DAMAGED_ROW]);
@@ -92,7 +92,8 @@ export class SeveralRows {
       sent: this.sent,
     });
     this.forwardedReads = new ForwardedReads(runs, host.server, (client, { command, args }) =>
-      // The origin has already heard from as many replicas as the client's level requires.
+      // A forwarded read can run at quorum, because the client's node has already heard from as many replicas as the
+      // client's level requires.
       this.read(client, command, args, AT_QUORUM),
     );
   }
@@ -122,7 +123,8 @@ export class SeveralRows {
     const states = new Map<RowName, Uint8Array | undefined>();
     let wanted = [...rows];
     let likely: RowName[] = [];
-    // Another node would not know what the session has seen.
+    // A read at level `session` is not forwarded, because another node would not know which versions the session has
+    // seen.
     const isOfSession = wanted.some((row) => levelOf(row).name === 'session');
     let mayForward = !isStandIn(client) && !isOfSession && !mustRunHere(client, [call]);
     for (let round = 0; round < MAX_ROUNDS; round++) {
@@ -156,8 +158,8 @@ export class SeveralRows {
   }
 
   /**
-   * Shows scripts in MONITOR before the commands that they run, which appear at the node that runs them. Also fetches
-   * the scripts that this node lacks.
+   * Shows the scripts among `calls` in MONITOR, and fetches the sources that this node lacks. A script is shown now so
+   * that it precedes the commands that it calls. Those commands are shown at the node that runs the script.
    */
   private prepare(client: Client, calls: readonly QueuedCommand[]): Promise<unknown> | undefined {
     const { monitors, scripts, wallClockUs } = this.server;
@@ -167,7 +169,7 @@ export class SeveralRows {
     return scripts.exchange.bring(calls);
   }
 
-  /** Runs a command that may write several keys. It becomes a transaction unless it turns out to need only one key. */
+  /** Runs a command that may write several keys. The command runs as a transaction unless it needs only one key. */
   async change(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
     const { database } = client;
     const call = { command, args, database };
@@ -190,7 +192,10 @@ export class SeveralRows {
     return this.transactOne(client, command, args, rows.keys(), beyond);
   }
 
-  /** Returns the write that `change` would route first, for KV.EXPLAIN. Returns undefined if it would only read. */
+  /**
+   * Returns the write that `change` would route first, for KV.EXPLAIN. Returns undefined if the command would only
+   * read.
+   */
   writeOf(client: Client, command: Command, args: Args, beyond: Beyond): Write | undefined {
     const call = { command, args, database: client.database };
     const rows = this.rowsOf(call);
@@ -224,7 +229,10 @@ export class SeveralRows {
     return Array.isArray(replies) ? (replies[0] as Reply) : replies;
   }
 
-  /** Runs a script that declares one key as a write of that key. It may still turn out to need more keys. */
+  /**
+   * Runs a command that declares one key, such as a script, as a write of that key. Resolves to the error OTHER_ROWS if
+   * the command turns out to need more keys.
+   */
   private changeOneRow(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
     const known = this.sent.whole({ command, args, database: client.database });
     const keyAt = keyIndexes(known.command, known.args)[0] as number;
@@ -260,7 +268,8 @@ export class SeveralRows {
   private execRows(client: Client, planned: ExecPart, beyond: Beyond): Promise<Reply> {
     const { rows, calls } = planned;
     if (rows.size === 0) return Promise.resolve([]);
-    // A script that must run here needs a transaction, because a write of one key may be forwarded.
+    // A script that must run at this node is run as a transaction even on one key, because a write of one key could be
+    // forwarded to another node.
     const hasScripts = calls.some(({ command }) => isScript(command));
     if (rows.size > 1 || (hasScripts && mustRunHere(client, calls))) {
       return this.runner.transact(client, rows, calls, beyond);
@@ -271,7 +280,8 @@ export class SeveralRows {
     return new Promise((ended) => {
       const deadlineMs = this.runs.deadlineMs();
       const done = (reply: Reply): void => {
-        // A script needs keys that it did not declare. Nothing has been written yet.
+        // A script has used keys that it did not declare. Nothing has been written yet, so run the commands again as a
+        // transaction.
         if (reply instanceof ErrorReply && reply.message === OTHER_ROWS) {
           ended(this.runner.transact(client, rows, calls, beyond));
         } else if (isWritten && Array.isArray(reply))

@@ -14,13 +14,13 @@ export interface SharedRows {
   readonly isShared: boolean;
   readonly levels: ClusterLevels;
   readonly levelRun: LevelRun;
-  /** Writes that were discarded because a newer one won. */
+  /** The record of the writes that were discarded because a newer write won (last write wins). */
   readonly ledger: Ledger;
   /** Counts the writes of this node's clients. */
   readonly writes: SharedWrites;
   /** Changes the policies (KV.POLICY) and returns the reply. */
   changePolicies(change: (before: readonly Policy[]) => readonly Policy[]): Promise<Reply>;
-  /** Whether the policy for this row keeps siblings. */
+  /** Whether the key's policy keeps the values of concurrent writes side by side (siblings, as in Dynamo). */
   keepsSiblings(name: Uint8Array): boolean;
   /** Implements KV.EXPLAIN. A single-key command is run; for any other, only the route is reported. */
   explain(client: Client, args: Args): Promise<Reply>;

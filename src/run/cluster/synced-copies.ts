@@ -2,12 +2,13 @@
  * Implements WAITAOF in a cluster: counts the replicas on which a connection's writes are certainly fsynced.
  *
  * Each round asks the replicas which of them have the connection's last writes, and then sends SYNC to every member.
- * The request and its answer are empty. The answer means that everything the member had written is fsynced.
+ * SYNC and its answer have no payload. A member answers once everything that it had written is fsynced.
  *
  * The count is a lower bound:
  * - For a write that the connection remembers, a replica counts if it had the write and has answered SYNC since.
- * - Other writes (transactions, and all but the last few) were acknowledged by a majority of their replicas, or by one
- *   at a level below quorum. Any member that has not answered may be one of those.
+ * - The connection does not remember transactions, nor any but its last few writes. Of such a write, it knows only how
+ *   many replicas acknowledged it: a majority, or one at a level below quorum. Each member that has not answered SYNC
+ *   could be one of those replicas, and so is subtracted from that number.
  * - A member that is recovering lost writes does not answer, nor does one that runs an earlier release.
  */
 
@@ -21,7 +22,10 @@ import { tallyOf } from '../../repl/register/quorum.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Client } from '../client.ts';
 
-/** How long one round waits for replicas that lack a write, and the pause before the next round. */
+/**
+ * `HOLDERS_MS` is how long one round of WAITAOF waits for replicas that lack a write. `PAUSE_MS` is the pause before
+ * the next round.
+ */
 const HOLDERS_MS = 100;
 const PAUSE_MS = 100;
 
@@ -29,13 +33,16 @@ export interface SyncedCopiesDeps {
   readonly view: ClusterView;
   readonly runs: Pick<LevelRun, 'holders' | 'nowMs'>;
   readonly timers: Timers;
-  /** Makes a member, which may be this node, fsync its log. Resolves to false if it has not confirmed that in time. */
+  /**
+   * Makes a member, which may be this node, fsync its WAL. Resolves to false if the member does not confirm that in
+   * time.
+   */
   sync(member: MemberId): Promise<boolean>;
 }
 
 /** One call of WAITAOF. */
 export interface SyncWait {
-  /** The best result so far. */
+  /** The highest number of fsynced copies that any round has found so far. */
   copies: number;
   /** Set by the caller when it has stopped waiting. */
   readonly isOver: boolean;
@@ -48,7 +55,7 @@ export class SyncedCopies {
     this.deps = deps;
   }
 
-  /** Raises `wait.copies` until it reaches `wanted`, or cannot grow any more. */
+  /** Counts the fsynced copies repeatedly, until `wait.copies` reaches `wanted` or cannot grow any more. */
   async count(client: Client, wanted: number, wait: SyncWait): Promise<void> {
     while (!(await this.round(client, wanted, wait))) {
       await sleep(this.deps.timers, PAUSE_MS);
@@ -56,7 +63,10 @@ export class SyncedCopies {
     }
   }
 
-  /** Returns false if another round may find more copies. */
+  /**
+   * Counts the fsynced copies once, and updates `wait.copies`. Returns true if counting is finished, and false if
+   * another round may find more copies.
+   */
   private async round({ cluster }: Client, wanted: number, wait: SyncWait): Promise<boolean> {
     const { view } = this.deps;
     const holders = await Promise.all([...cluster.lastWrites()].map(([row, version]) => this.holdersOf(row, version)));

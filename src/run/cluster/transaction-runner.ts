@@ -112,9 +112,11 @@ export class TransactionRunner {
         missingRow = row;
       };
       let done = await this.followRoute(write, request, write.isForwardable ? lacked : undefined);
-      // The attempt stopped without effect, because this node has no copy of a large collection.
+      // If `missingRow` is set, the attempt stopped without effect, because this node has no copy of that large
+      // collection. Route the transaction again, to a node that has a copy.
       if (missingRow !== undefined) done = await this.followRoute({ ...write, missingRow }, request);
-      // The session must read its own writes. Any state that now replaces them is newer than the lock.
+      // Record the writes, so that the client's session reads its own writes. The version under which each key was
+      // locked is enough for that, because any state that replaces the locked one is newer.
       for (const [row, version] of done.written) client.cluster.noteRead(row, version, false);
       return done;
     } finally {
@@ -127,8 +129,9 @@ export class TransactionRunner {
   }
 
   /**
-   * The paths `lease` and `two-phase-commit` start alike: the chosen node runs the transaction under its lease if it
-   * holds one when the transaction arrives, and by two-phase commit otherwise (`Transactions.run`).
+   * Routes the transaction, and runs it here or forwards it. The paths `lease` and `two-phase-commit` need no separate
+   * handling. The chosen node runs the transaction under its lease if it holds one when the transaction arrives, and by
+   * two-phase commit otherwise (`Transactions.run`).
    */
   private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<TransactionReply> {
     const { client, rows, calls, deadlineMs } = request;
@@ -163,7 +166,10 @@ export class TransactionRunner {
     return level === undefined ? reply : new ErrorReply(notEverywhere(levelText(level)));
   }
 
-  /** If `target` does not start the transaction, the forwarder tries the other replicas of `row`. */
+  /**
+   * Forwards the transaction to `target`. If `target` does not start it, the forwarder tries the other replicas of
+   * `row`.
+   */
   private forward(target: MemberId, row: RowName, request: Request): Promise<TransactionReply> {
     const { client, rows, calls, deadlineMs } = request;
     const { forwarder, coordinator } = this.runs;
@@ -184,7 +190,8 @@ export class TransactionRunner {
         try {
           const done = readTransactionReply(outcome.reply);
           const isMissing = done.written.size === 0 && this.sent.isMissing(target, done.reply);
-          // A node of an earlier release calls a transaction uncertain even if it only reads.
+          // A node that runs an earlier release may report even a read-only transaction as uncertain. Such a
+          // transaction is safe to send again.
           const isUnread = recovery === 'read' && done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
           if (isUnread && coordinator.nowMs() >= deadlineMs) {
             failed('no-quorum');
@@ -231,7 +238,7 @@ export class TransactionRunner {
       return;
     }
     const run = async (): Promise<void> => {
-      // The origin may have sent only a script's SHA1. It has the source, so this node can fetch it.
+      // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
       told.end(await this.transactHere(standIn, rows, calls, deadlineMs, { told }));
     };
@@ -255,7 +262,8 @@ export class TransactionRunner {
     const local = new LocalTransaction({ deps: this.runs, roaming, client, calls, deadlineMs, told, lacked });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
       const ended = await local.run(rows);
-      // Add all keys that the script's database query returned. Otherwise it would discover them one run at a time.
+      // If a script has queried a whole database and still lacks keys, retry with all keys that the query returned.
+      // Otherwise the script would discover those keys one at a time, and restart for each.
       return ended === 'rows' && likely.length > 0 ? local.run(new Map([...likely.map(unmarked), ...rows])) : ended;
     });
     client.wholeAnswers = undefined;
@@ -283,7 +291,10 @@ export function transactionWrite(client: Client, rows: MarkedRows, calls: readon
   return { kind: 'transaction', rows: [...rows.keys()], isForwardable: mayForward, missingRow: undefined };
 }
 
-/** Whether the calls need this node: only it is known to have the functions, and the ACL user that restricts a script. */
+/**
+ * Whether the calls must run at this node. That is true for FCALL, and for a script whose client has ACL restrictions,
+ * because only this node is known to have the function library or the ACL user.
+ */
 export function mustRunHere(client: Client, calls: readonly RowCommand[]): boolean {
   const isRestricted = client.permissions !== undefined;
   return calls.some(({ command }) => callsFunctions(command) || (isRestricted && isScript(command)));

@@ -100,7 +100,10 @@ export function forwardedNameEnd(payload: Uint8Array, start: number): number {
   return start + NAME_AT + readU32(payload, start + NAME_AT - 4);
 }
 
-/** The arguments are views of `payload`, which must not change while they are in use. Throws `DamagedError`. */
+/**
+ * Decodes a forwarded request. The arguments of its commands point into `payload`, so `payload` must not change while
+ * they are in use. Throws `DamagedError`.
+ */
 export function decodeForward(payload: Uint8Array): ForwardedRequest {
   const from = new ByteReader(payload);
   if (from.u8() !== FORMAT) throw new DamagedError('forwarded command has an unknown format');
@@ -120,7 +123,7 @@ export function decodeForward(payload: Uint8Array): ForwardedRequest {
   return { isResp3: (flags & flag.RESP3) !== 0, isExec, leftMs, learner, row, marks, commands };
 }
 
-/** Reads the watched versions of one key. Throws `DamagedError`. */
+/** Reads the versions that WATCH recorded for one key. Throws `DamagedError`. */
 export function readMarks(from: ByteReader): RowMark[] {
   const marks: RowMark[] = [];
   const count = from.u16();
@@ -128,7 +131,7 @@ export function readMarks(from: ByteReader): RowMark[] {
   return marks;
 }
 
-/** Reads one command, whose arguments are views of `payload`. Throws `DamagedError`. */
+/** Reads one command, whose arguments point into `payload`. Throws `DamagedError`. */
 export function readCommand(from: ByteReader, payload: Uint8Array): ForwardedCommand {
   const database = from.u16();
   const words = from.u32();
@@ -148,7 +151,7 @@ export function writeCommandTo(out: ByteWriter, { database, args }: ForwardedCom
   for (let i = 0; i < args.count; i++) out.block(args.bytes, args.starts[i], args.ends[i]);
 }
 
-/** The answer that declines a request. This node has not started it, so another node may. */
+/** The answer that declines a request. This node has not started the request, so another node may run it. */
 export const NOT_BEGUN = Uint8Array.of(answerTag.NOT_NOW);
 
 /** Encodes the answer to a forwarded request. An undefined outcome declines the request. */

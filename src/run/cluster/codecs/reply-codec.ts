@@ -16,8 +16,8 @@
  *   23 long reply (bulks-reply.ts)              u8 (0 array, 1 set, 2 map) | u32 number of strings | as 1, encoded
  * ```
  *
- * Valid if and only if every tag is known, all lengths fit and nothing is left; anything else is a `DamagedError`.
- * Tags are append-only.
+ * An encoded reply is valid if and only if every tag is known, all lengths fit and no bytes remain. Otherwise decoding
+ * throws `DamagedError`. New tags may be added, but existing tags must keep their numbers.
  */
 
 import { assert } from '../../../util/assert.ts';
@@ -73,13 +73,16 @@ const tag = {
 /** The deepest nesting of replies. Scripts return at most a thousand levels (lua-values.ts), and EXEC adds a few. */
 const MAX_DEPTH = 1024;
 
-/** Marks a verbatim reply from a script. Its bytes begin with the three letters of its format. */
+/**
+ * The format code of a verbatim reply from a script. The encoded text of such a reply begins with the three letters of
+ * its format, such as `txt`.
+ */
 const OF_SCRIPT = 2;
 const FORMAT_BYTES = 3;
 
 const BULKS_KINDS = ['array', 'set', 'map'] as const;
 
-/** Appends an encoded reply. Requires: it is not a push message. */
+/** Appends an encoded reply. Requires: the reply is not a RESP3 push message. */
 export function writeReplyValue(out: ByteWriter, reply: Reply): void {
   if (reply === OK) out.u8(tag.OK);
   else if (reply === null) out.u8(tag.NULL);

@@ -10,8 +10,8 @@
  *           written key (the version under which it was locked), and the reply of the transaction
  * ```
  *
- * If the reply would be too long to send, the receiver writes nothing and declines, so that in the end the origin runs
- * the transaction itself.
+ * If the reply would be too long to send, the receiver writes nothing and declines the request. The client's node then
+ * ends up running the transaction itself.
  *
  * A message is valid if and only if its format and flags are known, its lengths fit, and no bytes remain. Otherwise
  * decoding throws `DamagedError`.
@@ -48,7 +48,10 @@ export type MarkedRows = ReadonlyMap<RowName, readonly RowMark[]>;
 export interface ForwardedTransaction {
   readonly isResp3: boolean;
   readonly leftMs: number;
-  /** The origin, if it can act as a learner, else 0. Must be 0 unless the receiver supports leases. */
+  /**
+   * The member id of the client's node if that node asks for an early reply (learner-reply.ts), else 0. Must be 0
+   * unless the receiver supports leases.
+   */
   readonly learner: MemberId;
   readonly rows: MarkedRows;
   readonly commands: readonly ForwardedCommand[];
@@ -76,7 +79,10 @@ export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: 
   return out.written();
 }
 
-/** The arguments are views of `payload`, which must not change while they are in use. Throws `DamagedError`. */
+/**
+ * Decodes a forwarded transaction. The arguments of its commands point into `payload`, so `payload` must not change
+ * while they are in use. Throws `DamagedError`.
+ */
 export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
   const from = new ByteReader(payload);
   if (from.u8() !== SEVERAL_FORMAT) throw new DamagedError('forwarded transaction has an unknown format');

@@ -18,8 +18,8 @@ import type { TopologyRegister } from '../../../repl/topology/topology-register.
 export const FORGET_TIMEOUT_MS = 15_000;
 
 /**
- * How long a member must be unreachable before clients are sent elsewhere. This keeps the layout that clients see from
- * changing whenever a busy machine pauses.
+ * How long a member must be unreachable before clients are sent to other nodes. The delay keeps the slot map that
+ * clients see from changing whenever a busy machine pauses.
  */
 const SHOWN_GRACE_MS = 2_000;
 
@@ -57,7 +57,7 @@ export class ClusterFacade {
   private readonly version: string;
   private readonly ownPorts: () => MemberPorts;
   private readonly isSelfRecovering: () => boolean;
-  /** The time at which each unreachable node was lost, by node name. */
+  /** The time at which each unreachable node became unreachable, by node name. */
   private readonly lostSinceMs = new Map<string, number>();
 
   constructor(options: ClusterFacadeOptions) {
@@ -76,7 +76,7 @@ export class ClusterFacade {
     });
   }
 
-  /** Undefined if this node does not belong to a cluster yet. */
+  /** The current topology, or undefined if this node does not belong to a cluster yet. */
   get topology(): Topology | undefined {
     return this.keeper.topology;
   }
@@ -103,19 +103,19 @@ export class ClusterFacade {
     if (this.keeper.isHealthy(id)) return true;
     const name = this.keeper.nameOf(id);
     const nowMs = this.nowMs();
-    // For a member that was never reachable, the grace period starts with the first call.
+    // For a member that was never reachable, the grace period starts when this method is first called for it.
     const sinceMs = this.lostSinceMs.get(name) ?? nowMs;
     this.lostSinceMs.set(name, sinceMs);
     return nowMs - sinceMs < SHOWN_GRACE_MS && !this.membership.isGone(name);
   }
 
-  /** Whether the member does not vote until it has recovered writes that it may have lost. */
+  /** Whether the member is recovering writes that it may have lost. It does not vote in the meantime. */
   isRecovering(id: MemberId): boolean {
     if (id === this.keeper.self) return this.isSelfRecovering();
     return aboutOf(this.membership.get(this.keeper.nameOf(id))?.about ?? '').isRecovering === true;
   }
 
-  /** The names of the member's capabilities, sorted. Empty while it is not connected. */
+  /** Returns the sorted names of the member's capabilities, or an empty list while the member is not connected. */
   capabilitiesOf(id: MemberId): string[] {
     return [...(this.keeper.capabilitiesOf(id) ?? [])].sort();
   }
@@ -141,7 +141,9 @@ export class ClusterFacade {
     return known === undefined ? undefined : aboutOf(known.about).ports;
   }
 
-  /** Whether the member has said anything about itself since this node started. */
+  /**
+   * Whether this node, since it started, has received the member's description of itself (release, ports and so on).
+   */
   isDescribed(id: MemberId): boolean {
     return id === this.keeper.self || (this.membership.get(this.keeper.nameOf(id))?.about ?? '') !== '';
   }

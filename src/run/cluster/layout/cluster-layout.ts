@@ -1,6 +1,7 @@
 /**
  * Presents the topology as Redis Cluster clients expect it: ranges of slots, each with a master. Any node accepts any
- * command, so this only shows clients the shortest path. The first reachable replica of a slot is shown as its master.
+ * command, so this layout only helps clients to avoid an extra hop. The first reachable replica of a slot is shown as
+ * its master.
  *
  * The other replicas are not listed. In Redis a node is either a master or a replica, and some clients (redis-py) treat
  * a node as a replica for all slots once it is listed as a replica of any.

@@ -10,9 +10,10 @@
  * shard port    one shard       DBSIZE = keys of its slots      MOVED to clients whose map of the slots is old
  * ```
  *
- * `redis-cli --cluster` also asks all nodes, but reaches the first one at the address that it was given. It is
- * recognised by its first two commands, INFO and CLUSTER NODES, and its next few commands are treated as if they came
- * by the shard port. (An interactive redis-cli begins with COMMAND, and libraries send their name first.)
+ * `redis-cli --cluster` also asks all nodes, but it reaches the first node at the address that the user gave, which may
+ * be a client port. The node recognises the tool by its first two commands, INFO and CLUSTER NODES. The tool's next few
+ * commands are then treated as if they came by the shard port. (An interactive redis-cli begins with COMMAND, and
+ * libraries send their name first.)
  *
  * A client may still use the slot map from before a slot changed its master. So a flush also covers the slots of which
  * the node was master until recently. Together, the nodes then flush every slot under either map.
@@ -31,7 +32,8 @@ import { rangesOf, type SlotRange } from './cluster-layout.ts';
 
 /**
  * How long a slot must have had the same master before this node redirects clients there with MOVED. Nodes go on
- * showing an unreachable master for two seconds (cluster-facade.ts), so the delay lets them agree on the new one.
+ * showing an unreachable master for two seconds (cluster-facade.ts). The delay gives them time to agree on the new
+ * master.
  */
 const MOVED_DELAY_MS = 4_000;
 
@@ -48,7 +50,7 @@ export interface Layout {
   readonly masters: Uint32Array;
 }
 
-/** The most commands that `redis-cli --cluster` sends after its first two. */
+/** The most commands that `redis-cli --cluster` sends after its opening INFO and CLUSTER NODES. */
 const TOOL_COMMANDS = 5;
 
 /** How long a flush still covers a slot after this node has stopped being its master. */
@@ -56,7 +58,7 @@ const FLUSHED_MS = 10_000;
 
 interface Seen {
   layout: Layout;
-  /** For each slot, when this node stopped being its master, or -Infinity if that has not happened. */
+  /** For each slot, when this node last stopped being the slot's master, or -Infinity if it never has. */
   readonly leftMs: Float64Array;
   /** For each slot, when it got its current master. */
   readonly givenMs: Float64Array;
@@ -66,7 +68,7 @@ interface Seen {
 
 const seen = new WeakMap<ClusterFacade, Seen>();
 
-/** Returns the current layout. It is cached until it changes, because clients ask for it every few seconds. */
+/** Returns the current layout. Clients ask for the layout every few seconds, so it is cached until it changes. */
 export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   const before = seen.get(cluster);
   const atMs = cluster.nowMs();
@@ -91,7 +93,10 @@ export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   return layout;
 }
 
-/** Computes the layout on every topology change, so that changes of master are timed even if no client asks. */
+/**
+ * Recomputes the layout on every topology change. The time at which a slot changes its master is then recorded even if
+ * no client asks for the layout.
+ */
 export function followLayouts(cluster: ClusterFacade): void {
   cluster.onTopology((topology) => layoutOf(cluster, topology));
 }

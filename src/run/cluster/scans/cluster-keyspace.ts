@@ -36,7 +36,7 @@ import { overTurns } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
 import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
 
-/** How many queries on whole databases one script may make. The script restarts after each of them. */
+/** How many queries on whole databases, such as KEYS, one script may make. The script restarts after each query. */
 const MAX_DATABASE_QUERIES = 1_000;
 
 /** The shortest pause before a failed flush marker is retried. */
@@ -69,7 +69,8 @@ export class ClusterKeyspace {
   }
 
   /**
-   * Runs a command on one or all databases. Its arguments must not change meanwhile. Errors are returned as replies.
+   * Runs a command on one or all databases. The caller must not change `args` until the command ends. Errors are
+   * returned as replies.
    */
   async run(client: Client, command: AnyCommand, args: Args, logical = client.database): Promise<Reply> {
     try {
@@ -85,7 +86,8 @@ export class ClusterKeyspace {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster } = this.server;
     const { lists, reader } = this;
-    // Redis Cluster clients send a command to every node if its command tips say so.
+    // At a shard port, a command covers only this node's slots if it names a slot, or if Redis Cluster clients send it
+    // to every node. They do so if COMMAND lists a `request_policy` tip for it.
     const isOfShard =
       command.slotAt !== undefined || command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
     const covers = (): CoversSlot | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
@@ -103,8 +105,8 @@ export class ClusterKeyspace {
   }
 
   /**
-   * Counts the keys in each slot. For a command on one slot, whose handler has validated the number, counts only that
-   * slot.
+   * Counts the keys in each slot. If the command names one slot, counts only that slot; its handler has already
+   * validated the slot number. Resolves to undefined if the keys could not be counted.
    */
   private async counts({ slotAt }: AnyCommand, args: Args, database: number): Promise<Uint32Array | undefined> {
     if (slotAt === undefined) return await this.lists.counts(ALL_SLOTS, database);
@@ -116,7 +118,9 @@ export class ClusterKeyspace {
     return counts;
   }
 
-  /** Runs the command's handler, and restarts it after each miss. */
+  /**
+   * Runs the command's handler. Each time the handler throws `Miss`, fetches the missing data and restarts the handler.
+   */
   private async runHandler(
     view: View,
     command: AnyCommand,
@@ -148,7 +152,10 @@ export class ClusterKeyspace {
     return likelyRows([reply], (key) => rowNameOf(physical, key, 0, key.length));
   }
 
-  /** Runs `work`, and restarts it after answering each query on a whole database that a script in it makes. */
+  /**
+   * Runs `work`. Whenever a script in `work` queries a whole database, fetches the answer and restarts `work` with the
+   * keys that the script is likely to read next. Returns `tooOften` if there are too many such queries.
+   */
   async telling<T>(client: Client, tooOften: T, work: (likely: readonly RowName[]) => Promise<T>): Promise<T> {
     const likely: RowName[] = [];
     for (let round = 0; round <= MAX_DATABASE_QUERIES; round++) {
@@ -168,7 +175,7 @@ export class ClusterKeyspace {
 
   // --- flushes -----------------------------------------------------------------------------------------------------
 
-  /** Sets the flush marker of one database, or of all, in every slot that has keys in it. */
+  /** Flushes one database, or all of them, by setting the flush marker in every slot that has keys to delete. */
   private async flush(database: number, coverage: () => CoversSlot | undefined): Promise<Reply> {
     const counts = await covered(this.lists.highestCounts(ALL_SLOTS, database), coverage);
     const slots: number[] = [];
@@ -181,8 +188,8 @@ export class ClusterKeyspace {
   }
 
   /**
-   * Sets the flush marker of one slot. Returns false if that was not confirmed in time. A concurrent flush at another
-   * node can make the write uncertain. It is safe to retry, since a marker only rises.
+   * Sets the flush marker of one slot. Returns false if the write was not confirmed in time. A concurrent flush at
+   * another node can make the write uncertain. The write is safe to retry, since a marker's timestamp only rises.
    */
   private async mark(slot: number, database: number): Promise<boolean> {
     const untilMs = this.deadlineMs();
@@ -205,7 +212,10 @@ export class ClusterKeyspace {
   }
 }
 
-/** Returns the count of each slot, with 0 for slots that are not covered. Coverage is checked after counting. */
+/**
+ * Returns the number of keys in each slot, with 0 for the slots that the command does not cover. `coverage` is called
+ * only after the counts have arrived.
+ */
 async function covered(
   counting: Promise<Uint32Array | undefined>,
   coverage: () => CoversSlot | undefined,

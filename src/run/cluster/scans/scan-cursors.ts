@@ -1,7 +1,7 @@
 /**
- * Lets a SCAN continue at another node than the one that returned its cursor, for example behind a load balancer. A
- * cursor refers to a key that only that node remembers (commands/keys/scan-tokens.ts). So a node that receives an
- * unknown cursor asks the others.
+ * Lets a SCAN continue at a different node from the one that returned its cursor, for example behind a load balancer. A
+ * cursor stands for a key, and only the node that returned the cursor remembers which (commands/keys/scan-tokens.ts).
+ * So a node that receives an unknown cursor asks the other nodes.
  *
  * ```
  * question   u64 cursor, big-endian

@@ -27,10 +27,16 @@ import { CommandError } from '../../../commands/errors.ts';
 import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
 import type { CoversSlot } from '../layout/shard.ts';
 
-/** How many slots a scan's first request covers. Once the scan has listed all their keys, it asks for twice as many. */
+/**
+ * How many slots a scan's first request covers. Each time the scan has listed all keys of the requested slots, its next
+ * request covers twice as many slots.
+ */
 const FIRST_WINDOW_SLOTS = 1_024;
 
-/** The smallest page size. It doubles after each page, since most of the listed keys may be tombstones. */
+/**
+ * The smallest number of keys that a scan asks for in one page. The page size doubles after each full page, since most
+ * of the listed keys may be tombstones.
+ */
 const FIRST_ROWS = 32;
 
 interface WholeRowsOptions {
@@ -77,7 +83,7 @@ export class WholeRows implements RowSource {
     }
   }
 
-  /** Reads these keys in parallel, and forgets those that were read before. */
+  /** Reads these keys in parallel, and discards the keys that earlier calls have read. */
   async bring(rows: readonly RowName[]): Promise<void> {
     this.given.clear();
     await Promise.all(rows.map((row) => this.bringOne(row)));
@@ -106,7 +112,7 @@ class ListedRows implements RowScan {
   private from: number;
   private window = FIRST_WINDOW_SLOTS;
   private limit: number;
-  /** Rows listed since the last PAUSE, deleted ones included. */
+  /** The number of rows, including tombstones, that were listed since `next` last returned `PAUSE`. */
   private listed = 0;
 
   constructor(source: WholeRowsOptions, options: ScanOptions) {
@@ -160,7 +166,8 @@ class ListedRows implements RowScan {
   }
 
   skipSlot(): void {
-    // Lists are in ascending order, so a descending scan may need the keys that come later in the slot.
+    // A descending scan cannot skip the rest of a slot. Replicas list keys in ascending order, so the keys that the
+    // scan wants first come last in the slot.
     if (this.options.reverse === true) return;
     const { slot } = this;
     while (this.at < this.page.length && slotOf((this.page[this.at] as ListedRow).name) === slot) this.at++;

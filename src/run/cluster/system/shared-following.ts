@@ -1,8 +1,10 @@
 /**
- * Tells all members of a cluster that one of them follows a source (run/following.ts). Every member runs the source's
- * commands, expires keys and serves clients, so every member has to know.
+ * Tells all members of a cluster that one of them, the follower, replicates from a Redis server, the source (REPLICAOF,
+ * run/following.ts). Every member has to know, because every member runs the source's commands, expires keys and serves
+ * clients.
  *
- * One register names the member that follows. Each node keeps a durable copy, so it knows this as soon as it starts.
+ * One register names the follower. Each node keeps a durable copy of the register's value, so that it knows the
+ * follower as soon as it starts.
  *
  * ```
  * REPLICAOF   every member supports it ─▶ the register is set ─▶ every member reads it, stores it, and answers
@@ -10,8 +12,8 @@
  * NO ONE      the register is cleared ─▶ the reachable members read it
  * ```
  *
- * Invariant: no data of the source is written before every member has stored that the cluster follows. A cluster that
- * follows no source sends no message for it.
+ * Invariant: no data from the source is written before every member has durably stored the follower's name. In a
+ * cluster that follows no source, this class sends no messages.
  *
  * The register is the key "following" of the system database. It holds the JSON of a `FollowingMember`, and is absent
  * or empty if the cluster follows no source.
@@ -56,7 +58,10 @@ export interface SharedFollowingOptions {
 export class SharedFollowing implements FollowClaims {
   private readonly options: SharedFollowingOptions;
   private timer: Timer | undefined = undefined;
-  /** The number of reads started so far. `newestRead` is the number of the read whose result is in use. */
+  /**
+   * How many reads of the register have started. `newestRead` is the sequence number of the read whose result is in
+   * use.
+   */
   private reads = 0;
   private newestRead = 0;
   private stored: Promise<void> = Promise.resolve();
@@ -68,7 +73,7 @@ export class SharedFollowing implements FollowClaims {
     options.view.onTopology(() => {
       const { member } = options.run.server.following;
       if (member === undefined) return;
-      // A new member must learn that the cluster follows a source before it gets slots.
+      // A new member must learn that the cluster replicates from a Redis server (REPLICAOF) before it gets slots.
       if (member.name === this.ownName) void this.askOthers(READ);
       else void this.read().catch(() => undefined);
     });
@@ -101,12 +106,14 @@ export class SharedFollowing implements FollowClaims {
 
   async takeOver(): Promise<boolean> {
     const member = await this.read();
-    // A member that is only slow must not lose what it has received.
+    // Do not take over from a follower that still answers a ping. It is only slow, and would lose the data that it has
+    // received from the Redis server.
     const isOther = member !== undefined && member.name !== this.ownName;
     if (isOther && (await this.ask(member.name, PING))) throw new Error(busyText(member));
     const before = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
     if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
-    // The member may be cut off but running, and may write until its lease has ended.
+    // The previous follower may be partitioned away but still running. It may go on writing for up to `LEASE_MS`, so
+    // wait that long.
     if (isOther) await sleep(this.options.run.server.env.timers, LEASE_MS);
     return before?.isPartial === true;
   }
@@ -143,14 +150,14 @@ export class SharedFollowing implements FollowClaims {
     return { name: this.ownName, address: entry === undefined ? '' : formatHostPort(entry), isPartial };
   }
 
-  /** Whether the follower is another member that is reachable. */
+  /** Whether `member`, which follows the Redis server, is a node other than this one and is reachable. */
   private isBusy(member: FollowingMember | undefined): boolean {
     const { view } = this.options;
     const id = view.topology?.members.find(({ identity }) => identity === member?.name)?.id;
     return id !== undefined && id !== view.self && view.isHealthy(id);
   }
 
-  /** Rejects unless every other member has done what the request asks. */
+  /** Sends the request to every other member, and rejects unless all of them confirm it. */
   private async askAll(payload: Uint8Array): Promise<void> {
     const silent = await this.askOthers(payload, true);
     if (silent.length > 0) throw missingMembers(silent);
@@ -163,7 +170,7 @@ export class SharedFollowing implements FollowClaims {
     if (missing.length > 0) throw missingMembers(missing.map((member) => formatHostPort(member)));
   }
 
-  /** Returns the addresses of the members that have not done what the request asks. */
+  /** Sends the request to the other members, and returns the addresses of those that did not confirm it. */
   private async askOthers(payload: Uint8Array, includesUnhealthy = false): Promise<string[]> {
     const { view } = this.options;
     const members = view.topology?.members ?? [];
@@ -172,7 +179,7 @@ export class SharedFollowing implements FollowClaims {
     return others.filter((_, i) => isDone[i] !== true).map((member) => formatHostPort(member));
   }
 
-  /** Returns whether the member has done what the request asks. */
+  /** Sends the request to one member, and returns whether that member confirmed it. */
   private ask(name: string, payload: Uint8Array): Promise<boolean> {
     return new Promise((resolve) => {
       this.options.ask(name, payload, (answer) => resolve(answer?.[0] === DONE[0]), ANSWER_MS);
@@ -201,7 +208,8 @@ export class SharedFollowing implements FollowClaims {
     const { following, env } = this.options.run.server;
     following.setMember(member);
     this.timer?.cancel();
-    // Poll the register, because the notice that following has ended may not reach this node.
+    // While the cluster follows a Redis server, poll the register, because this node may miss the message that
+    // following has ended.
     this.timer = member && env.timers.every(POLL_MS, () => void this.read().catch(() => undefined));
   }
 

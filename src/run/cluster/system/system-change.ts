@@ -3,14 +3,14 @@
  *
  * Redis Cluster clients send FUNCTION LOAD and DELETE to every master, since in Redis each master has its own
  * libraries. Here all nodes share them, so every request but the first would fail. Therefore:
- * - A failed LOAD, DELETE or RESTORE succeeds if the libraries are as the client wants them, and this node did not know
- *   that when the request arrived.
+ * - A failed LOAD, DELETE or RESTORE is reported as a success if the libraries are already as the client wants them,
+ *   provided that this node had not yet seen that state when the request arrived.
  * - A change with an uncertain outcome is repeated.
  *
  * Every reachable node learns of a change before its client is answered (system-rows.ts). So a client that waits for
- * one node's reply gets the error from the next node. A client at a shard port may visit the nodes in just that way.
- * For such a client a change made through another node counts as success for `SWEEP_MS`. Loading a library twice
- * through the same node is still an error, as in Redis.
+ * one node's reply before it asks the next node would still get an error there. A client at a shard port may visit the
+ * nodes in just that way. For such a client, a change made through another node counts as a success for `SWEEP_MS`.
+ * Loading a library twice through the same node is still an error, as in Redis.
  */
 
 import { equalBytes, latin1 } from '../../../util/bytes.ts';
@@ -23,7 +23,7 @@ import { ErrorReply, OK, type Reply } from '../../../commands/reply.ts';
 import { msOfStamp } from '../../../keyspace/versions/hlc.ts';
 import { libraryName } from '../../scripts/function-libraries.ts';
 
-/** How long a client may take to ask all nodes one after the other. */
+/** How long a Redis Cluster client may take to send the same FUNCTION command to all nodes, one after the other. */
 const SWEEP_MS = 5_000;
 
 /** Pause before an uncertain change is made again. */
@@ -32,17 +32,20 @@ const RETRY_MS = 50;
 /** How many of its own recent changes this node remembers. */
 const MAX_MADE = 64;
 
-/** A stamp that no libraries have. */
+/** A placeholder that differs from the timestamp of every real change of the function libraries. */
 const UNKNOWN = -1;
 
-/** The libraries as a quorum has them. */
+/** The function libraries, as a quorum read has returned them. */
 export interface Libraries {
   readonly codes: readonly Uint8Array[];
   /** The stamp of the last change, or 0 if there was none. */
   readonly stamp: number;
 }
 
-/** The stamp of the newest libraries that this node has seen, and when it first saw them. */
+/**
+ * The timestamp of the newest change of the function libraries that this node has seen, and when it first saw that
+ * change.
+ */
 export interface Known {
   readonly stamp: number;
   readonly learnedMs: number;
@@ -55,7 +58,7 @@ export interface SystemChangesDeps {
   sleep(ms: number): Promise<void>;
   /** Reads the libraries at quorum. Resolves to undefined if that fails. */
   libraries(): Promise<Libraries | undefined>;
-  /** Returns undefined if this node has not read the libraries yet. */
+  /** Returns the newest change of the libraries that this node has seen, or undefined if it has not read them yet. */
   known(): Known | undefined;
 }
 
@@ -71,8 +74,8 @@ export class SystemChanges {
   }
 
   /**
-   * Calls `attempt` until its outcome is known. No new attempt starts after `patienceMs`. `isShard` is true if the
-   * client sends the command to every node.
+   * Makes a change by calling `attempt`, and repeats the call while it fails as uncertain or without a quorum. No new
+   * attempt starts after `patienceMs`. `isShard` is true if the client sends the command to every node.
    */
   async run(
     command: CommandRow,
@@ -103,8 +106,9 @@ export class SystemChanges {
   }
 
   /**
-   * Estimates what this node would have known when the request arrived. Its first read of the libraries may already
-   * show a concurrent change. The stamp of that change says when it was made.
+   * For a node that has not read the libraries yet, estimates what it would have known when the request arrived. A read
+   * now may already show a concurrent change. So the timestamp of the last change is compared with the request's
+   * arrival.
    */
   private async lookFirst(askedMs: number): Promise<Known> {
     const askedWallMs = this.deps.wallMs();
@@ -114,8 +118,8 @@ export class SystemChanges {
   }
 
   /**
-   * Returns a success reply if the change has already been made. If `before` is given, the libraries must have changed
-   * since that stamp.
+   * Returns a success reply if the libraries already include the change, else undefined. If `before` is given, also
+   * returns undefined if the libraries have not changed since that stamp.
    */
   private async replyIfMade(command: CommandRow, args: Args, before: number | undefined): Promise<Reply | undefined> {
     if (!REPEATED.has(command.name)) return undefined;
@@ -128,7 +132,10 @@ export class SystemChanges {
     return (this.made.get(words) ?? -Infinity) >= sinceMs;
   }
 
-  /** Remembers a successful change. Another subcommand clears the list: loading a deleted library is not a repeat. */
+  /**
+   * Remembers a successful change, so that a repeat of it through this node still fails. A different subcommand clears
+   * the remembered changes, because a LOAD after a DELETE, for example, does not repeat the earlier LOAD.
+   */
   private noteMade(kind: string, words: string): void {
     if (kind !== this.madeKind) this.made.clear();
     this.madeKind = kind;
@@ -144,7 +151,7 @@ function isPassing(reply: Reply): boolean {
   return reply instanceof ErrorReply && (reply.message === UNCERTAIN || reply.message === NO_QUORUM);
 }
 
-/** Subcommands of FUNCTION that fail the second time. */
+/** The subcommands of FUNCTION that fail if they are repeated with the same arguments. */
 const REPEATED: ReadonlySet<string> = new Set(['load', 'delete', 'restore']);
 
 /** Returns the success reply if these libraries already include the change, else undefined. */

@@ -1,9 +1,9 @@
 /**
  * Keeps this node's copy of the function libraries and ACL users current. Both are keys of the system database.
  *
- * When a client changes one of them, this node and every reachable node read it again before the client is answered. A
- * node that was unreachable catches up within a second of becoming reachable: it reads the users every second, and the
- * functions when one is called.
+ * When a client changes the libraries or the users, this node and every reachable node read them again before the
+ * client is answered. A node that was unreachable catches up within a second of becoming reachable: it reads the users
+ * every second, and the libraries when a function is called.
  *
  * Invariant: if two reads of a key overlap, the result of the one that began first is dropped.
  */
@@ -24,9 +24,15 @@ import type { Server } from '../../server-state.ts';
 const FOLLOW_MS = 1_000;
 
 export class SystemRows {
-  /** Asks the reachable nodes to read both keys again, and waits a short time for them. */
+  /**
+   * Asks the reachable nodes to read the function libraries and ACL users again, and waits a short time for their
+   * answers.
+   */
   rereadElsewhere: (() => Promise<unknown>) | undefined = undefined;
-  /** The newest libraries that this node has loaded, and when. Undefined until it has read them. */
+  /**
+   * The timestamp of the newest function libraries that this node has loaded, and when it loaded them. Undefined until
+   * the first read.
+   */
   known: Known | undefined = undefined;
   private readonly server: Server;
   private readonly coordinator: Coordinator;
