@@ -21,7 +21,10 @@ import type { MissedWrites } from './missed-writes.ts';
 import { type OwnerAsks, UNSENT } from './owner-asks.ts';
 import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
 
-/** How often a replica that is copying a large collection is sent the ACCEPT again. */
+/**
+ * The interval at which an ACCEPT is sent again to a replica that cannot accept it until it has copied a large
+ * collection.
+ */
 const COPIER_POLL_MS = 10;
 
 type Request = AcceptRequest<Uint8Array>;
@@ -59,13 +62,16 @@ export class ChangeRunner {
     this.isClosed = true;
   }
 
-  /** Returns a function that expands this row's deltas into complete states. It is valid until the next call. */
+  /**
+   * Returns a function that expands this row's deltas into complete states. The function is shared, so it is valid only
+   * until the next call of `wholeOf`.
+   */
   wholeOf(row: RowName): Whole {
     this.row = row;
     return this.whole;
   }
 
-  /** Runs the writes on `value`. The caller proposes the result. */
+  /** Runs the writes on the row's state `value`. The caller proposes the resulting state to the replicas. */
   run(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const ran = this.runOnCopy(row, tasks, value, modified);
     if (typeof ran === 'string') return ran;
@@ -73,7 +79,10 @@ export class ChangeRunner {
     return ran;
   }
 
-  /** Runs the writes on the local copy if `value` is a delta. That copy must have the delta's base version. */
+  /**
+   * Runs the writes on `value`. If `value` is a delta, and so lacks the collection's elements, they run on this node's
+   * copy instead, which must have the delta's base version. `RegisterDeps.run` explains the string results.
+   */
   private runOnCopy(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const { owner, copies, hasStandIn } = this.options;
     const whole = this.wholeOf(row);
@@ -88,7 +97,7 @@ export class ChangeRunner {
       const copied = copies?.at(row, base);
       if (copied !== undefined) return runTasks(tasks, copied.state, modified, whole);
       const mayPassOn = (): boolean => hasStandIn(slotOfRow(row)) && tasks.every(canBePassedOn);
-      // The slot may have moved to other replicas.
+      // This node has no copy of the row, perhaps because the slot has moved to other replicas.
       if (held === undefined && mayPassOn()) return 'elsewhere';
       if (held === undefined || compareVersions(held.version, base) > 0 || copies === undefined) return 'moved';
       copies.missed(row, isDelta(held.value) ? held.version : ZERO_VERSION, base);
@@ -97,7 +106,8 @@ export class ChangeRunner {
       return 'later';
     } catch (thrown) {
       if (!(thrown instanceof Miss) && !(thrown instanceof EngineError)) throw thrown;
-      // A failed read is retried until the writes time out. Commands report their own storage errors.
+      // After a failed disk read, the writes are retried until they time out. No error is reported here, because
+      // commands report their own storage errors.
       if (thrown instanceof Miss) thrown.load().then(loaded, loaded);
       return 'later';
     }
@@ -105,7 +115,8 @@ export class ChangeRunner {
 
   /**
    * Resends a proposal with the complete state, read from the local copy, to a replica that could not apply the delta.
-   * A collection above the copy threshold is not sent: the replica copies it in parts (owner/row-copies.ts).
+   * A collection larger than `cluster-copy-threshold` is not sent: the replica copies it in parts
+   * (owner/row-copies.ts).
    */
   sendWhole(attempt: number, to: MemberId, request: Request): void {
     const { copies, asks, missed, self } = this.options;
@@ -120,12 +131,15 @@ export class ChangeRunner {
       if (isThere && core.mayStillAsk(attempt)) {
         this.options.ask(attempt, to, { kind: 'accept', row, ballot, value: answer.value, next });
       } else if (isThere && !core.isUnderWay(attempt)) missed.late(to, row);
-      // The replica has accepted nothing and is sent nothing, so this counts as a permanent refusal.
+      // The complete state cannot be sent. The replica has accepted nothing, so this counts as a permanent refusal.
       else this.options.answered(attempt, to, request, UNSENT);
     });
   }
 
-  /** Polls a replica that is still copying a large collection, for as long as the majority depends on its vote. */
+  /**
+   * Resends the ACCEPT at intervals to a replica that is still copying a large collection, for as long as the attempt
+   * cannot reach a majority without that replica's vote.
+   */
   private askCopier(attempt: number, to: MemberId, request: Request): void {
     const core = this.options.core();
     if (!core.isNeeded(attempt, to) || !core.mayStillAsk(attempt)) {
@@ -137,7 +151,8 @@ export class ChangeRunner {
       if (this.isClosed) return;
       if (!core.mayStillAsk(attempt)) this.options.answered(attempt, to, request, UNSENT);
       else {
-        // Sends a reference, which makes the replica copy the collection even if its own threshold is higher.
+        // If possible, send a reference to this node's copy instead of the delta. A reference makes the replica copy
+        // the collection even if the replica's own `cluster-copy-threshold` is higher.
         const held = owner.held(request.row);
         const isHere = held !== undefined && equalVersions(held.version, request.ballot);
         const again = isHere ? { ...request, value: held.value } : request;
@@ -158,7 +173,10 @@ function needsNoElements(task: RowTask): boolean {
   return task.elements === 'none';
 }
 
-/** Replaces `Whole` for writes that declare no need for elements. If one does need them, the batch runs again later. */
+/**
+ * Stands in for the function that expands a delta, when no write of the batch has declared a need for the elements. If
+ * a write asks for them anyway, the `Miss` makes the batch run again later.
+ */
 function noElements(): never {
   throw new Miss(() => Promise.resolve());
 }

@@ -33,18 +33,30 @@ export interface CoordinatorView {
 export interface CoordinatorBus {
   request(to: string, outgoing: Outgoing, ended: (outcome: BusOutcome) => void): void;
   ask<T>(to: string, outgoing: Outgoing, asker: Asker<T>, about: T): void;
-  /** Queues a bundle of requests for the end of the tick. Returns false if it cannot be queued. */
+  /**
+   * Queues a bundle (several requests to one node) to be sent at the end of the tick. Returns false if it cannot be
+   * queued.
+   */
   sendTogether(to: string, bundle: Bundle): boolean;
 }
 
-/** The part of the local replica that the coordinator uses. The states that it returns are copies. */
+/**
+ * The part of the local replica that the coordinator uses. The states that its methods return are copies, which the
+ * caller may keep.
+ */
 export interface CoordinatorOwner {
   /** Expands a delta against the local copy into the complete state (row-delta.ts). Throws `Miss`, `EngineError`. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
-  /** Answers immediately, or does nothing and returns undefined. The answer counts only once `group` is durable. */
+  /**
+   * Returns the local replica's answer if it can answer without waiting. Otherwise does nothing and returns undefined.
+   * The answer counts only once the WAL is durable up to `group.sequence`.
+   */
   answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
-  /** Like `answerNow`, but works on an encoded request and handles only the most frequent kinds. */
+  /**
+   * Like `answerNow`, but takes the encoded request in bytes[start, end) and returns an encoded answer. It handles only
+   * the most frequent kinds of request, and returns undefined for the others.
+   */
   answerPlain(
     bytes: Uint8Array,
     start: number,
@@ -55,7 +67,10 @@ export interface CoordinatorOwner {
   isDurable(sequence: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
   held(row: RowName): Held<Uint8Array> | undefined;
-  /** Returns the local copy for a fast-path write to build on, or undefined if the row must use the general path. */
+  /**
+   * Returns the local copy from which a direct write can be computed, or undefined if the row cannot be written
+   * directly.
+   */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude' | 'hidden'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
@@ -63,7 +78,7 @@ export interface CoordinatorOwner {
   readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
 }
 
-/** The coordinator's view of leases (lease/leases.ts). */
+/** The part of this node's lease handling (lease/leases.ts) that the coordinator uses. */
 export interface RowLeases {
   /** Takes over the write if a lease covers its row. Returns false otherwise. */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
@@ -72,15 +87,15 @@ export interface RowLeases {
   /** Returns the slot's leaseholder, which coordinates all its rows, or undefined if the slot has no lease. */
   leaseholderOf(slot: number): MemberId | undefined;
   /**
-   * Reports that a member declined a write to the slot. If it is the leaseholder, its lease must end before another
-   * node can make the write.
+   * Reports that a member has declined to coordinate a write to the slot. If that member is the leaseholder, its lease
+   * must end before another node can make the write.
    */
   declined(slot: number, member: MemberId): void;
   /** Whether the member's current process is known to support leases. */
   knows(member: MemberId): boolean;
   /** The number of unanswered requests. */
   readonly pending: number;
-  /** For INFO. */
+  /** The lease metrics that the INFO command shows. */
   readonly metrics: Readonly<Record<string, number>>;
 }
 
@@ -92,17 +107,26 @@ export interface CoordinatorOptions {
   readonly hlc: Hlc;
   /** Identifies this node in all versions that it issues. */
   readonly actor: number;
-  /** Copies the large collections that this node lacks. If it is omitted, collections are always sent complete. */
+  /**
+   * Copies the large collections that this node lacks from other replicas, in parts. If this option is omitted, a
+   * collection is always sent complete in one message.
+   */
   readonly copies?: Pick<RowCopies, 'counts' | 'lacking' | 'isCopied' | 'isBehind' | 'at' | 'missed' | 'want'>;
   /** Whether the member's current process is known to support the fast path. By default no member is. */
   readonly takesDirect?: (member: MemberId) => boolean;
-  /** Whether the member is known to keep the order of a series of requests. By default no member is. */
+  /**
+   * Whether the member is known to support series: pipelined requests in one message that must take effect in order. By
+   * default no member is.
+   */
   readonly takesSeries?: (member: MemberId) => boolean;
   /** Records what this node proposes, so that the outcome of a write can be found out later. */
   readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp'>;
   /** Stores a hint for a replica that missed a write. */
   readonly keepHint?: KeepHint;
-  /** Reports that the target may lack rows of the slot and no hint will bring them, so it needs anti-entropy repair. */
+  /**
+   * Reports that the replica `target` needs anti-entropy repair of the slot, because it may lack writes for which no
+   * hint is stored.
+   */
   readonly giveUp?: (target: MemberId, slot: number) => void;
   readonly limits?: Partial<RegisterLimits>;
 }

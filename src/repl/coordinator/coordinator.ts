@@ -11,8 +11,8 @@
  *
  * Invariants:
  * - After a restart, the node proposes nothing until its hybrid logical clock is close to the wall clock (`isReady`),
- *   because other nodes would refuse its ballots. Earlier requests wait, up to their deadlines.
- * - A single timer serves all timeouts. The cores limit the number of writes and reads in progress.
+ *   because other nodes would refuse its ballots. Requests that arrive before then wait, up to their deadlines.
+ * - A single timer serves all timeouts. `RegisterCore` and `ReadCore` limit the number of writes and reads in progress.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -50,23 +50,31 @@ import { FastPath } from './fast-path.ts';
 
 export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';
 
-/** How often to check whether the clock is close to the wall clock after a restart. */
+/**
+ * How often to check, after a restart, whether the hybrid logical clock is close enough to the wall clock for this node
+ * to propose.
+ */
 const READY_POLL_MS = 10;
 
 /**
- * The process checks the clock every PULSE_MS, and considers itself stalled after a gap of STALL_MS. At about that
- * point other nodes switch to the next replica, since the bus marks a peer unhealthy after 400 ms of silence.
+ * The process checks the time every PULSE_MS, and concludes that it was stalled if more than STALL_MS has passed
+ * between two checks. After a stall of about that length, other nodes start to use the next replica as coordinator,
+ * since the bus marks a peer unhealthy after 400 ms of silence.
  */
 const PULSE_MS = 50;
 const STALL_MS = 250;
 
 /**
- * When this node takes its rows back from other coordinators, it delays its writes by this long so that theirs can
- * finish. Two coordinators of one row would outbid each other and make writes uncertain.
+ * When this node resumes coordinating its rows after a restart or a stall, it delays its writes by this long. The delay
+ * lets the replicas that coordinated in its place finish their writes. Two coordinators of one row would outbid each
+ * other's ballots and make the outcome of writes uncertain.
  */
 const TAKE_OVER_MS = 100;
 
-/** The delay before a write is passed to another replica, which may lack rows too and send it straight back. */
+/**
+ * The delay before a write is passed to another replica because this node lacks the row's elements. That replica may
+ * lack them too and send the write straight back, so the delay prevents a tight loop.
+ */
 const PASS_ON_MS = 10;
 
 /** A request that waits until this node may propose. */
@@ -87,7 +95,10 @@ export class Coordinator {
   readonly actor: number;
   /** The newest stamp that an earlier process of this node may have issued. */
   readonly earlierStamp: number;
-  /** The versions that were announced to learners but not chosen. */
+  /**
+   * The versions for which this node sent an early reply to a forwarded write, but which were then not chosen
+   * (learner-reply.ts).
+   */
   readonly notChosen: NotChosen;
   private readonly ballots: RowBallots;
   private readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
@@ -96,9 +107,12 @@ export class Coordinator {
   private readonly reads: RowReads;
   /** Whether another replica could coordinate the slot while this node lacks the elements of one of its rows. */
   hasStandIn: (slot: number) => boolean = () => false;
-  /** Set when the node is wired up. */
+  /** This node's lease handling. It is undefined until the node's parts are wired together at startup. */
   leases: RowLeases | undefined = undefined;
-  /** Called whenever a write may have ended. The lease sets it while it waits for `isAtWork` to become false. */
+  /**
+   * Called whenever a write may have ended. The lease code sets this callback while it waits for `isAtWork` to become
+   * false.
+   */
   onChangeEnded: (() => void) | undefined = undefined;
   /** Resolves a transaction's lock on a row in the background. Set by run/cluster/cluster-transactions.ts. */
   endLock: ((row: RowName, lock: RowLock) => void) | undefined = undefined;
@@ -175,7 +189,8 @@ export class Coordinator {
         clock: hlc,
         random: () => env.random.next(),
         owners: (slot) => view.owners(slot),
-        // A request carries the epoch that is current when it is sent, so the replica set must not have changed.
+        // An ACCEPT carries the epoch that is current when it is sent, not that of its PREPARE. So it may be sent only
+        // if the slot's replica set has not changed since the PREPARE.
         mayAccept: (slot, owners) => view.owners(slot) === owners,
         held: (row) => owner.held(row),
         learnersOf,
@@ -233,7 +248,8 @@ export class Coordinator {
         if (isDelta(request.value)) this.missed.repair(to, request);
         else this.deliver(to, request, priority.REPAIR, ignored);
       },
-      // This bypasses `submit`, because the row's writes may be waiting for this very read (row-catch-up.ts).
+      // A read's no-op write bypasses `submit`, which holds a row's writes back while a hint is delivered. That
+      // delivery may be waiting for this very read (row-catch-up.ts).
       change: (row, task, deadlineMs) => this.coordinate(row, task, deadlineMs),
       waits: () => this.wakeInTime(),
     });
@@ -251,12 +267,15 @@ export class Coordinator {
     );
   }
 
-  /** Returns a version above all that this node has issued. Throws an `EngineError` `refused` if the clock cannot. */
+  /**
+   * Returns a version above all that this node has issued. Throws an `EngineError` with the code `refused` if the clock
+   * cannot issue a timestamp at the moment.
+   */
   newVersion(): Version {
     return { stamp: this.hlc.next(), actor: this.actor };
   }
 
-  /** Returns the local copy of the row, if this node is a replica and the row is in memory. */
+  /** Returns the local copy of the row, or undefined if this node is not a replica or the row is not in memory. */
   held(row: RowName): Held<Uint8Array> | undefined {
     return this.owner.held(row);
   }
@@ -276,16 +295,23 @@ export class Coordinator {
     return this.reads.ranking.hedgeAfterMs(members);
   }
 
-  /** Whether this node is fit to coordinate writes to the slot. */
+  /**
+   * Whether this node is fit to coordinate writes to the slot: its clock is ready, and it is not behind in copying the
+   * slot's large collections.
+   */
   mayCoordinate(slot: number): boolean {
     return this.isReady && this.copies?.isBehind(slot) !== true;
   }
 
-  /** Whether this node's clock is close enough to the wall clock for others to accept its ballots. It stays true. */
+  /**
+   * Whether this node's hybrid logical clock is close enough to the wall clock for other nodes to accept its ballots.
+   * Once the result has been true, it stays true.
+   */
   get isReady(): boolean {
     if (!this.readyBefore) {
       this.readyBefore = this.hlc.aheadMs < MAX_AHEAD_MS / 2;
-      // While this node is not ready, peers use the next replica, whose writes must finish first.
+      // While this node is not ready, peers use the next replica as coordinator. Delay this node's first writes so that
+      // the writes of that replica can finish.
       if (!this.readyBefore) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
     }
     return this.readyBefore;
@@ -299,7 +325,10 @@ export class Coordinator {
     this.submit(row, new ChangeOf(change, done, 'whole'), deadlineMs);
   }
 
-  /** Proposes a write that does not touch the elements, so `change` may get a large collection as a reference. */
+  /**
+   * Proposes a write that needs only the row's head. `change` may therefore be given a large collection without its
+   * elements.
+   */
   changeHead<R>(
     row: RowName,
     change: RowChange<R>,
@@ -309,7 +338,7 @@ export class Coordinator {
     this.submit(row, new ChangeOf(change, done, 'none'), deadlineMs);
   }
 
-  /** Proposes a write from this node. `change` and `changeHead` are convenience wrappers around this. */
+  /** Proposes a write from this node. `change` and `changeHead` are convenience wrappers around this method. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.catchUp.isBusy && this.catchUp.holdsBack(row, task, () => this.submit(row, task, deadlineMs))) return;
     this.coordinate(row, task, deadlineMs);
@@ -317,8 +346,8 @@ export class Coordinator {
 
   /**
    * Proposes a direct write on the fast path, even if another node coordinates the row. Returns false, with no effect,
-   * if the write must go to the coordinator. If this node already has a direct write of the row in progress, one more
-   * may wait for it, which is much cheaper than forwarding.
+   * if the write must go to the coordinator. If this node already has a direct write of the row in progress, one
+   * further write may wait for it to end, which is much cheaper than forwarding.
    */
   changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
     if (this.isClosed || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
@@ -338,14 +367,20 @@ export class Coordinator {
     });
   }
 
-  /** Starts all writes that `submitAll` submits together, so that those of one row share an ACCEPT. */
+  /**
+   * Calls `submitAll`, and starts the writes that it submits only after it has returned, so that the writes of one row
+   * share an ACCEPT.
+   */
   together(submitAll: () => void): void {
     this.register.hold();
     submitAll();
     this.carryOut(this.register.step({ kind: 'begin' }, this.nowMs()));
   }
 
-  /** Whether this node has writes in progress in any of these slots, not counting system rows. */
+  /**
+   * Whether this node has writes in progress in any slot for which `has` returns true. Writes of internal rows, such as
+   * transaction records and journals, do not count.
+   */
   isAtWork(has: (slot: number) => boolean): boolean {
     const isSuch = (row: RowName): boolean => has(slotOfRow(row)) && !isSystemRow(row);
     return this.fastPath.hasWork(isSuch) || this.register.hasWork(isSuch);
@@ -356,12 +391,18 @@ export class Coordinator {
     return this.hlc.newest;
   }
 
-  /** Advances the clock past another node's stamp. Returns false if that is too far ahead of the wall clock. */
+  /**
+   * Advances the clock past another node's timestamp. Returns false if the timestamp is too far ahead of the wall
+   * clock.
+   */
   observe(stamp: number): boolean {
     return this.hlc.observe(stamp);
   }
 
-  /** Queues a prefetch for a write of the row whose name is bytes[start, end); see owner/rows-ahead.ts. */
+  /**
+   * Announces a write of the row whose name is bytes[start, end), so that `touchExpected` prefetches the row's table
+   * entries into the CPU cache (owner/rows-ahead.ts).
+   */
   expect(bytes: Uint8Array, start: number, end: number): void {
     this.ballots.expect(bytes, start, end);
     this.owner.ahead.expect(bytes, end - start, start);
@@ -407,14 +448,18 @@ export class Coordinator {
   }
 
   /**
-   * Reads the row at a quorum without resolving a lock on it; commands use reads/row-reader.ts, which does. Returns
-   * false, with no effect, if `task` wants to join a series and cannot.
+   * Reads the row at a quorum, without resolving a transaction's lock on it. Commands use reads/row-reader.ts instead,
+   * which resolves locks. Returns false, with no effect, if `task` asks to join a series of ordered, pipelined reads
+   * (read-groups.ts) and cannot.
    */
   read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     return this.reads.start(row, elements, deadlineMs, done, task);
   }
 
-  /** Set by run/cluster/, which can forward requests. */
+  /**
+   * Sets the function that forwards a read's no-op write to the row's coordinator. It comes from run/cluster/, the
+   * layer that can forward requests.
+   */
   set lookElsewhere(look: LookElsewhere) {
     this.reads.lookElsewhere = look;
   }
@@ -426,7 +471,8 @@ export class Coordinator {
    */
   forgetBallots(): void {
     this.ballots.clear();
-    // A node that has just started takes its rows back from the peers that it connects to.
+    // A node that has not written yet has just started, and its peers may still be coordinating its rows. Delay its
+    // first writes so that the peers' writes can finish.
     if (!this.hasBegun) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
   }
 
@@ -507,10 +553,12 @@ export class Coordinator {
   private answeredChange(to: MemberId, { attempt, request }: AskedChange, answer: OwnerAnswer<Uint8Array>): void {
     const { kind } = answer;
     const isOver = !this.register.isUnderWay(attempt);
-    // This is usually the last replica's vote, which arrives after the majority.
+    // An acceptance after the attempt has ended needs no action. It is usually the last replica's vote, which arrives
+    // after the majority.
     if (kind === 'accepted' && isOver) return;
     const nowMs = this.nowMs();
-    // A replica that refuses because of a higher promise lacks this version too, and that ballot may never be used.
+    // A replica that refused because it has promised a higher ballot may need a hint too. It lacks this version, and
+    // the write under the higher ballot, which would bring it up to date, may never come.
     const lacks = kind === 'conflict' && request.kind === 'accept' && compareVersions(answer.held, request.ballot) < 0;
     if (request.kind === 'accept' && (lacks || kind === 'unsent' || kind === 'unable' || kind === 'need')) {
       if (isOver) this.missed.late(to, request.row);
@@ -527,7 +575,10 @@ export class Coordinator {
     this.carryOut(this.register.step({ kind: 'answer', attempt, from, answer }, nowMs));
   }
 
-  /** Delivers a hint at low priority. The hint for a large collection is only a reference (row-catch-up.ts). */
+  /**
+   * Delivers a hint at low priority. The hint for a large collection does not contain the elements, so row-catch-up.ts
+   * reads the collection and delivers that.
+   */
   deliverHint(
     to: MemberId,
     request: AcceptRequest<Uint8Array>,
@@ -578,7 +629,8 @@ export class Coordinator {
   };
 
   /**
-   * Calls `start` once this node may propose. Calls `overdue` instead at the deadline, or if too many requests wait.
+   * Calls `start` once this node may propose. Calls `overdue` instead if the deadline passes first, or if too many
+   * requests are already waiting.
    */
   whenReady(deadlineMs: number, start: () => void, overdue: () => void): void {
     if (this.isClosed) return;

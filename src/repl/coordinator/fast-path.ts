@@ -10,23 +10,25 @@
  * ```
  *
  * A direct write needs a slot where this node and any other replica are a majority, as with three replicas
- * (register/acceptor.ts explains why that is safe). It is not possible on a *reserved* row, one for which the replicas
- * have promised a ballot to its coordinator. A row becomes reserved when writes collide, and stays so until its
- * coordinator makes a direct write to it.
+ * (register/acceptor.ts explains why that is safe). A row is *reserved* if the replicas have promised a ballot to its
+ * coordinator, and no other node can then write it directly. A row becomes reserved when direct writes of it collide,
+ * and stays reserved until its coordinator makes a direct write to it.
  *
  * Pipelined direct writes of one client form a *series* if they are adjacent in the messages to the same replicas. Each
- * takes effect when the first other replica accepts it, and three rules keep them in order:
+ * write of a series takes effect when the first remote replica accepts it. Three rules keep the writes in order:
  * 1. A replica accepts a write of a series only if it has just accepted the previous one.
  * 2. This node hides a write's row from readers until the write has ended (owner/hidden-rows.ts). So a reader that has
  *    seen a later write cannot find a majority with the old value of an earlier one.
- * 3. `RegisterCore` never runs such a write again (`RunOnce`). The connection restarts it, in order
- *    (run/cluster/pipeline-order.ts).
+ * 3. `RegisterCore` never runs a write of a series again (`RunOnce`). If one fails, the client's connection restarts it
+ *    in pipeline order (run/cluster/pipeline-order.ts).
  *
  * Invariants:
  * - A row has a write in progress here or in `RegisterCore`, never in both.
- * - This node accepts its own direct write only after another replica has, because its promise alone is no majority.
- * - A direct write is sent only once. So a replica that has refused it can get it later only if it was chosen.
- * - A ballot is removed from the cache before use, and the next one is cached only after a majority has accepted.
+ * - This node accepts its own direct write only after another replica has accepted it, because until then only this
+ *   node has promised the ballot, which is not a majority.
+ * - A direct write is sent only once. So a replica that has refused the write can receive its version later only if the
+ *   write was chosen.
+ * - A ballot is removed from the cache before use, and the next ballot is cached only after a majority has accepted.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -77,9 +79,12 @@ export interface FastPathOptions {
   answerOf(from: MemberId, outcome: BusOutcome): Answer;
   /** Sends the request of a write that `RegisterCore` has taken over. */
   ask(asked: AskedChange, to: readonly MemberId[]): void;
-  /** Passes on a replica's answer about a write that has left the fast path. */
+  /**
+   * Passes a replica's answer to the `Coordinator`, for a write that has already ended or that `RegisterCore` has taken
+   * over.
+   */
   readonly answered: AnsweredChange;
-  /** Passes an answer to `RegisterCore` only. Unlike `answered`, this creates no hint. */
+  /** Passes an answer to `RegisterCore` only. Unlike `answered`, this creates no hint for a replica that refused. */
   tellCore(attempt: number, from: MemberId, answer: Answer): void;
   /** Returns a function that expands the row's deltas into complete states. */
   wholeOf(row: RowName): Whole;
@@ -94,7 +99,7 @@ export class FastPath implements BatchListener {
   private batch: ProposalBatch | undefined = undefined;
   /** The buffer into which the open batch encodes its requests. */
   private readonly bytes = new Uint8Array(BATCH_BYTES);
-  /** When `wake` must next be called; Infinity while no write is in progress. */
+  /** When `wake` must next be called. It is Infinity while no write is in progress. */
   wakeAtMs = Number.POSITIVE_INFINITY;
 
   constructor(options: FastPathOptions) {
@@ -112,8 +117,8 @@ export class FastPath implements BatchListener {
   // --- proposing -----------------------------------------------------------------------------------------------------
 
   /**
-   * Starts a direct write. Returns false, with no effect, if the write does not qualify. `change` is the task itself or
-   * its wrapper.
+   * Starts a direct write. Returns false, with no effect, if the write does not qualify. `change` is what actually
+   * runs: `task` itself, or a wrapper around it that notifies blocked clients.
    */
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, owner } = this.options;
@@ -123,8 +128,10 @@ export class FastPath implements BatchListener {
     const before = task.follows === undefined ? undefined : this.endOfSeries(task.follows, route);
     if (before === undefined && task.follows !== undefined) return false;
     const ballot = register.newBallot();
-    // A learner is a replica, so it could not make the write directly. The write then goes direct only to end a
-    // reservation; otherwise the row is contended and needs one.
+    // If the write has learners, a replica forwarded it because that replica could not make it directly. Such a write
+    // goes direct here only if the row is reserved for this node (a ballot was promised to it in advance), and the
+    // write then ends the reservation. Otherwise the row is contended, and the write takes the full Paxos path, which
+    // reserves the row.
     const isReserved = learnersOf(task).length > 0;
     const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
@@ -141,7 +148,10 @@ export class FastPath implements BatchListener {
     return true;
   }
 
-  /** Returns the task's proposal, if a write on this route can follow it in a series. */
+  /**
+   * Returns the proposal of `task` if a write on this route can directly follow it in a series of ordered, pipelined
+   * writes. Otherwise returns undefined.
+   */
   private endOfSeries(task: object, route: BatchRoute): Proposal | undefined {
     const { last } = route.batch;
     if (last?.direct !== task || last.attempt !== NO_ATTEMPT || !route.isSameAs(last.route)) return undefined;
@@ -160,8 +170,9 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Calls `next` once the row's current direct write has left the fast path. Returns false if there is no such write,
-   * or if a second write already waits for it. The caller then sends its write to the row's coordinator.
+   * Calls `next` once the row's current direct write has left the fast path. Returns false if the row has no direct
+   * write in progress, or if another write is already waiting. After a result of false, the caller sends its write to
+   * the row's coordinator.
    */
   whenRowIsFree(row: RowName, next: () => void): boolean {
     const proposal = this.inProgress.get(row);
@@ -193,7 +204,8 @@ export class FastPath implements BatchListener {
     const held = owner.held(row);
     if (held === undefined || !equalVersions(held.version, cached.version)) return false;
     const { ballot } = cached;
-    // `RegisterCore` applies the same rule in `startAccept`.
+    // The write gets a fresh modification timestamp if the cached ballot is too old to serve as one.
+    // `RegisterCore.startAccept` applies the same rule.
     const isOutdated = this.options.links?.needsNewStamp(row, ballot, held.value) === true || isOld(cached, nowMs);
     const modified = isOutdated ? register.newBallot() : ballot;
     const next = isDelta(held.value) ? undefined : register.newBallot();
@@ -222,7 +234,10 @@ export class FastPath implements BatchListener {
     this.options.links?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
   }
 
-  /** Whether the local replica accepts the proposal immediately. Its vote counts once `group` is durable. */
+  /**
+   * Offers the proposal to the local replica, and returns whether it accepted immediately. Its vote counts only once
+   * the WAL is durable up to `group.sequence`.
+   */
   private acceptLocally(proposal: Proposal, group: DurableGroup): boolean {
     const { owner } = this.options;
     assert(proposal.builtOn === undefined, 'another replica must accept a direct write before the local one does');
@@ -231,7 +246,10 @@ export class FastPath implements BatchListener {
     return owner.answerNow(proposal, epoch, group)?.kind === 'accepted';
   }
 
-  /** The bus already has the batch's bundles (see `newRoute`), and sends them at the end of the tick. */
+  /**
+   * Adds the proposal to its batch. Nothing is sent here: `newRoute` has already queued the batch's messages on the
+   * bus, which sends them at the end of the tick.
+   */
   private addToBatch(proposal: Proposal): void {
     const { batch } = proposal.route;
     assert(!this.options.register.isAtWork(proposal.row), 'a row must not be on the fast path and in the core at once');
@@ -266,7 +284,8 @@ export class FastPath implements BatchListener {
         bundle = new BatchBundle(this, batch, member);
         if (!bus.sendTogether(view.nameOf(member), bundle)) return undefined;
         batch.bundles.push(bundle);
-        // The bus will seal the batch, now that it has one of its bundles.
+        // Only now does the batch become the current one. The bus holds one of its bundles, and so will call `sealed`,
+        // which closes the batch, before it sends the bundle.
         this.batch = batch;
       }
       bundles.push(bundle);
@@ -330,7 +349,10 @@ export class FastPath implements BatchListener {
     ahead.touchExpected();
   }
 
-  /** Another replica has accepted a direct write, so the local one may too. Returns true if it did so immediately. */
+  /**
+   * Lets the local replica accept a direct write, which is allowed now that another replica has accepted it. Returns
+   * true if the local replica accepted immediately.
+   */
   private acceptAfterPeer(proposal: Proposal, group: DurableGroup): boolean {
     proposal.builtOn = undefined;
     const isTaken = this.acceptLocally(proposal, group);
@@ -343,7 +365,10 @@ export class FastPath implements BatchListener {
     return isTaken;
   }
 
-  /** Asks the local replica asynchronously, under the epoch whose replicas the proposal counts. */
+  /**
+   * Sends the proposal to the local replica, which may answer later. The request carries the epoch in which the write
+   * was proposed, because the proposal counts the votes of that epoch's replicas.
+   */
   private askLocalReplica(proposal: Proposal): void {
     const { owner, view } = this.options;
     this.moveToCore(proposal, this.options.nowMs());
@@ -358,7 +383,10 @@ export class FastPath implements BatchListener {
     this.options.missed.refused({ target, row, ballot, sinceMs: this.options.nowMs() });
   }
 
-  /** Handles a replica's failure to accept a direct write. If `answer` is undefined, it may have accepted after all. */
+  /**
+   * Handles a remote replica that did not confirm a direct write. `answer` is undefined if the request's outcome is
+   * unknown, in which case the replica may have accepted the write after all.
+   */
   private notAccepted(proposal: Proposal, from: MemberId, answer: Answer | undefined): void {
     const { register, view } = this.options;
     const { tally } = proposal.route;
@@ -426,7 +454,10 @@ export class FastPath implements BatchListener {
     this.showRow(proposal);
   }
 
-  /** Sends an early reply to each learner whose own vote would complete the majority (learner-reply.ts). */
+  /**
+   * Sends an early reply to each learner whose own vote would complete the majority. A learner is a replica that
+   * forwarded the write, and answers its client once it has accepted the proposal (learner-reply.ts).
+   */
   private tellLearners({ change, route: { tally }, yes, refused, ballot }: Proposal): void {
     for (const learner of learnersOf(change)) {
       const bit = tally.bitOf(learner) & ~refused;

@@ -31,14 +31,14 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { isRowName, journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
-/** First byte of a learner reply. */
+/** The first byte of a learner reply, the early answer to a forwarded write. */
 export const LEARNER = 5;
 const JOURNAL_LEARNER = 6;
 
-/** First byte of the question. */
+/** The first byte of the message in which a learner asks the coordinator whether a version was chosen. */
 export const QUESTION_FORMAT = 4;
 
-/** Answers to the question. */
+/** The coordinator's answers to a learner that asks whether a version was chosen. */
 export const IS_CHOSEN = Uint8Array.of(LEARNER);
 export const UNCERTAIN = Uint8Array.of(3);
 
@@ -46,7 +46,10 @@ const NO_ANSWER: Answer = () => undefined;
 
 const AFTER_VERSION = 1 + VERSION_BYTES;
 
-/** The answer in payload[start…] becomes valid once the learner's copy of `row` has this version. */
+/**
+ * A decoded early reply. The client's answer begins at offset `start` of the payload, and becomes valid once the
+ * receiving node's own copy of `row` has `version`.
+ */
 export interface LearnerNotice {
   readonly row: RowName;
   readonly version: Version;
@@ -71,7 +74,10 @@ export function isLearnerReply({ 0: first }: Uint8Array): boolean {
   return first === LEARNER || first === JOURNAL_LEARNER;
 }
 
-/** `row` is the forwarded write's row. Returns undefined if the payload is malformed. Requires: `isLearnerReply`. */
+/**
+ * Decodes an early reply to a forwarded write of `row`. Returns undefined if the payload is malformed. Requires:
+ * `isLearnerReply(payload)`.
+ */
 export function decodeLearnerReply(payload: Uint8Array, row: RowName): LearnerNotice | undefined {
   const isOfJournal = payload[0] === JOURNAL_LEARNER;
   const start = AFTER_VERSION + (isOfJournal ? 2 : 0);
@@ -82,7 +88,10 @@ export function decodeLearnerReply(payload: Uint8Array, row: RowName): LearnerNo
   return { row: journalRowOf(home), version, start };
 }
 
-/** Encodes a learner's question whether the version in a learner reply was chosen. */
+/**
+ * Encodes the message in which the client's node asks the coordinator whether the version named in an early reply was
+ * chosen.
+ */
 export function encodeQuestion(row: RowName, version: Version): Uint8Array {
   const bytes = Buffer.allocUnsafe(AFTER_VERSION + row.length);
   bytes[0] = QUESTION_FORMAT;
@@ -91,7 +100,7 @@ export function encodeQuestion(row: RowName, version: Version): Uint8Array {
   return bytes;
 }
 
-/** Throws `DamagedError`. */
+/** Decodes the message that `encodeQuestion` produces. Throws `DamagedError` if it is malformed. */
 export function decodeQuestion(payload: Uint8Array): { readonly row: RowName; readonly version: Version } {
   const row = latin1(payload, Math.min(AFTER_VERSION, payload.length), payload.length);
   if (!isRowName(row)) throw new DamagedError('invalid row name in a learner request');
@@ -99,13 +108,17 @@ export function decodeQuestion(payload: Uint8Array): { readonly row: RowName; re
 }
 
 /**
- * The versions that were announced in learner replies but are not known to be chosen. They are rare, and learners ask
- * about them soon. All writes of one version share its entry, so it cannot record their individual outcomes.
+ * Remembers the versions for which this coordinator sent an early reply, but which are not known to be chosen. A small
+ * set is enough, because such versions are rare and the recipients of the replies ask about them soon. All writes that
+ * were proposed under one version share one entry, so the set cannot record their individual outcomes.
  */
 export class NotChosen {
   private readonly stamps = new Set<number>();
   private readonly limit: number;
-  /** Entries up to this stamp may have been dropped, so their outcome is unknown. */
+  /**
+   * Entries up to this timestamp may have been evicted, or lost in a restart, so the outcome of those versions is
+   * unknown.
+   */
   private forgotten: number;
 
   /** `earlier` is the newest stamp that an earlier process of this node may have issued. */
@@ -114,7 +127,9 @@ export class NotChosen {
     this.limit = limit;
   }
 
-  /** Requires: all stamps were issued by this node. */
+  /**
+   * Records that the version with this timestamp is not known to be chosen. Requires: this node issued the timestamp.
+   */
   add(stamp: number): void {
     this.stamps.add(stamp);
     if (this.stamps.size <= this.limit) return;
@@ -123,15 +138,19 @@ export class NotChosen {
     this.forgotten = Math.max(this.forgotten, oldest);
   }
 
-  /** Answers a learner's question. Requires: the attempt that proposed the stamp has ended. */
+  /**
+   * Returns the encoded answer to the question whether the version with this timestamp was chosen. Requires: the
+   * attempt that proposed the version has ended.
+   */
   answerOf(stamp: number): Uint8Array {
     return stamp <= this.forgotten || this.stamps.has(stamp) ? UNCERTAIN : IS_CHOSEN;
   }
 }
 
 /**
- * The coordinator's reply to one forwarded write. It is either the write's outcome or a learner reply. After a learner
- * reply the coordinator sends nothing more unless the learner asks.
+ * The coordinator's reply to one forwarded write. It is either the write's outcome or a learner reply: an early answer
+ * that becomes valid once the client's node has accepted the write itself. After a learner reply, the coordinator sends
+ * nothing more unless that node asks.
  */
 export class LearnerReply {
   /** Sends the answer to the current request. */
@@ -143,19 +162,22 @@ export class LearnerReply {
     this.otherwise = otherwise;
   }
 
-  /** Whether a learner reply was sent, in which case no further answer is expected. */
+  /** Whether an early reply was sent, in which case the client's node expects no further answer. */
   get isTold(): boolean {
     return this.told !== undefined;
   }
 
-  /** Must be called whenever the write runs. A second run means that the announced version was not chosen. */
+  /**
+   * Must be called whenever the write's handler runs. If it runs again after an early reply was sent, the version named
+   * in that reply was not chosen.
+   */
   noteRun(): void {
     if (this.told !== undefined) this.otherwise.add(this.told.stamp);
   }
 
   /**
-   * Sends a learner reply, unless one was sent already. `answered` builds the answer that is valid once the learner has
-   * accepted `version`. If the row is under a lease, `home` is the slot that stores the lease's journal.
+   * Sends an early reply, unless one was sent already. `answered` builds the answer that is valid once the client's
+   * node has accepted `version`. If the row is under a lease, `home` is the slot that stores the lease's journal.
    */
   tellLearner(version: Version, answered: () => Uint8Array, home?: number): void {
     if (this.told !== undefined) return;
@@ -163,7 +185,10 @@ export class LearnerReply {
     this.answer(encodeLearnerReply(version, answered(), home));
   }
 
-  /** Sends the final answer. If a learner reply was sent instead, records that its version was not chosen. */
+  /**
+   * Sends the final answer. If an early reply was already sent, this sends nothing, and records that the version named
+   * in that reply was not chosen.
+   */
   end(payload: Uint8Array): void {
     if (this.told === undefined) this.answer(payload);
     else this.otherwise.add(this.told.stamp);

@@ -8,7 +8,9 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { ConsistencyLevel, Policy } from '../../cluster/policy.ts';
 import { bitCount, isMajority, type Tally } from '../register/quorum.ts';
 
-/** Returns one mask of the tally for each data centre, starting with this node's. */
+/**
+ * Returns one bit mask of a slot's replicas for each data centre. The first mask is that of this node's data centre.
+ */
 export type Centres = (tally: Tally) => readonly number[];
 
 /** Whether the replicas in `mask` satisfy the level. */
@@ -18,11 +20,15 @@ interface Meaning {
   readonly isEnoughToRead: Enough;
   readonly isEnoughToWrite: Enough;
   /**
-   * How the write quorum compares with a majority of this many replicas. With `fewer`, an overwrite is an eventual
-   * write, sent without Paxos. With `more`, it waits for further replicas after the majority.
+   * Says whether a write at this level needs fewer replicas than a majority of `owners`, exactly a majority, or more.
+   * With `fewer`, an overwrite is an eventual write, which is sent without Paxos. With `more`, the write waits for
+   * further replicas after the majority has accepted.
    */
   readonly writeNeeds: (owners: number) => 'fewer' | 'majority' | 'more';
-  /** Explicit read and write quorums, if the level has them. A key with fewer replicas refuses the level. */
+  /**
+   * The numbers of replicas that must answer a read (`r`) and a write (`w`), if the level states them explicitly. A
+   * command is refused if its key has fewer replicas than that.
+   */
   readonly r?: number;
   readonly w?: number;
   /** Whether a read returns what it finds, without resolving a transaction's lock on the row. */
@@ -51,12 +57,13 @@ function counted(r: number, w: number): Meaning {
 }
 
 const MEANINGS: Readonly<Record<ConsistencyLevel, Meaning>> = {
-  // Single keys are linearizable.
+  // At `quorum`, reads and writes of a single key are linearizable.
   quorum: alike(aMajority, 'majority'),
-  // Reads may be stale, and the last write wins.
+  // At `one`, reads may be stale, and the last write wins.
   one: { ...alike(anyOwner, 'fewer'), takesAnyCopy: true },
   all: alike((tally, mask) => tally.isAll(mask), 'more'),
-  // A read asks further replicas until one has all that this connection has read and written (reads/row-reader.ts).
+  // At `session`, a read asks further replicas until it finds a version at least as new as those that this connection
+  // has read and written (reads/row-reader.ts).
   session: alike(anyOwner, 'fewer'),
   // Sloppy quorum: a stored hint counts as a replica, and reads use the replicas that answer (eventual/).
   available: {
@@ -95,8 +102,8 @@ export function levelOfCounts(r: number | undefined, w: number | undefined): Lev
 }
 
 /**
- * Returns the level that a policy specifies, if any. A level that only a later release knows is treated as `all`, which
- * satisfies it whatever it means.
+ * Returns the consistency level that a policy specifies, or undefined if it specifies none. A level that only a later
+ * release knows is treated as `all`, which is at least as strong as any level.
  */
 export function levelOfPolicy(policy: Policy | undefined): Level | undefined {
   if (policy === undefined) return undefined;
@@ -109,7 +116,10 @@ export function levelText({ name, r = 0, w = 0 }: Level): string {
   return [r > 0 ? `r ${r}` : '', w > 0 ? `w ${w}` : ''].filter((part) => part !== '').join(' ');
 }
 
-/** Returns how many replicas a key must have for this level. Accepting fewer would be a silent downgrade. */
+/**
+ * Returns how many replicas a key must have for this level, or 0 if the level states no explicit counts. Serving a key
+ * with fewer replicas would silently weaken the level.
+ */
 export function ownersAskedFor({ r = 0, w = 0 }: Level): number {
   return Math.max(r, w);
 }
@@ -125,7 +135,10 @@ function hasCount(tally: Tally, mask: number, count: number): boolean {
   return bitCount(present) >= count || present === tally.currentMask;
 }
 
-/** Returns one mask of members for each data centre, starting with that of `self`. */
+/**
+ * Returns one bit mask of the tally's replicas for each data centre. The first mask is that of the data centre of
+ * `self`.
+ */
 export function centresOf(tally: Tally, self: MemberId, centreOf: (id: MemberId) => string): readonly number[] {
   const own = centreOf(self);
   const masks = new Map<string, number>([[own, 0]]);

@@ -5,13 +5,14 @@
  * become a hint. A missed write is therefore buffered until its attempt succeeds. If the miss is noticed only after the
  * attempt has ended, the row is read at a quorum, and the result becomes the hint.
  *
- * A replica that refused a fast-path write is usually about to receive the later write that it collided with. It is
- * asked for its version a little later, and gets a hint only if it is still behind.
+ * A replica that refused a fast-path write is usually about to receive the later write that it collided with. That
+ * replica is asked for its version a little later, and gets a hint only if it is still behind.
  *
  * An unreachable replica that is losing the slot gets no hints. Otherwise, removing a dead node would store an extra
- * copy of every row that the move rewrites. This matters only if the move is cancelled.
+ * copy of every row that the move rewrites. The replica needs the missed writes only if the move is cancelled.
  *
- * The hint for a large collection holds only a reference. The version that is chosen at delivery time is sent.
+ * The hint for a large collection does not hold the elements. When the hint is delivered, the version that is chosen at
+ * that time is read and sent.
  *
  * Invariants: a hint carries only a version that was seen to be chosen. The buffer is bounded in size, and in time by
  * `FORGET_MS`. A miss that does not become a hint is reported to `giveUp`, which schedules anti-entropy repair.
@@ -25,23 +26,35 @@ import { isDelta } from '../../keyspace/state/row-state.ts';
 import { markerOf } from '../../keyspace/state/row-whole.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** The buffer's limits: the number of attempts, and the total size of their names and states. */
+/**
+ * The limits of the buffer of missed writes that are not decided yet: the number of Paxos attempts, and the total size
+ * of their row names and states.
+ */
 const MAX_KEPT = 20_000;
 export const MAX_KEPT_BYTES = 64 * 1024 * 1024;
 
-/** The limits on concurrent and on queued quorum reads. During a move, a new replica may miss many writes at once. */
+/**
+ * The limits on concurrent and on queued quorum reads that fetch the state for a hint. They are needed because a new
+ * replica may miss many writes at once while a slot moves.
+ */
 const MAX_READS = 64;
 const MAX_WAITING = 20_000;
 
-/** How long after a refusal the competing write is given to reach all replicas. */
+/**
+ * How long to wait, after a replica has refused a direct write, before asking for its version of the row. In that time
+ * the competing write usually reaches the replica, which then needs no hint.
+ */
 const COLLIDED_MS = 50;
 
-/** A buffered write is dropped after this long. An attempt is normally decided within one or two phases. */
+/**
+ * A missed write whose attempt has not succeeded after this long is dropped from the buffer. An attempt is normally
+ * decided within one or two Paxos phases.
+ */
 const FORGET_MS = 5_000;
 
 /**
  * Stores a hint for an unreachable replica, and returns false if it cannot. The state's bytes must not be modified
- * afterwards. `loose` marks a version that is not known to be chosen.
+ * afterwards. `loose` is true for a version that is not known to be chosen.
  */
 export type KeepHint = (
   target: MemberId,
@@ -53,7 +66,10 @@ export type KeepHint = (
 
 export interface MissedWritesOptions {
   readonly keepHint: KeepHint;
-  /** Makes a quorum read. Calls `found` only if it succeeds, and then always calls `over`. */
+  /**
+   * Makes a quorum read of the row. Calls `found` if the read succeeds. Calls `over` at the end, whether or not the
+   * read succeeded.
+   */
   readonly read: (
     row: RowName,
     found: (version: Version, state: Uint8Array | undefined) => void,
@@ -61,7 +77,10 @@ export interface MissedWritesOptions {
   ) => void;
   /** Asks the target for its version of the row. The callback gets undefined if the target does not report one. */
   readonly versionAt: (target: MemberId, row: RowName, told: (version: Version | undefined) => void) => void;
-  /** Reports that the target may lack rows of the slot and no hint will bring them, so it needs anti-entropy repair. */
+  /**
+   * Reports that the replica `target` needs anti-entropy repair of the slot, because it may lack writes for which no
+   * hint is stored.
+   */
   readonly giveUp: (target: MemberId, slot: number) => void;
   /** Whether the target is unreachable and the slot is moving away from it. */
   readonly isLeaving: (target: MemberId, slot: number) => boolean;
@@ -82,7 +101,10 @@ interface Refused {
 
 export class MissedWrites {
   private readonly options: MissedWritesOptions;
-  /** The buffered writes in order of arrival, keyed by the identity of their attempt's ballot object. */
+  /**
+   * The missed writes whose attempts are not decided yet, in order of arrival. The key is the attempt's ballot object,
+   * compared by identity.
+   */
   private readonly kept = new Map<Version, Missed>();
   private keptBytes = 0;
   private reads = 0;
@@ -134,7 +156,10 @@ export class MissedWrites {
     this.kept.set(request.ballot, { request, targets: [target], sinceMs: nowMs });
   }
 
-  /** Creates hints for the buffered write under this ballot, which is now chosen. */
+  /**
+   * Called when the write under this ballot is chosen. Creates a hint for each replica that is recorded as having
+   * missed the write.
+   */
   chosen(ballot: Version): void {
     if (this.kept.size === 0) return;
     const missed = this.kept.get(ballot);
@@ -184,8 +209,9 @@ export class MissedWrites {
   }
 
   /**
-   * Follows up on refusals, and hands writes that were never decided to anti-entropy, since some replicas may have
-   * them.
+   * Called periodically. Checks whether the replicas that refused a direct write are still behind. Also drops buffered
+   * writes that were never seen to be chosen. Some replicas may have stored such a write, so anti-entropy repair is
+   * scheduled for those that missed it.
    */
   sweep(nowMs: number): void {
     this.askAgain(nowMs);
@@ -203,7 +229,10 @@ export class MissedWrites {
   }
 }
 
-/** Returns the state to store in a hint. A delta becomes a reference, because it applies to one version only. */
+/**
+ * Returns the state to store in a hint. A delta applies to one version only, which the replica may not have. So the
+ * hint stores only a reference to the collection, without any elements.
+ */
 function kept(state: Uint8Array | undefined): Uint8Array | undefined {
   return isDelta(state) ? markerOf(state) : state;
 }

@@ -80,7 +80,8 @@ export class OwnerAsks {
   ask(to: MemberId, request: OwnerRequest<Uint8Array>, level: Priority, answered: Answered): void {
     const { view } = this;
     if (to === view.self) {
-      // The encoding is not wasted, since the same bytes are sent to the other replicas.
+      // The local replica handles an encoded ACCEPT faster. Encoding costs nothing extra here, since the same bytes are
+      // sent to the other replicas.
       const isTaken = request.kind === 'accept' && this.takePlain(this.outgoingFor(request, level).payload, answered);
       if (!isTaken) this.owner.ask(request, this.epoch, answered);
       return;
@@ -89,7 +90,10 @@ export class OwnerAsks {
     this.bus.request(view.nameOf(to), outgoing, (outcome) => answered(this.answerOf(to, outcome)));
   }
 
-  /** Offers the encoded ACCEPT to the local replica. Returns false, with no effect, if it needs the decoded request. */
+  /**
+   * Offers the encoded ACCEPT to the local replica. Returns false, with no effect, if the replica can handle this
+   * request only in decoded form.
+   */
   private takePlain(request: Uint8Array, answered: Answered): boolean {
     const group = { sequence: 0 };
     if (this.owner.answerPlain(request, 0, request.length, this.epoch, group) === undefined) return false;
@@ -98,7 +102,8 @@ export class OwnerAsks {
   }
 
   /**
-   * Sends the request of a Paxos attempt. This is the most frequent case, so it avoids a closure per remote request.
+   * Sends the request of a Paxos attempt to one replica. These are the most frequent requests, so this method, unlike
+   * `ask`, allocates no closure for a remote replica.
    */
   askForChange(to: MemberId, asked: AskedChange): void {
     const { view } = this;
@@ -159,7 +164,10 @@ export class OwnerAsks {
   }
 }
 
-/** Copies the answer's state, because the bus's buffer is valid only during the call. */
+/**
+ * Returns the answer with a copy of its state. The original points into the bus's receive buffer, which is valid only
+ * during the bus's callback.
+ */
 function ownState(answer: OwnerAnswer<Uint8Array>): OwnerAnswer<Uint8Array> {
   if ((answer.kind !== 'held' && answer.kind !== 'promised') || answer.value === undefined) return answer;
   return { kind: answer.kind, version: answer.version, value: pooledCopy(answer.value) };

@@ -12,31 +12,41 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Clock, Random } from '../../env/env.ts';
 
 /**
- * The bounds of the hedging delay. Below the minimum, one long tick of an event loop would look like a slow replica.
+ * The bounds of the hedging delay, after which a read asks further replicas. With a delay below the minimum, one long
+ * tick of an event loop would look like a slow replica.
  */
 const MIN_HEDGE_MS = 8;
 const MAX_HEDGE_MS = 250;
 
-/** The delay for a replica whose latency has not been measured yet. */
+/** The hedging delay for a replica whose latency has not been measured yet. */
 const FIRST_HEDGE_MS = 50;
 
-/** The weights of a new sample in the mean and in the deviation. These are TCP's values. */
+/**
+ * The weights of a new latency sample in the moving averages of the latency and of its deviation. These are TCP's
+ * values.
+ */
 const MEAN_GAIN = 1 / 8;
 const DEVIATION_GAIN = 1 / 4;
 
 /** How long a ranking is cached before health and round-trip times are checked again. */
 const RANK_MS = 10;
 
-/** The cache is cleared at this size. It normally has one ranking for each replica set. */
+/** The cache of rankings is cleared at this size. It normally has one ranking for each replica set. */
 const MAX_RANKS = 4_096;
 
 /** Round-trip times within this factor of each other count as equal, and ties are broken at random. */
 const NEAR = 2;
 
-/** Round-trip times below this count as equal too. An unmeasured replica counts as `MAX_HEDGE_MS`. */
+/**
+ * For ranking, all round-trip times below this count as equal. A replica whose round-trip time has not been measured is
+ * ranked as if it were `MAX_HEDGE_MS`.
+ */
 const MIN_RTT_MS = 0.05;
 
-/** Exceeds the cost of any round-trip time, so that unhealthy replicas come last. */
+/**
+ * The ranking penalty of an unhealthy replica. It exceeds the cost of any round-trip time, so that unhealthy replicas
+ * come last.
+ */
 const UNHEALTHY_COST = 1_000;
 
 export interface RankingView {

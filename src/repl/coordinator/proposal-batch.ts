@@ -22,7 +22,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { AskedChange } from './owner-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
 
-/** The longest ACCEPT in a batch. A batch counts as full when one more of this size would not fit. */
+/** The longest ACCEPT in a batch. A batch counts as full when one more ACCEPT of this size would not fit. */
 const MAX_REQUEST_BYTES = 2_048;
 
 /** The attempt id of a proposal that `RegisterCore` has not taken over. No real attempt has it. */
@@ -42,24 +42,35 @@ export class Proposal
   readonly route: BatchRoute;
   value: Uint8Array | undefined = undefined;
   next: Version;
-  /** The task of a direct write; undefined for a write under a cached ballot. */
+  /** The task, if this is a direct write. It is undefined for a write under a cached ballot. */
   direct: DirectTask | undefined = undefined;
-  /** The version that a direct write builds on. It is cleared when another replica has accepted the write. */
+  /**
+   * The version from which a direct write was computed. It is reset to undefined once another replica has accepted the
+   * write.
+   */
   builtOn: Version | undefined = undefined;
-  /** Whether the write belongs to a series. Its row is hidden from readers unless it is the last one. */
+  /**
+   * Whether the write belongs to a series: pipelined writes of one client that must take effect in order. Except for
+   * the last write of a series, the row is hidden from readers until the write ends (see `hidden`).
+   */
   isInSeries = false;
   hidden: HiddenRow | undefined = undefined;
   /** The position of the encoded request in the batch's bytes. */
   start = 0;
   end = 0;
-  /** The answers so far, as masks of the route's tally. Refusals are recorded for direct writes only. */
+  /**
+   * The answers so far, as bit masks of the replicas that accepted, that refused, and whose answer is unknown. The last
+   * two are recorded for direct writes only.
+   */
   yes = 0;
   refused = 0;
   unable = 0;
   isChosen = false;
-  /** Set when `RegisterCore` takes the write over. */
+  /**
+   * The id of the write's attempt in `RegisterCore`, or NO_ATTEMPT as long as that class has not taken the write over.
+   */
   attempt = NO_ATTEMPT;
-  /** Starts the row's next write, which is waiting for this one. */
+  /** If another write of the row is waiting for this write to leave the fast path, the callback that starts it. */
   follower: (() => void) | undefined = undefined;
   chain = 0;
   behind: Proposal | undefined = undefined;
@@ -73,7 +84,10 @@ export class Proposal
     this.route = route;
   }
 
-  /** Whether the proposal fits into a batch. A delta never does, since a replica may ask for the complete state. */
+  /**
+   * Whether the proposal may go into a batch. A delta may not, however short, because a replica may ask for the
+   * complete state instead, which the fast path cannot send.
+   */
   get isShort(): boolean {
     return !isDelta(this.value) && acceptLength(this.row, this.value) <= MAX_REQUEST_BYTES - REQUEST_HEADER;
   }
@@ -99,7 +113,10 @@ export class Proposal
   }
 }
 
-/** The bundles through which a batch reaches one replica set, all of whose members are healthy. */
+/**
+ * The way by which a batch reaches one replica set: one bundle of requests for each remote replica. A route exists only
+ * if all those replicas are healthy.
+ */
 export class BatchRoute {
   readonly batch: ProposalBatch;
   readonly owners: Owners;
@@ -108,7 +125,10 @@ export class BatchRoute {
   readonly bundles: readonly BatchBundle[];
   /** Whether every remote replica supports direct writes and forms a majority with this node. Computed on first use. */
   isDirect: boolean | undefined = undefined;
-  /** Whether every remote replica supports series. Computed on first use. */
+  /**
+   * Whether every remote replica supports series, that is, pipelined writes that must take effect in order. Computed on
+   * first use.
+   */
   takesSeries: boolean | undefined = undefined;
 
   constructor(batch: ProposalBatch, owners: Owners, bundles: readonly BatchBundle[]) {
@@ -129,17 +149,26 @@ export class BatchRoute {
 export class ProposalBatch implements DurableGroup {
   readonly epoch: number;
   readonly dueMs: number;
-  /** The requests in the bus's batch format: u32 length | ACCEPT. The buffer is borrowed until `close` copies it. */
+  /**
+   * The requests in the bus's batch format: u32 length | ACCEPT. While the batch is open, this is a buffer that all
+   * batches share. `close` replaces it by a copy.
+   */
   bytes: Uint8Array;
   private end = 0;
   private count = 0;
-  /** The proposal that was enlisted last. */
+  /**
+   * The proposal that was added to the batch last. It is undefined while the batch is empty, and once the batch is
+   * closed.
+   */
   last: Proposal | undefined = undefined;
-  /** The proposals that the local replica accepted before they were sent to the others. */
+  /** The proposals that the local replica accepted before they were sent to the remote replicas. */
   readonly taken: Proposal[] = [];
   /** One bundle for each remote replica. */
   readonly bundles: BatchBundle[] = [];
-  /** The route for each replica set; undefined if this batch cannot reach it. */
+  /**
+   * The route for each replica set. The value is undefined for a set that this batch cannot reach, for example because
+   * one of its replicas is unhealthy.
+   */
   readonly routes = new Map<Owners, BatchRoute | undefined>();
   isOpen = true;
   isSealed = false;
@@ -157,7 +186,10 @@ export class ProposalBatch implements DurableGroup {
     return this.end + MAX_REQUEST_BYTES > BATCH_BYTES || this.count >= BATCH_PARTS;
   }
 
-  /** Encodes the request after the others. Unless it is enlisted, the next one overwrites it. Requires: `isShort`. */
+  /**
+   * Encodes the proposal's request at the end of the batch. Unless the caller then calls `enlist`, the next request
+   * overwrites it. Requires: `proposal.isShort`.
+   */
   writeRequest(proposal: Proposal): void {
     proposal.start = this.end + REQUEST_HEADER;
     proposal.end = writeAccept(this.bytes, proposal.start, proposal);
@@ -178,7 +210,10 @@ export class ProposalBatch implements DurableGroup {
     this.last = proposal;
   }
 
-  /** Ends the batch and releases the borrowed buffer. */
+  /**
+   * Closes the batch to further proposals. Copies its requests out of the shared buffer, so that the next batch can use
+   * that buffer.
+   */
   close(): void {
     if (this.isOpen) this.bytes = this.end === 0 ? EMPTY : pooledCopy(this.bytes, 0, this.end);
     this.isOpen = false;
@@ -197,7 +232,9 @@ export interface BatchListener {
 export class BatchBundle extends Bundle {
   readonly owner: MemberId;
   private readonly proposals: Proposal[] = [];
-  /** Ranges of the batch's bytes: start, end, start, end, … */
+  /**
+   * The ranges of the batch's bytes that hold this bundle's requests, as pairs of offsets: start, end, start, end, …
+   */
   private readonly ranges: number[] = [];
   length = 0;
   private readonly listener: BatchListener;

@@ -9,9 +9,10 @@
  * This is the most frequent case of register/read-core.ts, with the same messages but without its per-read bookkeeping.
  *
  * Pipelined reads of one client form a *series* if they are adjacent in one group. The other replica answers a read of
- * a series only if it has just answered the previous one. If the local copy has the same version before and after, a
- * majority had that version at that moment, which is when the read takes effect. Otherwise the read and all later ones
- * in the series end with `collided`. Only the first read of a series may fall back to `ReadCore`.
+ * a series only if it has just answered the previous one. If the local copy has the reported version both before the
+ * request and after the answer, then a majority had that version when the other replica answered. The read takes effect
+ * at that moment. Otherwise the read and all later ones in the series end with `collided`, and the caller must repeat
+ * them. Only the first read of a series may fall back to `ReadCore`.
  *
  * Invariants:
  * - A read ends here exactly once: with `done`, with `collided`, or by falling back to `ReadCore` (`left`).
@@ -50,12 +51,15 @@ export interface Read {
   readonly done: ReadDone;
 }
 
-/** The digest request that a read has already sent when it falls back to `ReadCore`. */
+/** The request for a remote replica's version that a grouped read has already sent when it falls back to `ReadCore`. */
 export interface Asked {
   readonly owner: MemberId;
   readonly epoch: number;
   readonly sentMs: number;
-  /** Registers a callback for the request's outcome, which may run immediately. Call this only during `left`. */
+  /**
+   * Registers a callback for the request's outcome. The callback may run immediately. This method may be called only
+   * during the call of `ReadGroupsOptions.left` that passed this object.
+   */
   whenEnded(ended: Ended): void;
 }
 
@@ -66,7 +70,7 @@ export interface ReadGroupsOptions {
   readonly ranking: OwnerRanking;
   takesSeries(member: MemberId): boolean;
   nowMs(): number;
-  /** Called when `wakeAtMs` may have changed. */
+  /** Called when `ReadGroups.wakeAtMs` may have changed, so that the caller can reset its timer. */
   waits(): void;
   /** Hands the read over to read-core.ts. */
   left(read: Read, asked: Asked): void;
@@ -78,14 +82,20 @@ class GroupedRead implements Read {
   readonly elements: ElementsSent;
   readonly deadlineMs: number;
   readonly done: ReadDone;
-  /** The local copy; undefined once the read has ended or fallen back to `ReadCore`. */
+  /**
+   * The local copy of the row when the read began. It is reset to undefined once the read has ended or fallen back to
+   * `ReadCore`.
+   */
   own: Held<Uint8Array> | undefined = undefined;
   /** The log sequence number that must be durable before `own` may be returned. */
   sequence = 0;
-  /** Receives the other replica's answer after the read has fallen back to `ReadCore`. */
+  /** Receives the remote replica's answer if that arrives after the read has fallen back to `ReadCore`. */
   ended: Ended | undefined = undefined;
   task: SeriesRead | undefined = undefined;
-  /** Whether this read follows another one in a series, and the read that follows it. */
+  /**
+   * A series is a run of pipelined reads that must take effect in order. `isFollowing` says whether this read follows
+   * another one in a series, and `next` is the read that follows this one.
+   */
   isFollowing = false;
   next: GroupedRead | undefined = undefined;
 
@@ -101,14 +111,20 @@ class GroupedRead implements Read {
 class ReadGroup extends Bundle {
   readonly owner: MemberId;
   readonly openedMs: number;
-  /** When the group was sent, and when its hedging delay ends. Both are set by `seal`. */
+  /**
+   * When the group was sent, and when its unanswered reads fall back to `ReadCore`, which asks further replicas. Both
+   * are set by `seal`.
+   */
   sentMs = 0;
   dueMs = 0;
   /** Answered reads are cleared from this array, so that their commands can be garbage-collected early. */
   readonly reads: (GroupedRead | undefined)[] = [];
   length = 0;
   isTimed = false;
-  /** Whether the other replica supports series; undefined until that is first needed. */
+  /**
+   * Whether the remote replica supports series, that is, pipelined reads that must take effect in order. It is
+   * undefined until a read first asks to join a series.
+   */
   takesSeries: boolean | undefined = undefined;
   private isSealed = false;
   private readonly groups: ReadGroups;
@@ -163,16 +179,19 @@ class ReadGroup extends Bundle {
   }
 }
 
-/** A row with a longer name goes to `ReadCore`, because it would take up too much of a batch. */
+/** A read of a row with a longer name goes to `ReadCore`, because its request would take up too much of a batch. */
 const MAX_NAME_BYTES = 1_024;
 
-/** Multiplies the hedging delay of a group with a series, because all reads of an overdue series are sent again. */
+/**
+ * A group that contains a series (pipelined reads that must take effect in order) waits this many times the usual
+ * hedging delay. Giving up on a series is costly, because all its reads must be sent again.
+ */
 const SERIES_DELAY_FACTOR = 4;
 
 export class ReadGroups {
   /** The number of unfinished reads in groups. */
   pending = 0;
-  /** When `wake` must next be called; Infinity while no read is in progress. */
+  /** When `wake` must next be called. It is Infinity while no read is in progress. */
   wakeAtMs = Number.POSITIVE_INFINITY;
   private readonly options: ReadGroupsOptions;
   /** The groups that still accept reads, and those that were sent. `wake` removes finished groups from `sent`. */
@@ -185,7 +204,10 @@ export class ReadGroups {
     this.options = options;
   }
 
-  /** Starts the read in a group. Returns false, with nothing sent, if it needs `ReadCore` or cannot join its series. */
+  /**
+   * Starts the read in a group. Returns false, with nothing sent, if the read needs `ReadCore`, or if it cannot be
+   * placed directly after the read that it must follow (`task.follows`).
+   */
   add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const { view, owner } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
@@ -208,7 +230,10 @@ export class ReadGroups {
     return true;
   }
 
-  /** Returns the open group that ends with `task`'s read, if a read from these replicas can follow it in a series. */
+  /**
+   * Returns the open group whose last read is that of `task`, if a read from the replica set `owners` can be appended
+   * to it as the next read of a series. Otherwise returns undefined.
+   */
   private groupBehind(task: object, owners: Owners, epoch: number): ReadGroup | undefined {
     const group = this.open.find(({ reads }) => reads.at(-1)?.task === task);
     if (group?.takes(epoch) !== true) return undefined;
@@ -229,7 +254,10 @@ export class ReadGroups {
     return group;
   }
 
-  /** Returns the best-ranked other replica, if it and this node form a minimal quorum. */
+  /**
+   * Returns the best-ranked remote replica if this node is a replica too and needs exactly that one for a quorum.
+   * Otherwise returns undefined.
+   */
   private partnerAmong(owners: Owners): MemberId | undefined {
     const { view, ranking } = this.options;
     const tally = tallyOf(owners);
@@ -284,7 +312,10 @@ export class ReadGroups {
     return now?.kind === 'held' && equalVersions(now.version, version);
   }
 
-  /** Ends this read of a series, and all later ones, with `collided`. */
+  /**
+   * Ends the read `first`, and all reads that follow it in its series, without a result. Their tasks are told
+   * `collided`, because the order of the reads can no longer be guaranteed.
+   */
   private drop(first: GroupedRead | undefined): void {
     for (let read = first; read?.own !== undefined; read = read.next) {
       this.forget(read);

@@ -6,7 +6,8 @@ import { isInSystem, isMarkRow, type RowName, slotOfRow } from '../../keyspace/r
 import type { CoordinatorOwner } from './coordinator-deps.ts';
 
 /**
- * How long a system row's ballot stays usable. These rows are compared by version, which must be close to write time.
+ * How long a cached ballot stays usable for an internal row, such as a transaction record. The ballot becomes the row's
+ * version. Internal rows are compared by version, so the version must be close to the time of the write.
  */
 const SYSTEM_BALLOT_MS = 60_000;
 
@@ -18,14 +19,18 @@ export class RowBallots extends BallotCache {
     this.owner = owner;
   }
 
-  /** A flush marker must be above every version in its slot, so it always gets a fresh ballot. */
+  /**
+   * Caches a ballot, unless the row is a flush marker. A flush marker's version must be above every version in its
+   * slot, so each flush needs a fresh ballot.
+   */
   override put(row: RowName, cached: CachedBallot): void {
     if (!isMarkRow(row)) super.put(row, cached);
   }
 
   override take(row: RowName, owners: Owners, nowMs: number): CachedBallot | undefined {
     const cached = super.take(row, owners, nowMs);
-    // A slot-wide promise, for example that of a purge (purge/purge.ts), has invalidated the ballot.
+    // The cached ballot is useless if the local replica has since made a higher promise for the whole slot, for example
+    // to a purge (purge/purge.ts).
     if (cached !== undefined && this.owner.refusesAll(slotOfRow(row), cached.ballot)) return undefined;
     return cached !== undefined && isInSystem(row) && nowMs - cached.sinceMs >= SYSTEM_BALLOT_MS ? undefined : cached;
   }

@@ -1,8 +1,8 @@
 /**
- * Delivers the hint for a large collection. Such a hint holds only a reference (missed-writes.ts), so the currently
- * chosen version is read and sent. Above the copy threshold only the version is sent, which makes the replica copy the
- * collection in parts (owner/row-copies.ts). While a complete collection is being delivered, writes to the row wait.
- * Otherwise each delta would again find the replica one version behind.
+ * Delivers the hint for a large collection. Such a hint does not hold the elements (missed-writes.ts), so the currently
+ * chosen version is read and sent. For a collection above `cluster-copy-threshold` only the version is sent, which
+ * makes the replica copy the collection in parts (owner/row-copies.ts). While a complete collection is being delivered,
+ * writes to the row wait. Otherwise each delta would again find the replica one version behind.
  *
  * Invariants: a row's writes wait for one delivery at a time, and for at most `MAX_WAIT_MS`. They then continue in
  * order. The delivery's own read, and any no-op write that it needs, do not wait.
@@ -18,10 +18,13 @@ import { isSendable } from '../../keyspace/state/row-delta.ts';
 import { type Answered, REFUSED } from './owner-asks.ts';
 import type { ElementsSent, ReadDone, ReadOutcome, RowTask } from './row-tasks.ts';
 
-/** Allows one phase each for the writes in progress, the read and the delivery. */
+/**
+ * The longest time that a row's writes wait for a hint delivery. It allows one phase timeout for each of three steps:
+ * finishing the writes in progress, reading the row, and sending it.
+ */
 const MAX_WAIT_MS = 3 * PHASE_TIMEOUT_MS + 500;
 
-/** How often to check whether the writes in progress have finished. */
+/** How often a hint delivery checks whether the row's writes in progress have finished. */
 const IDLE_POLL_MS = 2;
 
 export interface CatchUpDeps {
@@ -29,7 +32,7 @@ export interface CatchUpDeps {
   nowMs(): number;
   /** Whether the row has writes in progress. */
   isAtWork(row: RowName): boolean;
-  /** Whether the state is a collection above the copy threshold, which replicas copy in parts. */
+  /** Whether the state is a collection above `cluster-copy-threshold`, which replicas copy in parts. */
   isCopied(state: Uint8Array | undefined): boolean;
   read(row: RowName, elements: ElementsSent, done: ReadDone): void;
   deliver(to: MemberId, request: AcceptRequest<Uint8Array>, answered: Answered): void;
@@ -49,8 +52,8 @@ export class RowCatchUp {
   }
 
   /**
-   * Returns true if the write must wait for a delivery. `change` is then called when the write may start, unless too
-   * many are waiting and the task fails.
+   * Returns true if the write must wait because a hint for its row is being delivered. `change` is then called when the
+   * write may start. If too many writes are already waiting, the task fails with `overloaded` instead.
    */
   holdsBack(row: RowName, task: RowTask, change: () => void): boolean {
     const waiting = this.waiting.get(row);
@@ -60,13 +63,16 @@ export class RowCatchUp {
     return true;
   }
 
-  /** `answered` is called once. */
+  /** Sends the row's currently chosen version to the replica `to`, in place of the hint. Calls `answered` once. */
   deliver(to: MemberId, { row, value }: AcceptRequest<Uint8Array>, answered: Answered): void {
     if (this.deps.isCopied(value)) this.deliverName(to, row, answered);
     else this.deliverWhole(to, row, answered);
   }
 
-  /** Sends only a reference. The replica copies the collection, and accepts the version once it has the elements. */
+  /**
+   * Sends the collection's chosen version without its elements. The replica then copies the collection in parts, and
+   * accepts the version once it has the elements.
+   */
   private deliverName(to: MemberId, row: RowName, answered: Answered): void {
     const { deps } = this;
     const found = (outcome: ReadOutcome): void => {

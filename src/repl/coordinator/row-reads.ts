@@ -25,7 +25,10 @@ import {
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 
-/** Asks the row's coordinator for a no-op write. Returns false if this node is the coordinator. */
+/**
+ * Asks the row's coordinator for a no-op write. Returns false, without sending anything, if this node is the
+ * coordinator.
+ */
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
 export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'owner'> {
@@ -39,12 +42,15 @@ export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' 
   repair(to: MemberId, request: AcceptRequest<Uint8Array>): void;
   /** Runs a write of the row at this node. */
   change(row: RowName, task: RowTask, deadlineMs: number): void;
-  /** Called when `wakeAtMs` may have changed. */
+  /** Called when `RowReads.wakeAtMs` may have changed, so that the caller can reset its timer. */
   waits(): void;
 }
 
 export class RowReads {
-  /** Set by run/cluster/, which can forward requests. */
+  /**
+   * Forwards a read's no-op write to the row's coordinator. It is set by run/cluster/, the layer that can forward
+   * requests.
+   */
   lookElsewhere: LookElsewhere | undefined = undefined;
   readonly ranking: OwnerRanking;
   private readonly options: RowReadsOptions;
@@ -90,7 +96,10 @@ export class RowReads {
     if (this.core.wakeAtMs <= nowMs) this.carryOut(this.core.step({ kind: 'wake' }, nowMs), nowMs);
   }
 
-  /** Returns false, having done nothing, if the task wants to join a series and cannot. */
+  /**
+   * Starts a quorum read. Returns false, having done nothing, if `task` asks to join a series of ordered, pipelined
+   * reads (read-groups.ts) and cannot.
+   */
   start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const isGrouped = this.groups.add(row, elements, deadlineMs, done, task);
     if (!isGrouped && task?.follows !== undefined) return false;
@@ -99,7 +108,10 @@ export class RowReads {
     return true;
   }
 
-  /** Starts a read in `ReadCore`. A read that comes from a group reuses its request and start time (`asked`). */
+  /**
+   * Starts a read in `ReadCore`. If the read began in a batch (read-groups.ts), `asked` is the request that it has
+   * already sent. The read then keeps that request and its start time.
+   */
   private startInCore(read: Read, asked?: Asked): void {
     const { row, deadlineMs } = read;
     let id = this.freeReaders.pop();
@@ -167,8 +179,8 @@ export class RowReads {
 
   /**
    * Determines the row's value by a no-op write. The row's coordinator makes that write, because another proposer would
-   * outbid the coordinator's writes in progress and make them uncertain. The write can fail where a read would not, for
-   * example under a stale cached ballot. The read is then repeated, which is always safe.
+   * outbid the coordinator's writes in progress and make them uncertain. The no-op write can fail where a read would
+   * not, for example under a stale cached ballot. The read is then repeated, which is always safe.
    */
   settle(row: RowName, { elements, done }: Reader, deadlineMs: number): void {
     const again = (): boolean => {

@@ -1,4 +1,6 @@
-/** The tasks that callers give to the coordinator, writes and reads of one row, and how a batch of writes is run. */
+/**
+ * The writes and reads of one row that callers give to the coordinator, and the function that runs a batch of writes.
+ */
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { Receipted } from '../lineage/link-recorder.ts';
@@ -20,51 +22,63 @@ export type Whole = (state: Uint8Array) => Uint8Array;
  */
 export type ElementsNeeded = 'none' | 'here' | 'whole';
 
-/** The same choice as a remote replica sees it, for which `here` has no meaning. */
+/**
+ * How much of a large collection a request asks a replica to send. `here` is excluded, because it refers to the
+ * requesting node's own copy.
+ */
 export type ElementsSent = Exclude<ElementsNeeded, 'here'>;
 
 /**
- * A write of one row. `nextState` may be called several times, on different states, and the task stores its own reply.
- * `ballot` is the write's modification version: the proposal's ballot, or a fresh stamp if that is old.
+ * A write of one row. `nextState` may be called several times, on different states, and the task itself stores the
+ * client's reply from the last call. The `ballot` that `nextState` gets is the version to record as the row's
+ * modification time: the proposal's ballot, or a fresh version if that ballot is old.
  */
 export interface RowTask extends Receipted {
   readonly elements: ElementsNeeded;
   /**
-   * Marks a no-op write, which returns the state of the chosen version. It runs last in its batch. Otherwise a hint
-   * could pair that version with an intermediate state, and replicas would store different states under one version.
+   * Marks a no-op write, which returns the state of the chosen version. It runs last in its batch, so that it sees the
+   * batch's final state. Otherwise it would return the chosen version with an intermediate state. A hint made from that
+   * result would leave replicas with different states under one version.
    */
   readonly looks?: boolean;
   /**
-   * Returns the new state, or the same array if nothing changes. `whole` expands a delta. Unless `elements` is `whole`,
-   * this may throw `Miss`, and is then called again after the data has been loaded.
+   * Returns the new state, or the same array if nothing changes. The function `whole` expands a delta into the complete
+   * state. Unless `elements` is `'whole'`, this method may throw `Miss`, and is then called again after the data has
+   * been loaded.
    */
   nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined;
   /** Called instead of `done` if another replica should run the write, because this node lacks the row's elements. */
   passOn?(): void;
-  /** The clients' nodes that may get an early reply as Paxos learners (learner-reply.ts). */
+  /**
+   * The replicas that forwarded the write and may get an early reply, which becomes valid once they have accepted the
+   * proposal themselves (learner-reply.ts).
+   */
   readonly learners?: readonly MemberId[];
   /**
-   * Requests an early reply. Once the learner accepts `version`, the write has succeeded with the reply of the last
-   * `nextState`. If `home` is given, the version is that of the journal in this home slot. This may be called more
-   * than once.
+   * Asks the task to send an early reply to `learner`, the replica that forwarded the write. Once the learner accepts
+   * `version`, the write has succeeded, with the reply of the last `nextState`. Under a lease, `home` is the slot of
+   * the lease's journal and `version` is a version of that journal. This may be called more than once.
    */
   tellLearner?(version: Version, learner: MemberId, home?: number): void;
   /**
-   * Called once. If the outcome is `done`, the reply of the last `nextState` is valid, and `version` is the row's new
-   * version.
+   * Called once with the write's outcome. If the outcome is `done`, the reply of the last `nextState` is valid, and the
+   * outcome's `version` is the row's new version.
    */
   done(outcome: ChangeOutcome<undefined>): void;
 }
 
 /** A read or a fast-path write that may join a series: adjacent requests in one message that take effect in order. */
 export interface SeriesTask {
-  /** The task that this one must directly follow in a series. While this is set, the task starts in no other way. */
+  /**
+   * The task that this task must directly follow in a series. While this field is set, the task either joins that
+   * series or is not started at all.
+   */
   readonly follows?: object | undefined;
 }
 
-/** A read that may be part of a series (read-groups.ts). */
+/** A read that may be part of a series: pipelined reads in one message that take effect in order (read-groups.ts). */
 export interface SeriesRead extends SeriesTask {
-  /** Whether the task has used its outcome and will not read again. */
+  /** Whether the command has been answered from this read's outcome, and so will not read the row again. */
   readonly isAnswered: boolean;
   /** Called instead of an outcome if the read joined a series but its order could not be guaranteed. */
   collided(): void;
@@ -72,13 +86,22 @@ export interface SeriesRead extends SeriesTask {
 
 /** A write that any replica may propose on the fast path (fast-path.ts). */
 export interface DirectTask extends RowTask, SeriesTask {
-  /** Whether this is a blind write: `nextState` ignores any unlocked state, so the state need not be read. */
+  /**
+   * Whether this is a blind write: unless a transaction has locked the row, `nextState` ignores the old state. The old
+   * value then need not be read.
+   */
   readonly isBlind?: boolean;
-  /** Called instead of `done` if this write, or an earlier one of its series, collided and it had no effect. */
+  /**
+   * Called instead of `done` if this write had no effect because it collided with another write of the row, or because
+   * an earlier write of its pipeline (its series) did.
+   */
   collided(): void;
 }
 
-/** `too-large`: the reader asked for all elements, but the collection does not fit into a message. */
+/**
+ * Why a read failed. `too-large` means that the reader asked for all elements, but the collection does not fit into a
+ * message.
+ */
 export type ReadFailure = 'no-quorum' | 'overloaded' | 'too-large';
 
 export type RowChange<R> = (
@@ -90,17 +113,23 @@ export type ReadOutcome =
   | { readonly kind: 'done'; readonly version: Version; readonly state: Uint8Array | undefined }
   | { readonly kind: ReadFailure };
 
-/** Called once. */
+/** Receives the outcome of a read. It is called once. */
 export type ReadDone = (outcome: ReadOutcome) => void;
 
-/** Builds a read's outcome. A replica sends a reference instead of a collection that is too large for a message. */
+/**
+ * Builds a read's outcome. If a collection is too large for a message, a replica sends only a reference to its copy.
+ * For a reader that needs all elements, the outcome is then `too-large`.
+ */
 export function readOutcome(version: Version, state: Uint8Array | undefined, elements: ElementsSent): ReadOutcome {
   return elements === 'whole' && isDelta(state) ? { kind: 'too-large' } : { kind: 'done', version, state };
 }
 
 const NO_LEARNERS: readonly MemberId[] = [];
 
-/** Returns a value for `RowTask.learners` with this one member, or with none if it is 0. */
+/**
+ * Returns a list for `RowTask.learners` that holds only `learner`. The list is empty if `learner` is 0, which stands
+ * for no member.
+ */
 export function onlyLearner(learner: MemberId): readonly MemberId[] {
   return learner === 0 ? NO_LEARNERS : [learner];
 }
@@ -109,7 +138,10 @@ export function learnersOf({ learners }: RowTask): readonly MemberId[] {
   return learners ?? NO_LEARNERS;
 }
 
-/** Tasks store their own replies, so `RegisterCore` only gets placeholders. */
+/**
+ * The list of replies for a batch of one write. Tasks store their own replies, so `RegisterCore` only gets
+ * placeholders.
+ */
 const ONE_REPLY = [undefined] as const;
 
 /** Runs a batch of writes in order, with no-op writes last. Throws `Miss`. */
@@ -141,7 +173,8 @@ export class NoOpWrite implements RowTask {
   /** Repeats the read. Returns false if the deadline has passed. */
   private readonly again: () => boolean;
   /**
-   * Sends the write to the row's new coordinator. Proposing it here would revoke a lease that another node now holds.
+   * Sends the no-op write to the row's new coordinator. That node may now hold a lease on the slot, which a proposal
+   * from this node would revoke.
    */
   readonly passOn: () => void;
   private state: Uint8Array | undefined = undefined;
@@ -158,7 +191,8 @@ export class NoOpWrite implements RowTask {
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
-    // A reference may be stale by now, so the read is repeated. The replicas agree again, so that should succeed.
+    // For a large collection, the state only refers to a copy that may have changed by now, so the read is repeated.
+    // The no-op write has made the replicas agree, so the new read should succeed.
     const isTold = outcome.kind === 'done' && !isDelta(this.state);
     if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
     else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())
@@ -167,8 +201,9 @@ export class NoOpWrite implements RowTask {
 }
 
 /**
- * Wraps a write of a series that `RegisterCore` has taken over. That class runs a write again if its proposal was not
- * chosen, which could break the order of the series. So the second run changes nothing, and the task gets `collided`.
+ * Wraps a write that `RegisterCore` has taken over from a series (pipelined writes that must take effect in order).
+ * `RegisterCore` runs a write again if its proposal was not chosen, which could break that order. So this wrapper makes
+ * the second run change nothing, and then calls the task's `collided` instead of `done`.
  */
 export class RunOnce implements RowTask {
   readonly elements = 'none';
@@ -178,7 +213,8 @@ export class RunOnce implements RowTask {
   private isVoid = false;
 
   /**
-   * `change` is the task or its wrapper, and has already run once. `ended` is called before the outcome is reported.
+   * `change` is `task` itself or a wrapper around it, and has already run once on the fast path. `ended` is called
+   * before the outcome is reported.
    */
   constructor(change: RowTask, task: DirectTask, ended: () => void) {
     this.change = change;

@@ -1,12 +1,12 @@
 /** Timeouts and the timer interface shared by the operations at levels other than `quorum` (eventual/). */
 
-/** The delay before replicas are asked again. */
+/** The delay before an operation that got too few answers asks the replicas again. */
 export const RETRY_MS = 10;
 
 /** How long an operation waits for a replica before it treats that replica as unreachable. */
 export const WRITE_PHASE_MS = 1_000;
 
-/** An operation with a timer. */
+/** A read or write in progress that must be woken at `dueMs`, to retry or to time out. */
 export interface Run {
   readonly deadlineMs: number;
   dueMs: number;

@@ -3,8 +3,8 @@
  * slot's replicas.
  *
  * - A list includes tombstones, and the highest version of each row wins. The result ends at the earliest point where a
- *   replica's list was cut off. If only some replicas list a row, the others may have flushed it, so the slot's flush
- *   marker is read.
+ *   replica's list was cut off. If only some replicas list a row, the other replicas may have removed it for a FLUSHALL
+ *   or FLUSHDB, so the slot's flush marker is read.
  * - A count adds up live rows. Where the replicas' counts or digests differ, the slot is listed if it is small;
  *   otherwise the highest count is used.
  *
@@ -47,8 +47,9 @@ import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { ReadOutcome } from '../coordinator/row-tasks.ts';
 
 /**
- * The number of rounds before a call fails. A member that does not answer is replaced, or asked again if there is no
- * other: while slots move, a replica may not know the epoch of the request yet.
+ * The number of rounds of requests before a list or a count fails. In the next round, a replica that did not answer is
+ * replaced by another. If there is no other, the same replica is asked again: while slots move, it may simply not have
+ * known the request's topology epoch yet.
  */
 const MAX_ROUNDS = 8;
 
@@ -58,7 +59,10 @@ const RETRY_MS = 20;
 /** How long one member may take to answer. It may have to read from disk. */
 const ROUND_TIMEOUT_MS = 5_000;
 
-/** The maximum number of list pages for one count. Pages include tombstones, so a few live rows may need several. */
+/**
+ * The maximum number of pages that a count reads when it lists the slots on whose counts the replicas disagree. Pages
+ * include tombstones, so even a few live rows may need several pages.
+ */
 const MAX_COUNTED_PAGES = 8;
 
 /** How many locks are resolved concurrently. */
@@ -74,17 +78,23 @@ interface SlotsAnswer extends ClientList {
 /** The counts that the replicas have reported. */
 interface ReportedCounts {
   readonly highest: Uint32Array;
-  /** Slots whose counts differ. */
+  /** The slots for which the replicas reported different counts. */
   readonly disputed: readonly number[];
-  /** The disputed slots, plus those with equal counts but different digests. */
+  /** The slots in `disputed`, plus those for which the replicas reported equal counts but different digests. */
   readonly differing: readonly number[];
 }
 
 type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array };
 
-/** What lists need to include committed transactions. */
+/**
+ * The lock resolution that a list needs in order to include the writes of committed transactions whose rows are still
+ * locked.
+ */
 export interface ListedLocks {
-  /** Applies or discards the locked write and releases the lock, unless its transaction is still undecided. */
+  /**
+   * Removes the lock from the row, and applies the transaction's write if it committed. Leaves the lock in place if the
+   * transaction is still undecided.
+   */
   resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
 }
 
@@ -105,7 +115,7 @@ export type AskMember = (
 export interface ListOptions {
   /** The slots [from, end). */
   readonly slots: SlotRange;
-  /** The physical database number. */
+  /** The number under which the database is stored. After SWAPDB it may differ from the number that clients select. */
   readonly database: number;
   readonly limit: number;
   readonly after: RowName | undefined;
@@ -123,7 +133,7 @@ export class RowLists {
   private readonly ask: AskMember;
   private readonly coordinator: Pick<Coordinator, 'read' | 'nowMs'>;
   private readonly timers: Pick<Timers, 'after'>;
-  /** Set by the layer that runs transactions. */
+  /** Resolves the locks that replicas report. It is undefined until the layer that runs transactions sets it. */
   locks: ListedLocks | undefined = undefined;
 
   constructor(options: {
@@ -216,8 +226,9 @@ export class RowLists {
   }
 
   /**
-   * Returns the highest count that a replica reports for each slot. Unlike `counts`, it is never 0 for a slot with an
-   * acknowledged row, even if one replica holds a deletion of that row that will never be chosen.
+   * Returns the highest count that any replica reports for each slot, or undefined if some slot had no quorum. Unlike
+   * the result of `counts`, this count is never 0 for a slot with an acknowledged row, even if one replica holds a
+   * deletion of that row that will never be chosen.
    */
   async highestCounts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
     return (await this.reportedCounts(slots, database))?.highest;
@@ -253,17 +264,25 @@ export class RowLists {
     return { highest, disputed, differing: wanted.filter((_, i) => lowest[i] !== highest[i] || differs[i] === 1) };
   }
 
-  /** Returns the answers of a quorum of each slot. They include every transaction committed before the call. */
+  /**
+   * Returns the answers of a quorum of each slot's replicas, or undefined if that fails. The answers include the writes
+   * of every transaction that committed before the call.
+   */
   private async ofQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
     const answers = await this.askQuorums(slots, requestOf);
     if (answers === undefined) return undefined;
     const resolution = await this.endLocks(answers);
     if (resolution === 'failed') return undefined;
-    // Locks in the second answers belong to transactions that were undecided when the call began.
+    // If any lock was removed, ask again to see the applied writes. Locks in the new answers can be ignored, because
+    // their transactions were undecided when the call began.
     return resolution === 'standing' ? answers : await this.askQuorums(slots, requestOf);
   }
 
-  /** Returns `gone` if at least one lock was released, and `standing` if all their transactions are undecided. */
+  /**
+   * Resolves all locks that the answers report. Returns `failed` if some lock could not be resolved, and otherwise
+   * `gone` if at least one lock was removed. Returns `standing` if there are no locks or all their transactions are
+   * undecided.
+   */
   private async endLocks(answers: readonly SlotsAnswer[]): Promise<Resolution> {
     const byTransaction = new Map<string, Map<RowName, RowLock>>();
     for (const { locks } of answers) {
@@ -275,7 +294,9 @@ export class RowLists {
     return combined(await Promise.all([...byTransaction.values()].map((locks) => this.endLocksOfOne([...locks]))));
   }
 
-  /** Resolves the locks of one transaction. The first is tried alone, to see whether the transaction is decided. */
+  /**
+   * Resolves the locks of one transaction. The first lock is tried alone, to see whether the transaction is decided.
+   */
   private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
     let resolution: Resolution = 'gone';
     for (let at = 0, count = 1; at < locks.length && resolution === 'gone'; at += count, count = LOCKS_AT_ONCE) {
@@ -286,7 +307,10 @@ export class RowLists {
     return resolution;
   }
 
-  /** Retries until the deadline, because resolving a lock is idempotent and fails briefly when a node dies. */
+  /**
+   * Resolves one lock, and retries until the deadline. Retrying is safe because the operation is idempotent, and useful
+   * because it fails for a short time after a node has died.
+   */
   private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     for (;;) {
       const resolution = (await this.locks?.resolveLock(row, lock, deadlineMs)) ?? 'standing';
@@ -326,8 +350,9 @@ export class RowLists {
   }
 
   private async askWithLocks(to: MemberId, request: AskRequest): Promise<ClientList | undefined> {
-    // An unreachable member is sent CLIENT_LIST too. If it answers after all, a plain list could miss a committed
-    // transaction, whereas an earlier release merely fails the request.
+    // The plain request, whose answer names no locks, is used only for a healthy member that is known to run an earlier
+    // release. A member that seems unreachable gets CLIENT_LIST whatever its release. If it answers after all, a plain
+    // answer could miss a committed transaction, whereas CLIENT_LIST at worst fails.
     const isEarlierRelease = this.view.isHealthy(to) && !this.view.supports(to, 'client-lists');
     if (this.locks === undefined || isEarlierRelease) {
       const payload = await this.askOne(to, request);

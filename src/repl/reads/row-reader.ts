@@ -8,8 +8,8 @@
  *    own write may have reached only one.
  * 4. The state of a large collection is only a reference to its elements. Use this node's copy if it has that version.
  *
- * The layers below treat a reference like any value. Only this file resolves one for a read, and only change-runner.ts
- * for a write.
+ * The layers below treat such a reference like any other value. For reads, only this file replaces a reference by the
+ * local copy. For writes, only change-runner.ts does.
  */
 
 import { baseOf, isDelta, isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
@@ -28,13 +28,14 @@ export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
   readonly level: Level;
   readonly elements: E;
   readonly deadlineMs: number;
-  /** What the connection has seen so far. Used at level `session`. */
+  /** The versions that the connection has read and written so far. Only reads at level `session` use them. */
   readonly session?: SessionToken | undefined;
 }
 
 /**
- * The result if this node has no copy of the collection, or has another version. `isLarge` says that the collection is
- * normally copied in parts instead of being sent whole (owner/row-copies.ts).
+ * The result of a read that needs a large collection's elements on this node, if this node has no copy or a different
+ * version. `isLarge` says that the collection is so large that it is normally copied in parts instead of being sent
+ * whole (owner/row-copies.ts).
  */
 export interface Elsewhere {
   readonly kind: 'elsewhere';
@@ -58,11 +59,12 @@ export class RowReader {
   }
 
   /**
-   * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the local elements match the
-   * state during that callback; afterwards, check with `isHere`.
+   * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the elements in this node's
+   * copy are guaranteed to match the returned state only during that callback. Later, the caller must check with
+   * `isHere`.
    *
-   * Returns false, having done nothing, if `task` asks to join a series and cannot. Only reads at `quorum` may ask
-   * that.
+   * Returns false, having done nothing, if `task` asks to join a series (pipelined reads that are sent together and
+   * take effect in order) and cannot. Only reads at `quorum` may ask to join one.
    */
   read(row: RowName, options: ReadOptions, done: (read: RowRead) => void, task?: SeriesRead): boolean {
     const { coordinator, levelRun, transactions } = this.options;
@@ -90,7 +92,10 @@ export class RowReader {
     return new Promise((resolve) => this.read(row, options, (read) => resolve(read as RowRead<E>)));
   }
 
-  /** Whether a handler can run on this state now: it is a plain value, or refers to the version of the local copy. */
+  /**
+   * Whether a command handler can run on this state now. It can if the state is complete, or if it refers to a large
+   * collection in the version that this node stores.
+   */
   isHere(row: RowName, state: Uint8Array | undefined): boolean {
     return !isDelta(state) || this.ownCopy(row, baseOf(state)) !== undefined;
   }
@@ -107,7 +112,8 @@ export class RowReader {
     const { version, state } = outcome;
     const own = this.ownCopy(row, version);
     if (own === undefined) return { kind: 'elsewhere', isLarge: this.options.coordinator.isCopied(state) };
-    // The local copy may still carry a lock whose transaction the read has already looked up.
+    // The local copy may still carry a lock that the read has already checked and removed from its result. In that
+    // case, remove the lock from the returned state too.
     return { kind: 'done', version, state: isLockedState(own) && !isLockedState(state) ? unlockedState(own) : own };
   }
 

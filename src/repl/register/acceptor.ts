@@ -15,15 +15,17 @@
  *
  * DIRECT is the fast path: PREPARE and ACCEPT in one message. The sender has promised B, stores version m and has
  * computed the new cells from it. Together with this replica it forms a majority whose highest version is m, so a
- * separate PREPARE would have led to the same cells. The second condition is not needed for safety. It protects a
- * ballot that a majority has promised to another node, whose ACCEPT would otherwise have an uncertain outcome.
+ * separate PREPARE would have led to the same cells. DIRECT's second condition, that no other node was promised more
+ * than b, is not needed for safety. It protects a ballot that a majority has promised to another node, whose ACCEPT
+ * would otherwise have an uncertain outcome.
  *
  * Invariants:
  * - p is at least every ballot ever promised for the row, by this process or an earlier one. Promises are kept in
- *   memory only, so after a restart everything up to the clock's persisted ceiling counts as promised. No promise may
- *   therefore exceed that ceiling: `clock.observe` persists a higher one before it returns true.
- * - b never decreases. For a row that is not stored, b is the purge watermark of its slot, so a purged version is never
- *   accepted again.
+ *   memory only, so after a restart every ballot up to the clock's ceiling counts as promised. The ceiling is an upper
+ *   bound of the clock's timestamps that is stored on disk. No promise may therefore exceed that ceiling:
+ *   `clock.observe` persists a higher one before it returns true.
+ * - b never decreases. For a row that is not stored, b is the purge watermark of its slot, the version up to which
+ *   tombstones have been removed. So a purged version is never accepted again.
  *
  * This class only decides. The caller first reads the stored version from the engine and, on `apply`, writes the cells
  * in the same tick. It must not send an answer that reveals the stored version (promised, held, accepted) before that
@@ -38,9 +40,9 @@ import { compareVersions, equalVersions, maxVersion, type Version } from '../../
 /** The part of the node's hybrid logical clock that the acceptor uses. */
 export interface BallotClock {
   /**
-   * Records a stamp issued by another node. If this returns true, all later stamps of this node are higher, and the
-   * persisted ceiling is at least as high. Returns false if the stamp is too far ahead of the wall clock; the caller
-   * must then refuse the request.
+   * Records a timestamp that another node issued. After a result of true, all later timestamps of this node are higher,
+   * and the clock's ceiling (its upper bound on disk) is at least as high. Returns false if the timestamp is too far
+   * ahead of the wall clock; the caller must then refuse the request.
    */
   observe(stamp: number): boolean;
 }
@@ -48,8 +50,9 @@ export interface BallotClock {
 export type PrepareVerdict = { readonly kind: 'promise' } | FinalRefusal | TemporaryRefusal;
 
 /**
- * `apply`: the caller must write the cells under this ballot. `repeat`: they are already stored. In both cases it
- * answers `accepted` once they are durable.
+ * The acceptor's decision on an ACCEPT. With `apply`, the caller must write the proposed state under the request's
+ * ballot. With `repeat`, that state is already stored. In both cases the caller answers `accepted` once the state is
+ * durable.
  */
 export type AcceptVerdict =
   | { readonly kind: 'apply' }
@@ -64,7 +67,11 @@ const REPEAT = { kind: 'repeat' } as const;
 const NEED = { kind: 'need' } as const;
 const AHEAD = { kind: 'unable', reason: 'ahead' } as const;
 
-/** Checks the two extra conditions of DIRECT. `reservedFor` is the actor that holds an unused promise, or 0. */
+/**
+ * Checks the two conditions that a direct write must meet besides those of an ACCEPT. The stored version (`held`) must
+ * not be newer than the version from which the write was computed (`builtOn`). And no other node may hold an unused
+ * promise for the row: `reservedFor` is the id of the node that holds one, or 0 if none does.
+ */
 export function takesDirect(ballot: Version, builtOn: Version, held: Version, reservedFor: number): boolean {
   return compareVersions(held, builtOn) <= 0 && (reservedFor === 0 || reservedFor === ballot.actor);
 }
@@ -78,7 +85,10 @@ export class Acceptor {
     this.clock = options.clock;
   }
 
-  /** `held` is the row's stored version, or the slot's purge watermark if the row is not stored. */
+  /**
+   * Decides on a PREPARE. `held` is the row's stored version. For a row that is not stored, `held` is the slot's purge
+   * watermark, the version up to which tombstones have been removed.
+   */
   prepare(row: RowName, ballot: Version, held: Version): PrepareVerdict {
     const promised = this.promises.of(row);
     if (compareVersions(ballot, promised) <= 0 || compareVersions(ballot, held) <= 0) {
@@ -90,8 +100,9 @@ export class Acceptor {
   }
 
   /**
-   * `held` is the row's stored version, or the slot's purge watermark. `base` is given if the proposed state is a
-   * delta, and is the version that the delta applies to. Requires: next ≥ ballot.
+   * Decides on an ACCEPT. `held` is the row's stored version or, for a row that is not stored, the version up to which
+   * the slot's tombstones have been purged. If the proposed state is a delta, `base` is the version that the delta
+   * applies to. `next` is the ballot to promise along with the acceptance. Requires: next ≥ ballot.
    */
   accept(row: RowName, ballot: Version, next: Version, held: Version, base?: Version): AcceptVerdict {
     if (equalVersions(ballot, held)) {
@@ -108,7 +119,10 @@ export class Acceptor {
     return APPLY;
   }
 
-  /** Returns a refusal if a fast-path write violates the extra conditions of DIRECT. The caller also runs `accept`. */
+  /**
+   * Returns a refusal if a direct write fails the extra conditions that `takesDirect` checks. Otherwise returns
+   * undefined, and the caller must still call `accept`.
+   */
   refuseDirect(row: RowName, ballot: Version, builtOn: Version, held: Version): FinalRefusal | undefined {
     if (equalVersions(ballot, held) || takesDirect(ballot, builtOn, held, this.promises.reserved(row, held)))
       return undefined;
@@ -116,8 +130,8 @@ export class Acceptor {
   }
 
   /**
-   * Whether a delta against `base` may be applied to the stored version. A mutant in test/sim/cluster/mutants.ts
-   * overrides this method.
+   * Whether a delta against `base` may be applied to the stored version. This is a method so that a mutant (a
+   * deliberately broken subclass in test/sim/cluster/mutants.ts) can override it.
    */
   protected hasBase(base: Version, held: Version): boolean {
     return equalVersions(base, held);

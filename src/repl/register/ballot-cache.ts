@@ -14,39 +14,50 @@ import type { Owners } from '../../cluster/owners.ts';
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** Older entries are dropped. */
+/** A cached ballot that is older than this is not used. */
 const CACHED_BALLOT_MS = 3_600_000;
 
 /**
- * A write normally uses its ballot's stamp as the row's modification time. If the ballot is older than this, the write
- * gets a fresh stamp. Otherwise it would lose to eventual writes that were made before it but exist only as hints so
- * far. The limit is about the clock skew that is tolerated anyway.
+ * A write normally uses its ballot's timestamp as the row's modification time. If the cached ballot is older than this
+ * limit, the write gets a fresh timestamp instead. With the old timestamp, last-write-wins could prefer an eventual
+ * write that was made earlier but is delivered later, as a hint. The limit is about the clock skew that is tolerated
+ * anyway.
  */
 const STAMP_MS = 250;
 
 /**
- * Entries take about 72 bytes each, and the oldest are evicted. With three replicas per slot, a replica must remember
- * the promises of at most three full caches, and its table is larger than that (promise-table.ts). So the coordinator
- * drops a ballot before the replicas forget it. This matters because a replica that has forgotten a promise refuses the
- * write, and if only some do, the write's outcome is in doubt.
+ * The capacity of the ballot cache. Entries take about 72 bytes each, and the oldest are evicted. With three replicas
+ * per slot, a replica must remember the promises behind at most three full caches, and its promise table is larger than
+ * that (promise-table.ts). So the coordinator drops a ballot before the replicas forget their promise of it. That order
+ * matters because a replica that has forgotten the promise refuses a write under the ballot. If only some replicas
+ * refuse, the write's outcome is unknown.
  */
 const MAX_CACHED_BALLOTS = 250_000;
 
 export interface CachedBallot {
   readonly ballot: Version;
-  /** The version that was accepted when the ballot was promised. The ballot is valid only while the row has it. */
+  /**
+   * The version that the replicas accepted when they promised the ballot. The ballot is valid only while the row still
+   * has this version.
+   */
   readonly version: Version;
   readonly owners: Owners;
   /** When a majority's promises had arrived, on the monotonic clock. */
   readonly sinceMs: number;
 }
 
-/** Whether a write under this ballot needs a fresh modification stamp: see STAMP_MS. */
+/**
+ * Whether the cached ballot is too old to serve as a write's modification time, so that the write needs a fresh
+ * timestamp (see STAMP_MS).
+ */
 export function isOld({ sinceMs }: Pick<CachedBallot, 'sinceMs'>, nowMs: number): boolean {
   return nowMs - sinceMs >= STAMP_MS;
 }
 
-/** Field offsets within a record. `OWNERS` is the number of the replica set, or 0 once the ballot has been taken. */
+/**
+ * The offsets of the fields in a cache entry. `OWNERS` holds the number that `numberOf` gave to the row's replica set,
+ * or 0 once the ballot has been removed from the cache.
+ */
 const field = {
   BALLOT_STAMP: FIRST_FIELD,
   BALLOT_ACTOR: FIRST_FIELD + 1,
@@ -60,7 +71,7 @@ const FIELDS = 6;
 export class BallotCache {
   private readonly rows: RowRecords;
   private readonly maxAgeMs: number;
-  /** Numbers the replica sets, starting at 1, because a record can hold only numbers. */
+  /** Gives each replica set a number, starting at 1, because a cache entry can hold only numbers. */
   private readonly numbers = new WeakMap<Owners, number>();
   private lastNumber = 0;
 
@@ -110,7 +121,10 @@ export class BallotCache {
     if (at >= 0) this.rows.numbers[at + field.OWNERS] = 0;
   }
 
-  /** Queues a prefetch of the entry for the row whose name is bytes[start, end). */
+  /**
+   * Queues the cache entry of the row whose name is bytes[start, end), so that `touchExpected` prefetches the entry
+   * into the CPU cache.
+   */
   expect(bytes: Uint8Array, start: number, end: number): void {
     this.rows.expect(bytes, start, end);
   }

@@ -2,7 +2,7 @@
  * A map for short-lived entries. V8 reallocates the table of a `Map` whenever deleted entries have filled it, and once
  * one table is in the old generation, all later ones are allocated there too. Each discarded table then keeps its last
  * entries alive until the next full garbage collection. This class avoids that by starting a new `Map` before the
- * current one is promoted.
+ * current one is promoted to the old generation.
  */
 
 /** The map is replaced after MIN_ADDED insertions, plus ADDED_FACTOR for each entry that must be copied. */
@@ -37,7 +37,10 @@ export class InFlight<K, V> {
     this.map.delete(key);
   }
 
-  /** Yields the oldest value first. It skips values deleted during the iteration, and may skip those that are added. */
+  /**
+   * Yields the values, oldest first. Values that are deleted during the iteration are skipped. Values that are added
+   * during the iteration may be skipped.
+   */
   *values(): Generator<V, void> {
     const { map } = this;
     for (const [key, value] of map) if (this.map === map || this.map.get(key) === value) yield value;

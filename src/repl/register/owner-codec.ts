@@ -18,10 +18,12 @@
  * known and its length matches its fields; decoding anything else throws a `DamagedError`. Kinds are append-only. The
  * answer `unsent` comes from the node's own bus and is never encoded.
  *
- * Kind 4 needs the capability `fast-path`. Two groups of flags also need a capability of the recipient:
+ * Kind 4 is sent only to a node that has announced the capability `fast-path`. Two groups of flags also need a
+ * capability of the recipient:
  * - An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind (capability `eventual-requests`).
- * - A direct request or a read may add 0x20 within a batch, to continue a series (capability `series`). The replica
- *   then refuses it unless it has just accepted the preceding request, or answered it with a version.
+ * - A direct request or a read may add 0x20 within a batch, to continue a series (capability `series`). A series is a
+ *   run of pipelined requests that must take effect in order. The replica refuses a request with this flag unless it
+ *   has just accepted the preceding write, or answered the preceding read with a version.
  */
 
 import { unreachable } from '../../util/assert.ts';
@@ -39,16 +41,19 @@ const kindFlag = { FOLLOWING: 0x20, EVENTUAL: 0x40, ALONE: 0x80 } as const;
 const KIND_MASK = 0x1f;
 const answerKind = { PROMISED: 1, ACCEPTED: 2, HELD: 3, CONFLICT: 4, STALE: 5, UNABLE: 6, NEED: 7 } as const;
 
-/** Append-only: a reason is encoded as its index. */
+/**
+ * The reasons for the answer `unable`. New reasons must be added at the end, because a reason is encoded by its
+ * position in this list.
+ */
 const REASONS = ['ahead', 'amnesia', 'refused'] as const satisfies TemporaryRefusal['reason'][];
 
 /** The number of bytes in a request before the row's name. */
 const NAME_AT = 5;
 
-/** The shortest row name consists of the slot, the database and the terminator. */
+/** The shortest row name consists of the slot, the database and the byte that terminates the key. */
 const MIN_NAME_BYTES = 4;
 
-/** Returns a new array. */
+/** Encodes a request to a replica. The result is a new array, which the caller may keep. */
 export function encodeRequest(request: OwnerRequest<Uint8Array>): Uint8Array {
   const name = request.row.length;
   const at = NAME_AT + name;
@@ -96,7 +101,10 @@ export function digestRequestLength(row: RowName): number {
   return NAME_AT + row.length + 1;
 }
 
-/** Writes a digest READ at `start`, and returns its end offset. Requires: `bytes` has enough room. */
+/**
+ * Writes a READ that asks only for the row's version (a digest) at `start`, and returns its end offset. Requires:
+ * `bytes` has enough room.
+ */
 export function writeDigestRequest(bytes: Uint8Array, start: number, row: RowName): number {
   const at = writeStart(bytes, start, requestKind.READ, row);
   bytes[at] = 1;
@@ -160,7 +168,10 @@ function decodeFields(payload: Uint8Array, start: number, end: number): OwnerReq
   }
 }
 
-/** Flags the request at `start` as continuing the series of the preceding request. */
+/**
+ * Flags the request at `start` as continuing a series, which means that the replica may serve it only if the preceding
+ * request in the batch has succeeded.
+ */
 export function markFollowing(bytes: Uint8Array, start: number): void {
   bytes[start] = (bytes[start] as number) | kindFlag.FOLLOWING;
 }
@@ -169,7 +180,7 @@ export function isFollowing(payload: Uint8Array, start: number): boolean {
   return ((payload[start] as number) & kindFlag.FOLLOWING) !== 0;
 }
 
-/** Whether the request has this kind and no flag other than the series flag. */
+/** Whether the request at `start` has this kind and no flag other than `FOLLOWING`. */
 function isOfKind(payload: Uint8Array, start: number, kind: number): boolean {
   return ((payload[start] as number) & ~kindFlag.FOLLOWING) === kind;
 }
@@ -179,7 +190,10 @@ export function slotOfRequest(payload: Uint8Array, start: number): number {
   return ((payload[start + NAME_AT] as number) << 8) | (payload[start + NAME_AT + 1] as number);
 }
 
-/** These two functions return the bounds of the row's name. For a malformed request the range may be empty. */
+/**
+ * Returns the offset of the row's name in the request that begins at `start`. `nameEndOf` returns the end of the name;
+ * for a malformed request the two offsets may be equal.
+ */
 export function nameStartOf(start: number): number {
   return start + NAME_AT;
 }
@@ -190,7 +204,7 @@ export function nameEndOf(payload: Uint8Array, start: number, end: number): numb
   return nameEnd <= end ? nameEnd : start + NAME_AT;
 }
 
-/** Whether payload[start, end) is a digest READ. */
+/** Whether payload[start, end) is a READ that asks only for the row's version (a digest). */
 export function isDigestRequest(payload: Uint8Array, start: number, end: number): boolean {
   if (end - start <= NAME_AT + MIN_NAME_BYTES || !isOfKind(payload, start, requestKind.READ)) return false;
   return nameEndOf(payload, start, end) === end - 1 && payload[end - 1] === 1;
@@ -202,7 +216,7 @@ export class AcceptPlaces {
   nameEnd = 0;
   ballot = 0;
   next = 0;
-  /** This is -1 unless the request is a fast-path write. */
+  /** The offset of the version from which a direct write was computed, or -1 if the request is a plain ACCEPT. */
   builtOn = -1;
   /** The state extends from this offset to the end of the request. */
   state = 0;
@@ -226,7 +240,7 @@ export function findAccept(payload: Uint8Array, start: number, end: number, plac
   return true;
 }
 
-/** The most frequent answer by far. The array is shared and must not be modified. */
+/** The encoding of `accepted`, by far the most frequent answer. The array is shared and must not be modified. */
 export const ACCEPTED_BYTES: Uint8Array = Uint8Array.of(answerKind.ACCEPTED);
 
 const NEED = Uint8Array.of(answerKind.NEED);
@@ -234,12 +248,15 @@ const NEED = Uint8Array.of(answerKind.NEED);
 /** A scratch buffer for the answer to a digest READ. */
 const DIGEST = new Uint8Array(2 + VERSION_BYTES);
 
-/** Encodes the answer to a digest READ, which is `held` without a state, in a new array. */
+/**
+ * Encodes, in a new array, the answer to a READ that asks only for the version. That answer has the kind `held` and no
+ * state.
+ */
 export function encodeDigest(stamp: number, actor: number): Uint8Array {
   return writeDigest(pooledBytes(DIGEST.length), stamp, actor);
 }
 
-/** Whether the message answers a digest READ with exactly this version. */
+/** Whether the message is the answer to a digest READ and reports exactly this version. */
 export function isDigestOf(message: Message, { stamp, actor }: Version): boolean {
   return hasPayload(message, writeDigest(DIGEST, stamp, actor));
 }
@@ -252,7 +269,7 @@ function writeDigest(bytes: Uint8Array, stamp: number, actor: number): Uint8Arra
   return bytes;
 }
 
-/** The result may be a shared array and must not be modified. */
+/** Encodes a replica's answer. The result may be a shared array and must not be modified. */
 export function encodeAnswer(answer: Exclude<OwnerAnswer<Uint8Array>, { kind: 'unsent' }>): Uint8Array {
   switch (answer.kind) {
     case 'promised':

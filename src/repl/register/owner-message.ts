@@ -6,11 +6,20 @@
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** Extra fields for consistency levels other than `quorum`. They need the capability `eventual-requests`. */
+/**
+ * Extra fields of requests at consistency levels other than `quorum`. They may be sent only to a node that has
+ * announced the capability `eventual-requests`.
+ */
 interface LevelRequest {
-  /** The request is not part of Paxos, so it may park a write or read a parked one (handoff/parked-writes.ts). */
+  /**
+   * Set if the request is not part of Paxos. A replica that cannot change the row at the moment may then park the
+   * write, that is, store it as a hint for itself. A read may return such a parked write (handoff/parked-writes.ts).
+   */
   readonly isEventual?: boolean;
-  /** The level needs only one replica, so the answer is not a vote towards a quorum. Requires: `isEventual`. */
+  /**
+   * Set if the consistency level needs only one replica, so that the answer is not a vote towards a quorum. Requires:
+   * `isEventual`.
+   */
   readonly isAlone?: boolean;
 }
 
@@ -30,8 +39,9 @@ export interface AcceptRequest<V> extends LevelRequest {
   /** The ballot that the replica promises when it accepts: the proposer's next ballot, or `ballot` itself. */
   readonly next: Version;
   /**
-   * Set on the fast path, where this request also serves as the PREPARE. The sender has promised the ballot, stores
-   * this version, and forms a majority with any other replica. `next` then equals `ballot`.
+   * Set only for a direct write, where this request also serves as the PREPARE. It is the version that the sender
+   * stores and from which it computed `value`. The sender has itself promised the ballot, and forms a majority with any
+   * other replica. In a direct write, `next` equals `ballot`.
    */
   readonly builtOn?: Version | undefined;
 }
@@ -41,9 +51,15 @@ export interface ReadRequest extends LevelRequest {
   readonly row: RowName;
   /** Asks for the version only. That is enough to compare replicas, because a version identifies one state. */
   readonly digest: boolean;
-  /** For a large collection, asks for a reference to the replica's copy instead of the elements (row-delta.ts). */
+  /**
+   * For a large collection, asks for a reference instead of the elements. A reference is the collection's head plus the
+   * version of the replica's copy (row-delta.ts).
+   */
   readonly byReference?: boolean;
-  /** The read does not wait for a journal's pending entry. This is never sent to another node. */
+  /**
+   * Set if the replica should answer at once, even though the row is in a journal entry whose outcome is not known yet.
+   * Only requests to the local replica have this field; it is not encoded.
+   */
   readonly skipsPending?: boolean;
 }
 
@@ -70,7 +86,7 @@ export interface TemporaryRefusal {
   readonly kind: 'unable';
   /**
    * `ahead`: the ballot is too far ahead of the replica's clock. `amnesia`: the replica is recovering and may have lost
-   * promises. `refused`: it cannot serve the request at the moment, for example because its disk is full.
+   * promises. `refused`: the replica cannot serve the request at the moment, for example because its disk is full.
    */
   readonly reason: 'ahead' | 'amnesia' | 'refused';
 }
@@ -87,7 +103,7 @@ export type OwnerAnswer<V> =
   | {
       readonly kind: 'promised';
       readonly version: Version;
-      /** Omitted if the proposer already stores this version. */
+      /** The row's state at `version`. The replica omits the state if the proposer already stores that version. */
       readonly value: V | undefined;
     }
   | { readonly kind: 'accepted' }

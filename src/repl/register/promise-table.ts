@@ -4,9 +4,9 @@
  * Invariants: the result of `of` for a row never decreases while the process runs. It is at least every promise made
  * for the row, and at least `promisedBefore`, which covers all promises of earlier processes.
  *
- * Raising a promise is always safe, because it only makes the replica refuse more. The table relies on this twice. An
- * evicted promise raises the slot's floor, a promise that applies to all rows of the slot. And rows with the same hash
- * (row-records.ts) share the highest of their promises.
+ * Raising a promise is always safe, because it only makes the replica refuse more. The table relies on that in two
+ * places. An evicted promise raises the slot's floor, a promise that applies to all rows of the slot. And rows with the
+ * same hash (row-records.ts) share the highest of their promises.
  *
  * A slot's flush marker and its lease journal are slot-wide registers. A promise for one of them applies to every row
  * of the slot, and their own promise is at least the highest promise of any row in the slot.
@@ -17,29 +17,45 @@ import { speaksForSlot, slotOfRow, type RowName } from '../../keyspace/rows/row-
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
-/** Promises take about 72 bytes each. The oldest are evicted, but ballot caches have dropped them by then. */
+/**
+ * The capacity of the promise table. Promises take about 72 bytes each, and the oldest are evicted. The table is so
+ * large that proposers have dropped a ballot from their caches before its promise is evicted here.
+ */
 const MAX_PROMISES = 1_000_000;
 
-/** Offset of the promise (a stamp and an actor) in a record. */
+/** The offset of the promised ballot (a timestamp and a node id) in a row's record. */
 const PROMISE_FIELD = FIRST_FIELD;
 
-/** Offset of the fields that `HeldRows` keeps in the same record. They are zero for a new row. */
+/**
+ * The offset of the fields that the version cache `HeldRows` (owner/held-rows.ts) keeps in a row's record, after the
+ * promise. These fields are zero in a new record.
+ */
 export const HELD_FIELD = FIRST_FIELD + 2;
 const FIELDS = 6;
 
-/** Each slot has two versions (stamp and actor): the promise for all its rows, and the highest promise for any one. */
+/**
+ * The offsets of the two ballots that are kept for each slot. `FLOOR` is a promise that applies to all rows of the
+ * slot. `HIGHEST` is the highest promise made for any single row. Each takes two numbers: a timestamp and a node id.
+ */
 const slotField = { FLOOR: 0, HIGHEST: 2 } as const;
 const SLOT_FIELDS = 4;
 
 export class PromiseTable {
-  /** Eviction spares recently used records, because an evicted promise is raised for all rows of its slot. */
+  /**
+   * The promises of single rows. Eviction spares recently used records, because an evicted promise becomes a promise
+   * for all rows of its slot, which makes the replica refuse more.
+   */
   readonly rows: RowRecords;
   /**
-   * Holds the `slotField`s side by side, since every ACCEPT needs both. The topology register uses slot LOCAL_PREFIX.
+   * The two ballots of each slot (see `slotField`), stored side by side because every ACCEPT needs both. The array
+   * extends to the pseudo-slot LOCAL_PREFIX, which the register of the topology uses.
    */
   private readonly slots = new Float64Array((LOCAL_PREFIX + 1) * SLOT_FIELDS);
   private promisedBefore: Version;
-  /** The highest stamp of any slot's floor. Nearly all ballots are newer, so their slot's floor need not be read. */
+  /**
+   * The highest timestamp of any slot-wide promise (a slot's floor). Nearly all ballots are newer, and `isSlotAbove`
+   * then need not read the floor of their slot.
+   */
   private highestFloor = 0;
 
   constructor(options: { promisedBefore: Version; limit?: number }) {
@@ -65,7 +81,10 @@ export class PromiseTable {
     return this.isAboveAt(this.rows.find(row), slotOfRow(row), ballot);
   }
 
-  /** Whether an ordinary (not slot-wide) row's promise is higher than the ballot. `at` is its record, or -1. */
+  /**
+   * Whether the row's promise is higher than the ballot. `at` is the offset of the row's record, or -1 if it has none.
+   * Requires: the row is not a slot-wide register (a flush marker or a journal).
+   */
   isAboveAt(at: number, slot: number, ballot: Version): boolean {
     if (compareVersions(this.promisedBefore, ballot) > 0) return true;
     if (this.isSlotAbove(slot, ballot)) return true;
@@ -73,8 +92,9 @@ export class PromiseTable {
   }
 
   /**
-   * Returns the actor for which the row is reserved, or 0. A row is reserved for an actor that was promised a ballot
-   * and can still use it. `at` is the row's record, or -1 if it has none; `held` is its stored version.
+   * Returns the id of the node for which the row is reserved, or 0 if there is none. A row is reserved for a node that
+   * was promised a ballot and can still use it. `at` is the offset of the row's record, or -1 if it has none. `held` is
+   * the row's stored version.
    */
   reservedAt(at: number, slot: number, held: Version): number {
     const { numbers } = this.rows;
@@ -83,7 +103,7 @@ export class PromiseTable {
     return this.isSlotAbove(slot, promise) ? 0 : promise.actor;
   }
 
-  /** Returns the actor that holds a usable promise for the row, or 0. */
+  /** Returns the id of the node that was promised a ballot for the row and can still use it, or 0 if there is none. */
   reserved(row: RowName, held: Version): number {
     return this.reservedAt(this.rows.find(row), slotOfRow(row), held);
   }
@@ -103,14 +123,17 @@ export class PromiseTable {
     this.raiseAt(at < 0 ? this.add(row) : at, slotOfRow(row), ballot);
   }
 
-  /** Raises the promise of an ordinary (not slot-wide) row whose record is `at`. */
+  /**
+   * Raises the promise of the row whose record is at offset `at`. Requires: the row is not a slot-wide register (a
+   * flush marker or a journal).
+   */
   raiseAt(at: number, slot: number, ballot: Version): void {
     this.rows.use(at);
     raiseTo(this.rows.numbers, at + PROMISE_FIELD, ballot);
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
-  /** Prefetches the slot's memory that `raiseAt` will write. The result has no meaning. */
+  /** Prefetches into the CPU cache the slot's entry that `raiseAt` will write. The result has no meaning. */
   touch(slot: number): number {
     return this.slots[slot * SLOT_FIELDS + slotField.HIGHEST] as number;
   }
@@ -119,7 +142,10 @@ export class PromiseTable {
     return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }
 
-  /** Adds a record for a new row. If that evicts another row, its promise becomes a promise for its whole slot. */
+  /**
+   * Adds a record for a new row and returns its offset. If another row is evicted to make room, the evicted row's
+   * promise becomes a promise for its whole slot.
+   */
   add(row: RowName): number {
     const at = this.rows.add(row);
     const { evictedSlot, numbers } = this.rows;
@@ -140,7 +166,10 @@ export class PromiseTable {
     return maxVersion(this.highestOfRows(slot), floor);
   }
 
-  /** Returns an upper bound of the promises, and so of the accepted versions, of the slot's ordinary rows. */
+  /**
+   * Returns an upper bound of the promises made for single rows of the slot, ignoring slot-wide promises. Accepting a
+   * version also promises it, so the result bounds the accepted versions of those rows too.
+   */
   highestOfRows(slot: number): Version {
     const highest = versionAt(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST);
     return maxVersion(this.promisedBefore, highest);

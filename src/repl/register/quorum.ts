@@ -15,7 +15,10 @@ const MAX_OWNERS = 30;
 /** Assigns a bit to each replica of a slot, and evaluates masks of these bits. */
 export class Tally {
   readonly members: readonly MemberId[];
-  /** The current replicas. This excludes those that the slot is moving to, which may not have its rows yet. */
+  /**
+   * The mask of the slot's current replicas. It excludes the nodes that the slot is moving to, which may not have the
+   * slot's rows yet.
+   */
   readonly currentMask: number;
   private readonly incomingMask: number;
   private readonly all: number;
@@ -41,7 +44,9 @@ export class Tally {
     return -1;
   }
 
-  /** Whether `mask` is a majority of the current replicas and, during a move, also of the incoming ones. */
+  /**
+   * Whether `mask` is a majority of the current replicas and, while the slot moves, also of the replicas it moves to.
+   */
   isQuorum(mask: number): boolean {
     return isMajority(mask, this.currentMask) && (this.incomingMask === 0 || isMajority(mask, this.incomingMask));
   }
@@ -64,7 +69,10 @@ export class Tally {
 
 const tallies = new WeakMap<Owners, Tally>();
 
-/** Returns the tally for a replica set. A tally is immutable, so all requests share one. */
+/**
+ * Returns the `Tally` (the assignment of mask bits to replicas) for a replica set. It is immutable, so all requests
+ * share one.
+ */
 export function tallyOf(owners: Owners): Tally {
   let tally = tallies.get(owners);
   if (tally === undefined) {

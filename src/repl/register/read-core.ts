@@ -5,9 +5,9 @@
  * state. Otherwise a no-op write decides the row's value (effect `settle`). Returning the highest version without a
  * majority would not be linearizable: that version may never be chosen, and the next read may not see it.
  *
- * The first round asks only as many replicas as a quorum needs: the best-ranked one for the row, the others for a
- * digest (the version). The remaining replicas are asked as soon as one fails, two disagree, or the hedging delay has
- * passed (Dean and Barroso, "The Tail at Scale", 2013).
+ * The first round asks only as many replicas as a quorum needs: it asks the best-ranked one for the row's state, and
+ * the others for a digest (only the version). The remaining replicas are asked as soon as one replica fails, two
+ * replicas disagree, or the hedging delay has passed (Dean and Barroso, "The Tail at Scale", 2013).
  *
  * The class is pure: `step(event, nowMs)` returns effects, and coordinator/row-reads.ts carries them out.
  *
@@ -34,14 +34,14 @@ export const READ_RETRY_MS = 10;
 /** How long a round waits for a quorum of answers before it is retried. */
 const READ_PHASE_TIMEOUT_MS = 1_000;
 
-/** How often timeouts are checked while reads are in progress; see `REGISTER_TICK_MS`. */
+/** How often timeouts are checked while reads are in progress. One periodic check is cheaper than a timer per read. */
 const READ_TICK_MS = 2;
 
 export interface ReadDeps {
   owners(slot: number): Owners;
   /** Orders a slot's replicas by preference: this node first, then the healthy ones, fastest first. */
   rank(members: readonly MemberId[]): readonly MemberId[];
-  /** How long to wait for these replicas before asking others too: about their 99th percentile of latency. */
+  /** How long to wait for these replicas before asking others too: about the 99th percentile of their latency. */
   hedgeAfterMs(members: readonly MemberId[]): number;
 }
 
@@ -51,7 +51,7 @@ export type ReadEvent<V> =
       readonly id: number;
       readonly row: RowName;
       readonly deadlineMs: number;
-      /** Asks for a reference instead of the elements of a large collection. */
+      /** For a large collection, asks only for a reference to a replica's copy, without the elements. */
       readonly byReference?: boolean;
     }
   | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: OwnerAnswer<V> }
@@ -67,11 +67,14 @@ export type ReadEffect<V> =
       readonly version: Version;
       readonly value: V | undefined;
     }
-  /** The replicas disagree. The shell must make a no-op write of the row and answer with the state that it finds. */
+  /**
+   * The replicas disagree. The caller must make a no-op write of the row, and answer the read with the state that this
+   * write finds.
+   */
   | { readonly kind: 'settle'; readonly id: number; readonly row: RowName; readonly deadlineMs: number }
   /** No quorum answered before the deadline, or too many reads are in progress. */
   | { readonly kind: 'fail'; readonly id: number; readonly reason: 'no-quorum' | 'overloaded' }
-  /** Read repair: the shell sends a chosen version to a replica that has an older one. */
+  /** Read repair: the caller must send a chosen version to a replica that has an older one. */
   | { readonly kind: 'repair'; readonly to: MemberId; readonly request: AcceptRequest<V> }
   | { readonly kind: 'learn'; readonly from: MemberId; readonly epoch: number };
 
@@ -94,12 +97,15 @@ export class ReadWork<V> {
   ranked: readonly MemberId[] = [];
   /** How many members of `ranked` have been asked. */
   asked = 0;
-  /** Members that were asked for the version only, as a mask of `tally`. */
+  /** A bit mask of the replicas that were asked for the version only. `tally` assigns the bits. */
   digests = 0;
-  /** This round's answers, in the order of `tally.members`, and a mask of the members that have answered. */
+  /**
+   * `seen` holds this round's answers, in the order of `tally.members`. `seenMask` is a bit mask of the replicas that
+   * have given them.
+   */
   readonly seen: (Held<V> | undefined)[] = [undefined, undefined, undefined];
   seenMask = 0;
-  /** Members that could not answer (mask). */
+  /** A bit mask of the replicas that could not answer in this round. */
   failed = 0;
 
   constructor(options: { id: number; row: RowName; deadlineMs: number; byReference: boolean; tally: Tally }) {
@@ -118,11 +124,14 @@ export class ReadCore<V> {
   /** All reads in progress, by the id of their current round. */
   private readonly attempts = new InFlight<number, ReadWork<V>>();
   private readonly tickMs: number;
-  /** Infinity while no read is in progress. */
+  /** When timeouts are next checked. It is Infinity while no read is in progress. */
   private nextTickMs = Number.POSITIVE_INFINITY;
   private lastId = 0;
   private effects: ReadEffect<V>[] = [];
-  /** Caches the first round for each array that `rank` returned; `rank` reuses an array for a while. */
+  /**
+   * Caches which replicas a read asks first, keyed by the array that `deps.rank` returned. The cache works because
+   * `rank` returns the same array for a while.
+   */
   private readonly firstRounds = new WeakMap<readonly MemberId[], FirstRound>();
 
   constructor(options: { deps: ReadDeps; maxReads?: number; tickMs?: number }) {
@@ -136,12 +145,15 @@ export class ReadCore<V> {
     return this.attempts.size;
   }
 
-  /** When the shell must next send `wake`; Infinity while no read is in progress. */
+  /** When the caller must next pass the event `wake` to `step`. It is Infinity while no read is in progress. */
   get wakeAtMs(): number {
     return this.nextTickMs;
   }
 
-  /** `nowMs`: monotonic milliseconds. The returned effects belong to the caller. */
+  /**
+   * Handles one event and returns the effects to carry out. `nowMs` is the monotonic time. The caller may keep the
+   * returned array.
+   */
   step(event: ReadEvent<V>, nowMs: number): ReadEffect<V>[] {
     switch (event.kind) {
       case 'start':
@@ -161,7 +173,10 @@ export class ReadCore<V> {
     return effects;
   }
 
-  /** Most steps have one effect, and an array literal allocates less than a push to an empty array. */
+  /**
+   * Adds an effect to the result of the current `step`. Most steps have only one effect, and an array literal allocates
+   * less than a push to an empty array.
+   */
   private emit(effect: ReadEffect<V>): void {
     if (this.effects.length === 0) this.effects = [effect];
     else this.effects.push(effect);
@@ -169,7 +184,10 @@ export class ReadCore<V> {
 
   // --- decisions that the mutants of test/sim/cluster/mutants.ts override --------------------------------------------
 
-  /** Returns the highest reported version if a quorum has reported it, which proves that it is chosen. */
+  /**
+   * Returns the highest reported version if a quorum has reported it, which proves that it is chosen. Otherwise returns
+   * undefined.
+   */
   protected chosen(work: ReadWork<V>): Version | undefined {
     let highest = ZERO_VERSION;
     let mask = 0;
@@ -268,7 +286,10 @@ export class ReadCore<V> {
     else if (work.phase === 'all' && work.tally.isQuorum(work.seenMask)) this.awaitOthers(work, nowMs);
   }
 
-  /** A quorum has answered but disagrees. Waits briefly, since the remaining replicas may still produce a majority. */
+  /**
+   * Called when a quorum has answered with different versions. Waits briefly for the remaining replicas, whose answers
+   * may still give the highest version a majority.
+   */
   private awaitOthers(work: ReadWork<V>, nowMs: number): void {
     work.phase = 'others';
     work.dueMs = Math.min(work.deadlineMs, nowMs + this.deps.hedgeAfterMs(work.ranked));
@@ -288,7 +309,10 @@ export class ReadCore<V> {
     this.finish(work, { kind: 'done', id: work.id, row: work.row, version, value });
   }
 
-  /** The replicas asked for a digest do not form a quorum, so some member of any quorum has sent the state. */
+  /**
+   * Returns the state of a version that a quorum has reported. The replicas that were asked for the version only do not
+   * form a quorum, so at least one member of any quorum has sent the state.
+   */
   private stateOf(work: ReadWork<V>, version: Version): V | undefined {
     const { seen } = work;
     for (let place = 0; place < seen.length; place++) {
@@ -308,7 +332,10 @@ export class ReadCore<V> {
     this.judge(work, nowMs);
   }
 
-  /** Ends a round without agreement: with a no-op write if a quorum has answered, otherwise with a retry. */
+  /**
+   * Ends a round in which no version got a majority. If a quorum has answered, the read continues as a no-op write.
+   * Otherwise the round is retried after a delay.
+   */
   private conclude(work: ReadWork<V>, nowMs: number): void {
     if (work.deadlineMs > nowMs && work.tally.isQuorum(work.seenMask)) {
       this.finish(work, { kind: 'settle', id: work.id, row: work.row, deadlineMs: work.deadlineMs });
@@ -344,8 +371,10 @@ interface FirstRound {
 }
 
 /**
- * Picks the shortest prefix of `ranked` that is a quorum. All its members except the first and the last send digests.
- * The prefix is not a quorum without its last member, so those that send digests are not a quorum either.
+ * Picks the replicas that a read asks first: the shortest prefix of `ranked` that is a quorum. The first replica is
+ * asked for the state, and the others for a digest (only the version). The replicas that send digests must not form a
+ * quorum by themselves, or a quorum could agree on a version whose state nobody has sent. If they would form one, the
+ * last replica is asked for the state too.
  */
 function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
   let mask = 0;
@@ -354,7 +383,7 @@ function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
     mask |= tally.bitOf(must(ranked[first++], 'the ranking must contain a quorum of replicas'));
   const firstBit = tally.bitOf(ranked[0] as MemberId);
   const lastBit = tally.bitOf(ranked[first - 1] as MemberId);
-  // If the quorum depends on the first member anyway, the last one may send a digest too.
+  // The last replica must send the state only if the replicas after the first form a quorum by themselves.
   const digests = tally.isQuorum(mask & ~firstBit) ? mask & ~firstBit & ~lastBit : mask & ~firstBit;
   return { members: ranked.slice(0, first), digests };
 }

@@ -19,32 +19,41 @@ export interface Doubt<C, R> {
   readonly version: Version;
   readonly changes: readonly Waiting<C>[];
   /**
-   * The replies to send if the proposal turns out to be part of the row's state. Undefined once the writes have run
-   * again, because the replies of the first run are then lost.
+   * The replies to send if the proposal turns out to have taken effect. It is undefined once the writes have run a
+   * second time, because the replies of their first run are then lost.
    */
   replies: readonly R[] | undefined;
-  /** Whether the next version builds on a state without the proposal. The writes then run again, before all others. */
+  /**
+   * Whether a later PREPARE has found a state that does not include the proposal. The proposal's writes then run again,
+   * before all other queued writes.
+   */
   isOut: boolean;
 }
 
-/** One Paxos phase: a ballot, a request sent to all replicas, and their answers so far as masks of `tally`. */
+/**
+ * One Paxos phase (PREPARE or ACCEPT): a ballot, a request that was sent to all replicas, and their answers so far. The
+ * answers are bit masks with one bit per replica, which `tally` assigns.
+ */
 export class Attempt<V, R> {
   readonly id: number;
   readonly ballot: Version;
   readonly owners: Owners;
   readonly tally: Tally;
-  /** For a PREPARE, this node's copy when the attempt began. For an ACCEPT, the state that the proposal builds on. */
+  /**
+   * For a PREPARE, this node's copy of the row when the attempt began. For an ACCEPT, the state from which the proposal
+   * was computed.
+   */
   readonly held: Held<V> | undefined;
   /** The proposal of an ACCEPT; undefined for a PREPARE. */
   readonly result: Result<V, R> | undefined;
   /** For an ACCEPT, the next ballot, which the replicas promise when they accept. */
   readonly next: Version;
   yes = 0;
-  /** Replicas that have refused permanently. */
+  /** A bit mask of the replicas that have refused permanently. */
   refused = 0;
-  /** Replicas that have refused temporarily, and may still accept the request. */
+  /** A bit mask of the replicas that have refused temporarily, and may still accept the request. */
   unable = 0;
-  /** Replicas that could not apply a delta and were sent the complete state. */
+  /** A bit mask of the replicas that could not apply a delta and were sent the complete state. */
   needed = 0;
   conflictSeen = false;
   /** For a PREPARE, the answer with the highest version. */
@@ -72,14 +81,17 @@ export class Attempt<V, R> {
     return this.tally.isQuorum(this.yes);
   }
 
-  /** Returns the state that a promise refers to. The replica omits the state if this node has the same version. */
+  /**
+   * Returns the version and state that a replica has reported in its answer to a PREPARE. A replica omits the state if
+   * this node has the same version, so this node's copy is returned in that case.
+   */
   stateIn(answer: Held<V>): Held<V> {
     const { held } = this;
     return held !== undefined && equalVersions(held.version, answer.version) ? held : answer;
   }
 }
 
-/** A write whose ACCEPT was sent by the fast path, and that the core takes over. */
+/** A write whose ACCEPT was sent by the fast path, and that `RegisterCore` takes over. */
 export interface Begun<V, C, R> {
   readonly row: RowName;
   readonly waiting: Waiting<C>;
@@ -87,7 +99,7 @@ export interface Begun<V, C, R> {
   readonly next: Version;
   readonly owners: Owners;
   readonly result: Result<V, R>;
-  /** The answers so far, as masks of the tally. */
+  /** The answers so far, as bit masks of the replicas that accepted, refused permanently and refused temporarily. */
   readonly yes: number;
   readonly refused: number;
   readonly unable: number;
@@ -105,7 +117,10 @@ export class RowWork<V, C, R> {
   doubt: Doubt<C, R> | undefined = undefined;
   /** When the attempt times out, or the backoff before the next attempt ends. */
   dueMs = 0;
-  /** Whether the row waits for data that its handlers need. No attempt is in progress meanwhile. */
+  /**
+   * Whether the row's writes are waiting for data that their command handlers need to be loaded. No attempt is in
+   * progress meanwhile.
+   */
   isLoading = false;
   /** The number of consecutive refused attempts. */
   tries = 0;
@@ -116,7 +131,10 @@ export class RowWork<V, C, R> {
   }
 }
 
-/** A power of two above MAX_CHANGES, and therefore above the number of attempts in progress. */
+/**
+ * The capacity of the attempt table. It is a power of two above the limit on pending writes (MAX_CHANGES), and
+ * therefore above the number of attempts in progress.
+ */
 const ATTEMPT_SLOTS = 2 ** 17;
 
 /** Attempt ids wrap around after this many attempts. No answer arrives that late. */
@@ -142,7 +160,10 @@ export class AttemptTable<V, C, R> {
     this.works[attempt.id & (ATTEMPT_SLOTS - 1)] = work;
   }
 
-  /** Creates the row's state for an attempt that the fast path began. */
+  /**
+   * Creates the row's `RowWork` for a write that the fast path began, with that write's ACCEPT as the attempt in
+   * progress.
+   */
   adopt(begun: Begun<V, C, R>): RowWork<V, C, R> {
     const { row, waiting, ballot, next, owners, result, dueMs } = begun;
     const work = new RowWork<V, C, R>(row, waiting);
@@ -157,7 +178,7 @@ export class AttemptTable<V, C, R> {
     return work;
   }
 
-  /** Returns undefined if the attempt has ended. */
+  /** Returns the `RowWork` of the row to which the attempt belongs, or undefined if the attempt has ended. */
   workOf(attempt: number): RowWork<V, C, R> | undefined {
     const work = this.works[attempt & (ATTEMPT_SLOTS - 1)];
     return work?.attempt?.id === attempt ? work : undefined;
@@ -174,8 +195,9 @@ export class AttemptTable<V, C, R> {
 }
 
 /**
- * Moves no-op writes that are in doubt back to the queue. Running them again is harmless, and also necessary: they must
- * return the state of the version that is finally chosen, which may include other writes.
+ * Moves no-op writes whose proposal has an unknown outcome back to the row's queue. Running them again is harmless. It
+ * is also necessary, because they must return the state of the version that is finally chosen, and that version may
+ * include other writes. `looks` says whether a write is a no-op.
  */
 export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) => boolean): void {
   const { doubt } = work;
@@ -189,9 +211,10 @@ export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C)
 }
 
 /**
- * Whether a PREPARE should wait for the replicas beyond a majority. Repair works by no-op writes, and an eventual write
- * may exist on one replica only. If the repair built on a majority without that replica, it would overwrite the very
- * write that it should spread.
+ * Whether a PREPARE that a majority has answered should also wait for the remaining replicas. It waits if all queued
+ * writes are no-op writes, because repair uses those to spread the newest version. That version may be an eventual
+ * write that exists on one replica only. If the no-op write built on a majority without that replica, it would
+ * overwrite the very write that it should spread.
  */
 export function wantsAll<V, C, R>(
   { doubt, waiting }: RowWork<V, C, R>,
@@ -202,7 +225,7 @@ export function wantsAll<V, C, R>(
   return !tally.isAll(yes | refused | unable);
 }
 
-/** Whether this replica can still accept, and its vote would complete a majority. */
+/** Whether the replica `owner` can still accept the attempt's proposal, and its vote would complete a majority. */
 export function isDecisive<V, R>(attempt: Attempt<V, R>, owner: MemberId): boolean {
   if (owner === 0) return false;
   const { tally, yes, refused, unable, needed } = attempt;
@@ -210,7 +233,10 @@ export function isDecisive<V, R>(attempt: Attempt<V, R>, owner: MemberId): boole
   return bit !== 0 && ((refused | unable | needed) & bit) === 0 && tally.isQuorum(yes | bit);
 }
 
-/** Returns a `Doubt` for the writes of a proposal that are still unanswered, or undefined if there are none. */
+/**
+ * Returns a `Doubt` for those writes of `batch` that `isOpen` marks as still unanswered, or undefined if there are
+ * none.
+ */
 export function doubtOf<C, R>(
   batch: readonly Waiting<C>[],
   replies: readonly R[] | undefined,
@@ -222,7 +248,10 @@ export function doubtOf<C, R>(
   return { version, changes, replies: replies?.filter((_, i) => isOpen[i]), isOut: false };
 }
 
-/** Concatenates both lists. Most batches have one write, and an array literal allocates less than a push. */
+/**
+ * Returns the writes of `again`, followed by those of `batch`. Most batches have only one write, and an array literal
+ * allocates less than a push to an empty array.
+ */
 export function changesOf<C>(again: readonly Waiting<C>[], batch: readonly Waiting<C>[]): C[] {
   const first = again[0] ?? batch[0];
   if (first === undefined) return [];

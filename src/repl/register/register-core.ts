@@ -6,8 +6,9 @@
  *                  → ACCEPT(B, f(value), next ballot) at a majority → reply
  * ```
  *
- * PREPARE is skipped if the row's next ballot is cached and this node's copy still has the version with which it was
- * promised. Writes that arrive during an attempt are queued, and all queued writes go into the next ACCEPT.
+ * PREPARE is skipped if the row's next ballot is cached and this node's copy still has the version that the replicas
+ * accepted when they promised that ballot. Writes that arrive during an attempt are queued, and all queued writes go
+ * into the next ACCEPT.
  *
  * The class is pure: `step(event, nowMs)` returns effects, and time, randomness, the clock and the local copies are
  * passed in. The shell (coordinator/coordinator.ts) carries out `ask` effects, also those addressed to this node, and
@@ -20,11 +21,11 @@
  * - A proposal may be a delta against the version that it builds on (row-delta.ts). A replica with another version
  *   answers `need` and is sent the complete state, once (effect `whole`). Until it answers again, or if the state
  *   cannot be sent, the outcome at that replica is unknown.
- * - f runs again only if its earlier proposal can never be chosen. That holds for an ACCEPT(B) if every replica refused
- *   it permanently, or if a majority has promised a higher ballot and stores only versions below B. If that majority's
- *   highest version is B, the next version builds on B, and the write succeeds when that version is chosen. If it is
- *   above B, the proposer cannot know whether it includes the write, and the outcome is `uncertain`. The same goes for
- *   a write whose second proposal also has an unknown outcome.
+ * - f runs again only if its earlier proposal can never be chosen. An ACCEPT(B) can never be chosen if every replica
+ *   refused it permanently, or if a majority has promised a higher ballot and stores only versions below B. If that
+ *   majority's highest version is B, the next version builds on B, and the write succeeds when that version is chosen.
+ *   If the highest version is above B, the proposer cannot know whether that version includes the write, and the
+ *   outcome is `uncertain`. A write is also `uncertain` if its second proposal has an unknown outcome too.
  * - A write is answered once, at the latest one phase timeout after its deadline.
  *
  * Requires: a request is delivered at most once (the bus never resends a frame). Otherwise a replica could accept the
@@ -63,10 +64,13 @@ export class RegisterCore<V, C, R> {
   private readonly limits: RegisterLimits;
   private readonly rows = new InFlight<RowName, RowWork<V, C, R>>();
   private readonly attempts = new AttemptTable<V, C, R>();
-  /** Infinity while no write is in progress. */
+  /** When timeouts are next checked. It is Infinity while no write is in progress. */
   private nextTickMs = Number.POSITIVE_INFINITY;
   private changes = 0;
-  /** Rows that wait for the event `begin`; undefined unless `hold` was called. */
+  /**
+   * The rows whose first attempt is delayed until the event `begin`. It is undefined except between a call of `hold`
+   * and that event.
+   */
   private held: RowWork<V, C, R>[] | undefined = undefined;
   private effects: RegisterEffect<V, C, R>[] = [];
 
@@ -81,7 +85,7 @@ export class RegisterCore<V, C, R> {
     return this.changes;
   }
 
-  /** When the shell must next send `wake`; Infinity while no write is in progress. */
+  /** When the caller must next pass the event `wake` to `step`. It is Infinity while no write is in progress. */
   get wakeAtMs(): number {
     return this.nextTickMs;
   }
@@ -97,8 +101,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Counts a write of the fast path towards the limit, until `release` is called or the core has adopted and answered
-   * it. Returns false if the limit is reached.
+   * Counts one more write towards the limit on pending writes. Returns false, without counting it, if the limit is
+   * reached. The fast path calls this too. Its write then counts until it calls `release`, or until this class has
+   * adopted the write and answered it.
    */
   reserve(): boolean {
     if (this.changes >= this.limits.maxChanges) return false;
@@ -132,15 +137,16 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Whether the attempt's ACCEPT may still be sent to a replica. A request carries the epoch that is current when it is
-   * sent. Under a later epoch the replica might vote in a different replica set than the one that the attempt counts.
+   * Whether the attempt's ACCEPT may still be sent to a replica. A request carries the topology epoch that is current
+   * when it is sent. Under a later epoch, the recipient might vote as a member of a different replica set than the one
+   * whose majority the attempt counts.
    */
   mayStillAsk(attempt: number): boolean {
     const work = this.attempts.workOf(attempt);
     return work?.attempt !== undefined && this.mayAccept(work, work.attempt);
   }
 
-  /** Whether the attempt can still reach a majority, but only with this replica's vote. */
+  /** Whether the attempt can still reach a majority, but only with the vote of the replica `owner`. */
   isNeeded(attempt: number, owner: MemberId): boolean {
     const under = this.attempts.workOf(attempt)?.attempt;
     if (under === undefined) return false;
@@ -150,8 +156,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Handles a replica that refused a write which the others accepted, because it had promised `max` to another node. It
-   * would refuse the cached ballot too, so the row's next write starts with a PREPARE.
+   * Called when a replica has refused a write of the row because it had promised the ballot `max` to another node,
+   * although the other replicas may have accepted the write. That replica would refuse the row's cached ballot too. So
+   * the cached ballot is dropped, and the row's next write starts with a PREPARE.
    */
   outpromised(row: RowName, max: Version): void {
     this.deps.clock.observe(max.stamp);
@@ -161,13 +168,17 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Delays new writes until the event `begin`, which must follow in the same tick. A row's writes then share an ACCEPT.
+   * Delays new writes until the event `begin`, which must follow in the same tick. The delayed writes of one row then
+   * share one ACCEPT.
    */
   hold(): void {
     this.held ??= [];
   }
 
-  /** `nowMs`: monotonic milliseconds. The returned effects belong to the caller. */
+  /**
+   * Handles one event and returns the effects to carry out. `nowMs` is the monotonic time. The caller may keep the
+   * returned array.
+   */
   step(event: RegisterEvent<V, C>, nowMs: number): RegisterEffect<V, C, R>[] {
     switch (event.kind) {
       case 'submit':
@@ -198,7 +209,10 @@ export class RegisterCore<V, C, R> {
     return effects;
   }
 
-  /** Most steps have one effect, and an array literal allocates less than a push to an empty array. */
+  /**
+   * Adds an effect to the result of the current `step`. Most steps have only one effect, and an array literal allocates
+   * less than a push to an empty array.
+   */
   private emit(effect: RegisterEffect<V, C, R>): void {
     if (this.effects.length === 0) this.effects = [effect];
     else this.effects.push(effect);
@@ -212,41 +226,46 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Whether the next ballot may be cached. A conflict means that another node is writing the row, and a DIRECT request
-   * has no next ballot.
+   * Whether the ballot that was promised along with this ACCEPT may be cached for the row's next write. It may not
+   * after a conflict, which means that another node is writing the row. A direct write asks for no such promise, so it
+   * has no ballot to cache.
    */
   protected mayCache(attempt: Attempt<V, R>): boolean {
     return !attempt.conflictSeen && !equalVersions(attempt.next, attempt.ballot);
   }
 
   /**
-   * Whether the replicas that promised may be asked to accept. If the replica set has changed, their majority is no
-   * longer a quorum, yet those that remain replicas would accept a request that carries the new epoch.
+   * Whether the replicas that promised may be asked to accept. They may not if the slot's replica set has changed since
+   * the PREPARE, because their majority is then no longer a quorum. The replicas cannot detect this themselves: the
+   * ACCEPT would carry the new epoch, so those that remain replicas would accept it.
    */
   protected mayAccept(work: RowWork<V, C, R>, attempt: Attempt<V, R>): boolean {
     return this.deps.mayAccept(slotOfRow(work.row), attempt.owners);
   }
 
-  /** Returns the state to build on, which is the one with the higher version. */
+  /** Returns whichever of two answers to a PREPARE has the higher version. The proposal is computed from that state. */
   protected choose(best: Held<V>, answered: Held<V>): Held<V> {
     return compareVersions(answered.version, best.version) > 0 ? answered : best;
   }
 
   /**
-   * Determines whether the row includes a proposal in doubt. `found` is the highest version of a majority that has
-   * promised a later ballot.
+   * Determines whether the row's state includes an earlier proposal whose outcome was unknown (`in`) or does not
+   * (`out`). `found` is the highest version stored by a majority that has since promised a later ballot.
    */
   protected fateOf({ version }: Doubt<C, R>, found: Version): 'in' | 'out' | 'unknown' {
     const order = compareVersions(found, version);
     return order === 0 ? 'in' : order < 0 ? 'out' : 'unknown';
   }
 
-  /** Whether the write's deadline leaves time to find out its outcome. */
+  /** Whether the write's deadline leaves time for another PREPARE, which would reveal whether the write took effect. */
   protected mayAskAgain({ deadlineMs }: Waiting<C>, nowMs: number): boolean {
     return deadlineMs > nowMs;
   }
 
-  /** Called when an ACCEPT has failed with an unknown outcome. A mutant overrides it to reuse the ballot. */
+  /**
+   * Called when an ACCEPT has failed with an unknown outcome. It exists only so that a mutant (a deliberately broken
+   * subclass in the tests) can override it to reuse the ballot.
+   */
   protected abandon(_work: RowWork<V, C, R>, _attempt: Attempt<V, R>): void {}
 
   // --- events ------------------------------------------------------------------------------------------------------
@@ -306,7 +325,8 @@ export class RegisterCore<V, C, R> {
       case 'need':
         if (attempt.result === undefined) return;
         if ((attempt.needed & bit) === 0) {
-          // The replica accepted nothing and will not be asked again, so this counts as a permanent refusal.
+          // The replica could not apply the delta, and will not be sent the complete state because the replica set has
+          // changed. It has accepted nothing, so its answer counts as a permanent refusal.
           if (!this.mayAccept(work, attempt)) {
             attempt.refused |= bit;
             break;
@@ -407,15 +427,16 @@ export class RegisterCore<V, C, R> {
   private judgeDoubt(work: RowWork<V, C, R>, doubt: Doubt<C, R>, found: Version): void {
     const fate = this.fateOf(doubt, found);
     doubt.isOut = fate === 'out';
-    // The write is not answered until the next version is chosen, because a minority may still store the proposal.
+    // If the proposal's fate is now known, its writes are still answered only once the next version is chosen. Until
+    // then the fate can change, because the proposal may be stored by only a minority of the replicas.
     if (doubt.isOut || (fate === 'in' && doubt.replies !== undefined)) return;
     work.doubt = undefined;
     for (const waiting of doubt.changes) this.reply(waiting, UNCERTAIN);
   }
 
   /**
-   * Runs the queued writes and proposes the result. Requires: a majority has promised `ballot`, and `held` is its
-   * highest version.
+   * Runs the queued writes and proposes the result. Requires: a majority has promised `ballot`, and `held` is the state
+   * with the highest version in that majority.
    */
   private startAccept(
     work: RowWork<V, C, R>,
@@ -425,7 +446,8 @@ export class RegisterCore<V, C, R> {
     nowMs: number,
   ): void {
     const isOutdated = this.deps.needsNewStamp?.(work.row, ballot, held.value) === true || isOld({ sinceMs }, nowMs);
-    // The fresh stamp must differ from the next ballot, which the following write may use as its modification stamp.
+    // A fresh modification timestamp is issued separately from the next ballot. The two must differ, because the row's
+    // next write may use that ballot as its own modification timestamp.
     const modified = isOutdated ? this.newBallot() : ballot;
     const next = this.newBallot();
     if (next === undefined || modified === undefined) {
@@ -469,7 +491,10 @@ export class RegisterCore<V, C, R> {
     this.begin(work, nowMs);
   }
 
-  /** Waits for the event `loaded`. Nothing was sent under the promised ballot, so it goes back into the cache. */
+  /**
+   * Suspends the row's writes until the event `loaded` reports that their data is in memory. Nothing was sent under the
+   * promised ballot, so the ballot goes back into the cache.
+   */
   private load(work: RowWork<V, C, R>, promised: CachedBallot, nowMs: number): void {
     this.ballots.put(work.row, promised);
     work.isLoading = true;
@@ -483,7 +508,11 @@ export class RegisterCore<V, C, R> {
     else if (this.deps.learnersOf !== undefined) this.tellLearners(work, attempt);
   }
 
-  /** Sends an early reply to each learner whose own vote would complete the majority (coordinator/learner-reply.ts). */
+  /**
+   * Sends an early reply to each learner whose own vote would complete the majority. A learner is a replica that
+   * forwarded one of the writes, and answers its client once it has accepted the proposal
+   * (coordinator/learner-reply.ts).
+   */
   private tellLearners({ batch }: RowWork<V, C, R>, attempt: Attempt<V, R>): void {
     for (let i = 0; i < batch.length; i++) {
       const { change } = batch[i] as Waiting<C>;
@@ -511,7 +540,7 @@ export class RegisterCore<V, C, R> {
     this.begin(work, nowMs);
   }
 
-  /** `first` is the index in `replies` of the first write's reply. */
+  /** Answers each of `changes` with `done`. `first` is the index in `replies` of the first write's reply. */
   private replyDone(changes: readonly Waiting<C>[], replies: readonly R[], first: number, version: Version): void {
     for (let i = 0; i < changes.length; i++) {
       this.reply(changes[i] as Waiting<C>, { kind: 'done', reply: replies[first + i] as R, version });
@@ -531,15 +560,20 @@ export class RegisterCore<V, C, R> {
     for (const waiting of doubt?.changes ?? []) this.reply(waiting, UNCERTAIN);
     const replies = (attempt.result as Result<V, R>).replies.slice(doubt?.isOut === true ? doubt.changes.length : 0);
     work.doubt = undefined;
-    // A flush in doubt is always uncertain. A flush marker's version is its ballot, so a marker that is found later
-    // does not cover rows written since. Nor may the flush be retried: a replica that has it may have removed rows.
+    // If the ACCEPT of a flush marker has an unknown outcome, the flush is answered `uncertain` at once. Finding the
+    // marker in a later PREPARE would not mean success: the marker's version is its old ballot, so it does not cover
+    // rows written since. Nor may the flush be retried, because a replica that has the marker may already have removed
+    // rows.
     if (isMarkRow(work.row)) for (const waiting of batch) this.reply(waiting, UNCERTAIN);
     else work.doubt = this.doubtOf(batch, replies, attempt.ballot, nowMs);
     if (this.deps.looks !== undefined) requeueNoOps(work, this.deps.looks);
     this.begin(work, nowMs);
   }
 
-  /** Keeps in doubt the writes that have time for another PREPARE, and answers the others with `uncertain`. */
+  /**
+   * Handles writes whose proposal has an unknown outcome. Returns a `Doubt` with those that have time for another
+   * PREPARE, or undefined if none has. Answers the remaining writes with `uncertain`.
+   */
   private doubtOf(
     batch: readonly Waiting<C>[],
     replies: readonly R[] | undefined,
@@ -559,7 +593,10 @@ export class RegisterCore<V, C, R> {
 
   // --- helpers -------------------------------------------------------------------------------------------------------
 
-  /** Returns undefined if the clock has run out of stamps because it cannot persist a higher ceiling. */
+  /**
+   * Returns a new ballot. Returns undefined if the clock cannot issue a timestamp, which happens when it has reached
+   * the upper bound that it stored on disk and cannot store a higher one.
+   */
   newBallot(): Version | undefined {
     try {
       return { stamp: this.deps.clock.next(), actor: this.deps.actor };
@@ -570,8 +607,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Advances the clock further after each refusal. The ballot of a slot-wide register must exceed every promise in the
-   * slot, and other nodes, whose clocks may be ahead, keep raising those.
+   * Moves this node's clock ahead, by an amount that doubles with each refused attempt. The ballot of a slot-wide
+   * register (a flush marker or a journal) must exceed every promise in the slot. Other nodes, whose clocks may be
+   * ahead, keep raising those promises.
    */
   private advanceClock(tries: number): void {
     const from = this.newBallot();

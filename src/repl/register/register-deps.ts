@@ -18,14 +18,14 @@ export interface RegisterDeps<V, C, R> {
   readonly actor: number;
   readonly clock: {
     /**
-     * Returns a stamp above all that were issued or observed. Throws an `EngineError` `refused` if the clock cannot
-     * issue one at the moment; writes then wait.
+     * Returns a timestamp above all that this node has issued or observed. Throws an `EngineError` with the code
+     * `refused` if the clock cannot issue one at the moment; writes then wait.
      */
     next(): number;
-    /** Records another node's stamp. Returns false if it is too far ahead of the wall clock. */
+    /** Records another node's timestamp. Returns false if the timestamp is too far ahead of the wall clock. */
     observe(stamp: number): boolean;
   };
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   random(): number;
   owners(slot: number): Owners;
   /**
@@ -33,19 +33,29 @@ export interface RegisterDeps<V, C, R> {
    * slot's replicas, or if the request's epoch identifies them.
    */
   mayAccept(slot: number, owners: Owners): boolean;
-  /** Returns this node's copy, if it is a replica and the row is in memory. */
+  /** Returns this node's copy of the row, or undefined if this node is not a replica or the row is not in memory. */
   held(row: RowName): Held<V> | undefined;
-  /** Returns the nodes that may get an early reply to the write as Paxos learners (coordinator/learner-reply.ts). */
+  /**
+   * Returns the replicas that forwarded the write and may get an early reply, which becomes valid once they have
+   * accepted the proposal themselves (coordinator/learner-reply.ts).
+   */
   learnersOf?(change: C): readonly MemberId[];
-  /** Whether this is a no-op write, which only returns the state of the chosen version. By default no write is. */
+  /**
+   * Whether `change` is a no-op write, which only returns the state of the chosen version. If this method is omitted,
+   * no write counts as a no-op.
+   */
   looks?(change: C): boolean;
-  /** Whether a write to this state needs a modification stamp newer than its ballot, even if the ballot is recent. */
+  /**
+   * Whether a write to the state `value` needs a fresh modification timestamp although its ballot is recent. One case
+   * is a state whose own modification time is not older than the ballot (lineage/link-recorder.ts).
+   */
   needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
   /** Returns the extra time that a phase is allowed for sending this state to the replicas. The default is 0. */
   transferMs?(value: V | undefined): number;
   /**
-   * Runs the handlers of these writes in order on `value`, which has the version `built`. `modified` is the writes'
-   * modification version: the ballot, or a fresh stamp if the ballot is old. Instead of a result it may return:
+   * Runs the handlers of these writes in order on `value`, which has the version `built`. `modified` is the version to
+   * record as the row's modification time: the ballot, or a fresh version if the ballot is old. Instead of a result,
+   * this method may return:
    * - `later`: nothing ran because data must be loaded first; the event `loaded` follows.
    * - `moved`: `value` is a delta against a version that this node no longer stores.
    * - `elsewhere`: this node lacks the row's elements, and another replica can run all these writes.
@@ -84,13 +94,16 @@ export type RegisterEvent<V, C> =
     }
   /** The data that the row's handlers wanted to read is in memory. */
   | { readonly kind: 'loaded'; readonly row: RowName }
-  /** Starts the writes that were submitted since `hold`. */
+  /** Starts the writes that were submitted since the call of `RegisterCore.hold`. */
   | { readonly kind: 'begin' }
-  /** The time `wakeAtMs` has been reached. */
+  /** The time that `RegisterCore.wakeAtMs` asked for has been reached. */
   | { readonly kind: 'wake' };
 
 export type RegisterEffect<V, C, R> =
-  /** The shell resends the ACCEPT with the complete state instead of a delta, or reports a refusal if it cannot. */
+  /**
+   * The caller must resend the ACCEPT with the complete state instead of a delta. If it cannot, it must report a
+   * refusal as the replica's answer.
+   */
   | { readonly kind: 'whole'; readonly attempt: number; readonly to: MemberId; readonly request: AcceptRequest<V> }
   | {
       readonly kind: 'ask';
@@ -99,9 +112,12 @@ export type RegisterEffect<V, C, R> =
       readonly request: OwnerRequest<V>;
     }
   | { readonly kind: 'reply'; readonly change: C; readonly outcome: ChangeOutcome<R> }
-  /** The write had no effect, and the shell should let another replica run it. */
+  /** The write had no effect, and the caller should let another replica run it. */
   | { readonly kind: 'pass-on'; readonly change: C }
-  /** The write is chosen under this version as soon as the learner, which forwarded it, has accepted that version. */
+  /**
+   * The caller should send an early reply to `learner`, the replica that forwarded the write. Only that replica's vote
+   * is missing, so the write is chosen as soon as the learner has accepted `version`.
+   */
   | { readonly kind: 'tell-learner'; readonly change: C; readonly version: Version; readonly learner: MemberId }
   /** `from` knows a newer topology. */
   | { readonly kind: 'learn'; readonly from: MemberId; readonly epoch: number };

@@ -2,7 +2,7 @@
 
 import type { RegisterLimits } from './register-deps.ts';
 
-/** How long one phase waits for a quorum, in addition to `transferMs`. A slower replica is treated as down. */
+/** How long one Paxos phase waits for a quorum, in addition to `transferMs`. A slower replica is treated as down. */
 export const PHASE_TIMEOUT_MS = 1_000;
 
 /** How long the PREPARE of a no-op write waits for the remaining replicas once a majority has answered. */
@@ -11,20 +11,23 @@ export const LAST_OWNERS_MS = 100;
 /** The throughput that is assumed between two nodes that are busy or far apart. */
 const SLOW_BYTES_A_MS = 5_000;
 
-/** Returns the extra time that a phase is allowed for sending this many bytes. It is 0 for nearly all writes. */
+/** Returns the extra time that a Paxos phase is allowed for sending this many bytes. It is 0 for nearly all writes. */
 export function transferMs(bytes: number): number {
   return Math.floor(bytes / SLOW_BYTES_A_MS);
 }
 
-/** The maximum number of writes in one ACCEPT. It bounds the tick in which their handlers run. */
+/**
+ * The maximum number of writes in one ACCEPT. Their handlers all run in one tick, so this limits how long they block
+ * the event loop.
+ */
 export const MAX_BATCH = 256;
 
 /** The maximum number of pending writes at this coordinator. Further writes are refused before anything is sent. */
 export const MAX_CHANGES = 100_000;
 
 /**
- * How often timeouts are checked while writes are in progress. One timer per attempt would cost too much, because it
- * would far outlive the attempt and keep its data in memory.
+ * How often timeouts are checked while writes are in progress. One timer per attempt would cost too much, because each
+ * timer would far outlive its attempt and keep the attempt's data in memory.
  */
 export const REGISTER_TICK_MS = 4;
 
@@ -34,7 +37,10 @@ export const REGISTER_TICK_MS = 4;
 export const BACKOFF_MS = 1;
 export const MAX_BACKOFF_MS = 64;
 
-/** How far the ballot of a slot-wide register may run ahead of the clock. This is well below what replicas refuse. */
+/**
+ * How far a proposer may move its clock ahead to outbid all promises in a slot, which the write of a flush marker or a
+ * journal must do. The limit is well below the lead at which replicas refuse a ballot.
+ */
 export const MAX_MARK_AHEAD_MS = 64;
 
 export const DEFAULT_LIMITS: RegisterLimits = {

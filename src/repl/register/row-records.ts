@@ -18,21 +18,24 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 /** The initial capacity of a table, in records. */
 export const FIRST_RECORDS = 1_024;
 
-/** Offset of the first user field. The row's fingerprint and slot come before it. */
+/** Offset of the first user field. The hash of the row's name and the row's slot come before it. */
 export const FIRST_FIELD = 2;
 
 const SLOT_FIELD = 1;
 
-/** A flag that is added to the slot field of a recently used record. */
+/** A flag that marks a record as recently used. It is added to the field that holds the row's slot number. */
 const USED = 0x1_0000;
 
 /** One eviction skips at most this many recently used records, which takes about 20 µs. */
 const MAX_PASSED = 4_096;
 
-/** Prefetching (`expect`) does not pay for fewer lookups than this. */
+/** The smallest number of lookups for which prefetching their records (`RowRecords.expect`) is worth its cost. */
 export const EXPECTED_MIN = 4;
 
-/** The best number of rows to prefetch at once. With more, the memory would leave the L1 cache before it is used. */
+/**
+ * The best number of rows to prefetch at once. With more rows, the first records would be evicted from the L1 cache
+ * before they are used.
+ */
 export const EXPECTED_ROWS = 32;
 
 /** The capacity of the prefetch queue. Further rows are not prefetched. */
@@ -46,7 +49,10 @@ const PLACE_MASK = 0x1f_ffff;
 
 /** The name that was hashed last. One row is usually looked up several times in succession, in several tables. */
 let lastName: RowName = '';
-/** The fingerprint of `lastName`, as 32 + 21 bits. V8 would allocate a single 53-bit number on the heap each time. */
+/**
+ * The 53-bit hash of `lastName`, split into 32 and 21 bits. V8 would allocate a single 53-bit number on the heap each
+ * time.
+ */
 const last = new Int32Array(2);
 
 /** The hash's secret parameters, which keep clients from choosing colliding names: two seeds and two odd factors. */
@@ -61,7 +67,7 @@ export function randomizeRowHash(random: Random): void {
 /** Names are hashed two bytes at a time. This value replaces the missing last byte of a name of odd length. */
 const ODD = 0x1_0000;
 
-/** Stores the name's fingerprint in `last`. */
+/** Computes the name's 53-bit hash and stores it in `last`. */
 function hash(name: RowName): void {
   let a = secret[0] as number;
   let b = secret[1] as number;
@@ -75,7 +81,7 @@ function hash(name: RowName): void {
   finish(a, b);
 }
 
-/** Stores the fingerprint of the name bytes[start, end) in `last`. */
+/** Computes the 53-bit hash of the name in bytes[start, end) and stores it in `last`. */
 function hashBytes(bytes: Uint8Array, start: number, end: number): void {
   let a = secret[0] as number;
   let b = secret[1] as number;
@@ -112,7 +118,10 @@ function lastHash(): number {
   return last[0] as number;
 }
 
-/** Returns a 32-bit hash that clients cannot predict. It costs nothing for the row that was looked up last. */
+/**
+ * Returns a 32-bit hash of the row's name that clients cannot predict. The hash of the most recently used name is
+ * cached.
+ */
 export function hashOfRow(row: RowName): number {
   if (row !== lastName) hash(row);
   return lastHash();
@@ -134,11 +143,17 @@ function mayBe(entry: number, hashed: number): boolean {
 export class RowRecords {
   /** All records. The array is replaced when it grows. */
   numbers: Float64Array;
-  /** The slot of the row that the last `add` evicted, or -1. The reused record still has that row's fields. */
+  /**
+   * The slot of the row that the last `add` evicted, or -1 if it evicted none. After an eviction, the record that `add`
+   * returned still holds the evicted row's fields.
+   */
   evictedSlot = -1;
   private readonly width: number;
   private readonly limit: number;
-  /** An open-addressing index, at most half full. An entry holds a record's number plus 1 (see PLACE_MASK), or 0. */
+  /**
+   * An open-addressing index, at most half full. An entry holds a record's number plus 1 in the bits of PLACE_MASK. An
+   * empty entry is 0.
+   */
   private index = new Int32Array(2 * FIRST_RECORDS);
   private count = 0;
   /** The next record to consider for eviction once the table is full. */
@@ -185,7 +200,10 @@ export class RowRecords {
     this.expected[this.expectedCount++] = lastHash();
   }
 
-  /** Prefetches the records of all queued rows, so that their cache misses overlap. */
+  /**
+   * Prefetches the records of all rows that `expect` has queued. Loading them together lets their CPU cache misses
+   * overlap.
+   */
   touchExpected(): void {
     const { expected, expectedCount, index, numbers, width } = this;
     const mask = index.length - 1;
@@ -219,8 +237,8 @@ export class RowRecords {
   }
 
   /**
-   * Adds a record for a row that has none. Its fields are zero, unless it reuses an evicted record (see `evictedSlot`);
-   * the caller must then overwrite them.
+   * Adds a record for a row that has none, and returns its offset. The record's fields are zero, unless an evicted
+   * record is reused (see `evictedSlot`). In that case the caller must overwrite the fields.
    */
   add(row: RowName): number {
     let place = this.count;

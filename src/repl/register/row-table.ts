@@ -7,7 +7,8 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { hashOfRow } from './row-records.ts';
 
 /**
- * The number of buckets, a power of two. At the coordinator's limit of pending writes a bucket has about 25 entries.
+ * The number of buckets, a power of two. Even when a node has the maximum number of pending writes (MAX_CHANGES), a
+ * bucket has only about 25 entries.
  */
 const CHAINS = 4_096;
 
@@ -28,7 +29,7 @@ export class RowTable<T extends Chained<T>> {
     return entry;
   }
 
-  /** Requires: the table has no entry for the same row. */
+  /** Adds an entry. Requires: the table has no entry for the same row. */
   insert(entry: T): void {
     const chain = (entry.chain = chainOf(entry.row));
     entry.behind = this.first[chain];
@@ -36,7 +37,7 @@ export class RowTable<T extends Chained<T>> {
     this.size++;
   }
 
-  /** Returns false if the entry is not in the table. */
+  /** Removes the entry. Returns false if it was not in the table. */
   delete(entry: T): boolean {
     let before: T | undefined;
     let each = this.first[entry.chain];

@@ -6,7 +6,10 @@
 import { type ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 
-/** The states that a transaction writes. The state `undefined` is that of a row that was never written. */
+/**
+ * The new states that a transaction writes, by row. A state of `undefined` makes the row look as if it had never been
+ * written.
+ */
 export type Writes = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 export function readName(reader: ByteReader): RowName {

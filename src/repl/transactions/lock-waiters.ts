@@ -1,6 +1,7 @@
 /**
- * Queues the requests at this node that wait for a transaction's lock on a row. The row's coordinator usually removes
- * the lock, so it can wake them. Each wait has a timeout, because another node may remove the lock instead.
+ * Queues the requests at this node that wait for a transaction's lock on a row. The write that removes a lock usually
+ * runs at the row's coordinator, so the coordinator can wake the requests that wait there. Each wait has a timeout,
+ * because another node may remove the lock instead.
  */
 
 import type { Timer, Timers } from '../../env/env.ts';

@@ -1,7 +1,7 @@
 /**
  * This node's transaction records. A record is a register that holds one transaction's decision. It is reused by one
- * transaction after another, because a register per transaction would leave a tombstone each. A lock names its record
- * by slot and number (`RowLock.lane`).
+ * transaction after another, because a register per transaction would leave a tombstone behind for every transaction. A
+ * lock names its record by slot and number (`RowLock.lane`).
  *
  * Invariant: a record belongs to one transaction at a time. The caller releases it only when that transaction has
  * aborted, or has committed and written all its rows.
@@ -13,7 +13,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { ReadOutcome } from '../coordinator/row-tasks.ts';
 
-/** The number of records per node. Further transactions wait for a free one. */
+/** The maximum number of transaction records per node. Further transactions wait for a free one. */
 const MAX_RECORDS = 1024;
 
 export interface RecordPoolDeps {
@@ -52,7 +52,10 @@ export class RecordPool {
     this.isClosed = true;
   }
 
-  /** Waits for a free record. Resolves to undefined at the deadline. */
+  /**
+   * Waits for a free transaction record. Resolves to undefined if none is free by the deadline, or if the pool is
+   * closed.
+   */
   async take(deadlineMs: number): Promise<TransactionRecord | undefined> {
     const { deps } = this;
     for (;;) {
@@ -73,8 +76,9 @@ export class RecordPool {
   }
 
   /**
-   * Checks a record before its first use. It may hold a decision from before this node's start that some rows still
-   * need; the record then moves to another slot. Returns false if it could not be read in time.
+   * Checks a transaction record before this process first uses it. The record may hold a decision from before this
+   * node's start, which is still needed to resolve locks that remain. Such a record is not overwritten: `record` is
+   * pointed at another slot, and checked again. Returns false if the check could not finish by the deadline.
    */
   async checkUnused(record: TransactionRecord, id: Version, deadlineMs: number): Promise<boolean> {
     const { deps } = this;

@@ -1,8 +1,8 @@
 /**
- * Steers transactions on contended rows to one node. If each ran on its client's node, they would mostly wait for one
- * another's locks. So when a node finds a row locked by another node, it records whichever of the two has the lower
- * member id, and sends its next transactions on that row there. That node runs them in batches
- * (transaction-batcher.ts).
+ * Steers transactions on contended rows to one node. If each transaction ran on its client's node, the transactions
+ * would mostly wait for one another's locks. So when a node finds a row locked by another node, it records whichever of
+ * the two nodes has the lower member id, and sends its next transactions on that row to the recorded node. That node
+ * runs the transactions in batches (transaction-batcher.ts).
  *
  * A transaction goes to the lowest member id recorded for any of its rows, so transactions that overlap only indirectly
  * converge too. Entries expire, because the contention may have ended.
@@ -13,7 +13,10 @@
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 
-/** How long a row's affinity lasts. Rediscovering it costs a few transactions a wait for a lock. */
+/**
+ * How long this node remembers which node should run the transactions on a row. If the row is still contended
+ * afterwards, a few transactions wait for a lock until that is discovered again.
+ */
 const REMEMBERED_MS = 10_000;
 
 /** The table is cleared when it reaches this many rows. */

@@ -19,12 +19,15 @@ import { isLockedState, unlockedState } from '../../keyspace/state/row-state.ts'
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { LockingDeps, States } from './row-locking.ts';
 
-/** Returns the guessed state of a row. Returns undefined if no guess is allowed; the run must then stop. */
+/**
+ * Returns a speculative state for a row that the transaction has not locked. Returns undefined if the limit on guesses
+ * is reached; the caller must then stop running the transaction's commands.
+ */
 export type Guess = (row: RowName) => { readonly value: Uint8Array | undefined } | undefined;
 
 /**
- * The first run may assume that this many rows without a local copy are absent. Each further run may assume four times
- * as many.
+ * The first speculative run of a transaction may guess, for this many rows without a local copy, that the row is
+ * absent. Each further run may make four times as many such guesses.
  */
 const BLIND_GUESSES = 64;
 const MORE_BLIND = 4;
@@ -37,7 +40,7 @@ export class RowGuesses {
   private readonly madeAtMs: number;
   private blindLeft: number;
 
-  /** `round` is the number of earlier runs. */
+  /** `round` is the number of times that the transaction's commands have already run. */
   constructor(deps: RowGuesses['deps'], round: number) {
     this.deps = deps;
     this.madeAtMs = deps.wallMs();
@@ -77,15 +80,16 @@ export class RowGuesses {
       for (const [row, state] of this.guessed) if (!this.isSame(state, found.get(row), nowMs)) return false;
       return true;
     } catch (thrown) {
-      // The next run will read the corrupt row too, and report the error.
+      // A corrupt row counts as a wrong guess. The commands then run again, read the same row, and report the error.
       if (thrown instanceof DamagedError) return false;
       throw thrown;
     }
   }
 
   /**
-   * Compares the bytes, because some changes, such as those to a stream's consumer groups, keep the modification
-   * version. The bytes of a large collection include the version of the copy that holds its elements.
+   * Whether a guessed state matches the state that was found under the lock. Comparing modification versions would not
+   * do, because some changes, such as those to a stream's consumer groups, keep that version. So the bytes are
+   * compared. For a large collection, the bytes include the version of the copy that holds its elements.
    */
   private isSame(guessed: Uint8Array | undefined, found: Uint8Array | undefined, nowMs: number): boolean {
     const wasLive = markOfState(guessed, this.madeAtMs).live;

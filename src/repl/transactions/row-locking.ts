@@ -26,16 +26,25 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 const MIN_WAIT_MS = 1;
 const MAX_WAIT_MS = 8;
 
-/** How long a row that was found locked counts as contended, and how many such rows are remembered. */
+/**
+ * `CONTENDED_MS` is how long a row counts as contended after it was found locked. `MAX_CONTENDED` is how many such rows
+ * are remembered.
+ */
 const CONTENDED_MS = 500;
 const MAX_CONTENDED = 10_000;
 
-/** How often a transaction rechecks whether its lock has reached the local copy before it fetches the row instead. */
+/**
+ * How many times a transaction checks again whether its lock on a large collection has reached this node's copy. After
+ * that, it fetches the collection from the row's coordinator.
+ */
 const MAX_WAITED = 3;
 
 const NO_MARKS: readonly RowMark[] = [];
 
-/** Work starts on at most this many rows per tick, because peers suspect a node that blocks its event loop. */
+/**
+ * `onAll` starts work on at most this many rows per tick. More could block the event loop for so long that peers
+ * suspect this node of having failed.
+ */
 const ROWS_PER_TICK = 128;
 
 /** Starts `work` on every row in order, over several ticks if there are many, and waits for all results. */
@@ -55,10 +64,11 @@ export async function onAll<T>(
 export interface LockingDeps {
   /** Sends the operation to the row's coordinator, at most once. */
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>>;
-  /** Whether this node is a replica of the row. If so, it locks a large collection without fetching the elements. */
+  /** Whether this node is a replica of the row. A replica can lock a large collection without fetching the elements. */
   hasCopy(row: RowName): boolean;
   /**
-   * Returns the local copy, with a large collection as a reference (row-delta.ts), or undefined if it is unavailable.
+   * Returns this node's copy of the row, or undefined if the copy is unavailable. The state of a large collection only
+   * refers to the stored elements and does not contain them (row-delta.ts).
    */
   copyOf(row: RowName): Held<Uint8Array> | undefined;
   /** Called when a row is found locked by another transaction. */
@@ -77,19 +87,22 @@ export interface Wanted {
   readonly deadlineMs: number;
   /** Called with the version under which each row was locked. */
   locked(row: RowName, version: Version): void;
-  /** If set, this is called instead of fetching a large collection that this node lacks. */
+  /**
+   * If this callback is set, a large collection that this node lacks is not fetched. The callback is called with the
+   * row instead, and locking fails with `too-large`.
+   */
   readonly lacked?: ((row: RowName) => void) | undefined;
 }
 
 /**
- * `stale`: a watched row has changed. `too-large`: a collection is too large to be sent to this node. After any failure
- * nothing is committed, but some locks may remain.
+ * Why a transaction could not lock its rows. `stale` means that a watched row has changed. `too-large` means that a
+ * collection is too large to be sent to this node. After any failure nothing is committed, but some locks may remain.
  */
 export type LockFailure = 'stale' | 'aborted' | 'no-quorum' | 'overloaded' | 'too-large';
 
 /**
- * The result of resolving another transaction's lock. `gone`: it was removed. `standing`: its transaction is undecided,
- * so the caller must wait. `failed`: no quorum answered.
+ * The result of resolving another transaction's lock. `gone`: the lock was removed. `standing`: the lock's transaction
+ * is undecided, so the caller must wait. `failed`: no quorum answered.
  */
 export type Resolution = 'gone' | 'standing' | 'failed';
 
@@ -100,7 +113,7 @@ class LockedRows {
   /** The states that the lock operations returned. */
   readonly states = new Map<RowName, Uint8Array | undefined>();
   private readonly versions = new Map<RowName, Version>();
-  /** Counts, by row, how often the local copy did not have the lock yet. */
+  /** Counts, by row, how often this transaction has found that its lock had not yet reached this node's copy. */
   private readonly waited = new Map<RowName, number>();
   private readonly wanted: Pick<Wanted, 'locked'>;
 
@@ -115,7 +128,8 @@ class LockedRows {
   }
 
   /**
-   * Whether to keep waiting for the lock to reach the local copy. It usually arrives just after the majority's votes.
+   * Whether to keep waiting for this transaction's lock to reach this node's copy of the row. The lock usually arrives
+   * just after a majority has accepted it. Each call counts as one wait.
    */
   mayComeYet(row: RowName): boolean {
     const times = (this.waited.get(row) ?? 0) + 1;
@@ -124,10 +138,10 @@ class LockedRows {
   }
 
   /**
-   * Returns the states for the handlers to run on in this tick. Large collections that were locked by reference are
-   * replaced by their local copies. If a local copy is unusable, returns that row's name instead. A copy is usable if
-   * it has the lock and is at least as new as the locked version; an older copy may carry an earlier, released lock of
-   * the same transaction.
+   * Returns the states on which the command handlers may run in this tick. If a lock request returned a large
+   * collection without its elements, this node's copy is used in its place. If such a copy is unusable, the result is
+   * that row's name instead of the states. A copy is usable if it carries `lock` and is at least as new as the version
+   * under which the row was locked. An older copy may carry an earlier, released lock of the same transaction.
    */
   given(deps: LockingDeps, lock: RowLock): States | RowName {
     const { states, versions } = this;
@@ -156,7 +170,10 @@ export class RowLocking {
     this.resolveLock = resolveLock;
   }
 
-  /** Requires: `names` is sorted in lock order. */
+  /**
+   * Locks all these rows, waiting for other transactions where necessary. Requires: `names` is sorted in the order in
+   * which all transactions lock rows (`compareNames` in transaction.ts).
+   */
   async lockAll(names: readonly RowName[], wanted: Wanted): Promise<LockedRows | LockFailure> {
     const locked = new LockedRows(wanted);
     let done = 0;
@@ -172,7 +189,8 @@ export class RowLocking {
   }
 
   /**
-   * Locks further rows without waiting. Returns false if one is locked already or the outcome of a request is unknown.
+   * Locks further rows without waiting. Returns false if another transaction has locked one of them, or if a request
+   * failed or has an unknown outcome.
    */
   async lockMore(rows: readonly RowName[], wanted: Wanted, locked: LockedRows): Promise<boolean> {
     const outcomes = await onAll(this.deps, rows, (row) =>
@@ -185,7 +203,10 @@ export class RowLocking {
     return true;
   }
 
-  /** Requests the state of an already locked collection again, because the local copy is unusable. */
+  /**
+   * Requests again the state of a large collection that this transaction has locked, because this node's copy is
+   * unusable. Resolves to undefined on success.
+   */
   async refetch(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
     const { lock, deadlineMs, lacked } = wanted;
     const mayComeYet = this.deps.hasCopy(row) && locked.mayComeYet(row);
@@ -197,7 +218,8 @@ export class RowLocking {
     const outcome = await this.deps.change(row, op, deadlineMs);
     if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
     if (outcome.reply.kind !== 'locked') return 'aborted';
-    // A replica retries, since it may soon have finished copying the collection (owner/row-copies.ts).
+    // The elements were requested, but the collection is too large to be sent. If this node is a replica, `aborted`
+    // makes the transaction retry, because the node may soon have copied the collection (owner/row-copies.ts).
     if (isDelta(outcome.reply.state) && !mayComeYet) return this.deps.hasCopy(row) ? 'aborted' : 'too-large';
     locked.set(row, outcome.reply.state, outcome.version);
     return undefined;
@@ -209,8 +231,8 @@ export class RowLocking {
   }
 
   /**
-   * Locks a batch of rows, and returns the length of the prefix that is now locked, which is at least 1. `waits` lets
-   * the coordinator of the last row wait briefly if that row is locked.
+   * Locks a batch of rows. Returns how many rows at the start of the batch are now locked, which is at least 1. If
+   * `waits` is set and another transaction holds the last row, that row's coordinator waits briefly for its release.
    */
   private async lockBatch(
     batch: readonly RowName[],
@@ -250,7 +272,7 @@ export class RowLocking {
     return failure ?? busyAt + 1;
   }
 
-  /** Releases locks. Returns true if they are certainly gone. */
+  /** Releases this transaction's locks on the rows. Returns true if the locks are certainly gone. */
   private async release(rows: readonly RowName[], { lock, deadlineMs }: Wanted): Promise<boolean> {
     const op = { kind: 'apply', lock, write: undefined } as const;
     const outcomes = await onAll(this.deps, rows, (row) => this.deps.change(row, op, deadlineMs));
@@ -262,8 +284,9 @@ export class RowLocking {
   }
 
   /**
-   * Locks a row that another transaction held. `waited` is that transaction's lock, if this one has already waited for
-   * it.
+   * Locks a row that was found locked by another transaction, and resolves to undefined on success. `waited` is the
+   * other transaction's lock if the row's coordinator has already waited for its release. That lock is then resolved
+   * before the next request.
    */
   private async lockBusy(
     row: RowName,

@@ -12,8 +12,9 @@
  * result    u8 1 locked | state, if any   2 busy | 24 bytes lock   3 stale   4 applied   5 decided | decision   6 over
  * ```
  *
- * A result has a reference instead of a large collection's elements if the request asked for that, or if the collection
- * exceeds the copy threshold and was not requested whole. Decoding anything else throws a `DamagedError`.
+ * A result omits a large collection's elements, and only refers to the coordinator's copy, in two cases: the request
+ * asked for that, or the collection exceeds `cluster-copy-threshold` and was not requested whole. Decoding a message
+ * that does not match this format throws a `DamagedError`.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -43,7 +44,7 @@ const BEFORE_NAME = 13;
 const BEHIND_NAME = 1 + LOCK_BYTES;
 const MARK_BYTES = 1 + VERSION_BYTES;
 
-/** Returns a new array. */
+/** Encodes an operation in a new array. `leftMs` is the time left until its deadline. */
 export function encodeRowOp(row: RowName, op: RowOp, leftMs: number, asker: MemberId): Uint8Array {
   const decision = op.kind === 'decide' ? encodeDecision(op.lock.id, op.decision) : undefined;
   const write = op.kind === 'apply' ? op.write : undefined;
@@ -74,7 +75,7 @@ export function encodeRowOp(row: RowName, op: RowOp, leftMs: number, asker: Memb
   return bytes;
 }
 
-/** The result contains views into `bytes`. Throws `DamagedError`. */
+/** Decodes an operation. The result shares memory with `bytes`. Throws `DamagedError`. */
 export function decodeRowOp(bytes: Uint8Array): {
   readonly row: RowName;
   readonly op: RowOp;
@@ -121,7 +122,7 @@ function readOp(reader: ByteReader, tag: number, held: RowLock): RowOp {
   }
 }
 
-/** Returns a new array. */
+/** Encodes an operation's result in a new array. `id` identifies the transaction. */
 export function encodeRowOpResult(result: RowOpResult, id: Version): Uint8Array {
   const rest =
     result.kind === 'locked'
@@ -137,7 +138,7 @@ export function encodeRowOpResult(result: RowOpResult, id: Version): Uint8Array 
   return bytes;
 }
 
-/** The result contains views into `bytes`. Throws `DamagedError`. */
+/** Decodes an operation's result, which shares memory with `bytes`. Throws `DamagedError`. */
 export function decodeRowOpResult(bytes: Uint8Array): RowOpResult {
   const reader = new ByteReader(bytes);
   const tag = reader.u8();

@@ -11,7 +11,7 @@
  * ```
  *
  * Every operation is idempotent, and a pure function of the row's state. A transaction record stores its decision as a
- * string value, big-endian; decoding anything else throws a `DamagedError`:
+ * string value, in the following big-endian format. Decoding any other bytes throws a `DamagedError`.
  *
  * ```
  * u8 1 committed, 2 aborted | u64 stamp | u32 actor
@@ -48,9 +48,10 @@ export const ABORTED: Decision = { kind: 'aborted' };
 
 export type RowOp =
   /**
-   * `waits`: the row's coordinator may wait briefly if the row is locked. `byReference`: a large collection is returned
-   * as a reference to the coordinator's copy, without its elements. `whole`: the elements are returned even if they
-   * exceed `cluster-copy-threshold`.
+   * Locks the row. `marks` are the versions that WATCH recorded. With `waits`, the row's coordinator may wait briefly
+   * if another transaction holds the row. With `byReference`, a large collection is returned as a reference to the
+   * coordinator's copy, without its elements. With `whole`, the elements are returned even if they exceed
+   * `cluster-copy-threshold`.
    */
   | {
       readonly kind: 'lock';
@@ -75,10 +76,10 @@ export type RowOpResult =
   | { readonly kind: 'stale' }
   | { readonly kind: 'applied' }
   | { readonly kind: 'decided'; readonly decision: Decision }
-  /** A later transaction has reused the record, so this one has already ended. */
+  /** A later transaction has reused the transaction record, so the transaction in question has already ended. */
   | { readonly kind: 'over' };
 
-/** A placeholder for operations that belong to no transaction. */
+/** A placeholder for the `lock` field of operations that belong to no transaction. */
 const NO_LOCK: RowLock = { id: { stamp: 0, actor: 0 }, slot: 0, lane: 0, deadlineMs: 0 };
 
 export const LOOK: RowOp = { kind: 'look', lock: NO_LOCK };
@@ -89,8 +90,9 @@ export const APPLIED: RowOpResult = { kind: 'applied' };
 export const OVER: RowOpResult = { kind: 'over' };
 
 /**
- * Returns the row's state after the operation, which is the same array if nothing changes, and the result. Throws
- * `DamagedError`, and `Miss` if `whole` needs the disk.
+ * Applies a step of two-phase commit to a row's state. Returns the new state and the step's result; the state is the
+ * same array if nothing changes. `whole` expands a delta into the complete state, and throws `Miss` if it must read
+ * from disk. Throws `DamagedError` if a state is corrupt.
  */
 export function applyRowOp(
   op: RowOp,
@@ -124,7 +126,10 @@ export function applyRowOp(
   }
 }
 
-/** The default for `whole`, suitable for states that are never deltas. */
+/**
+ * The default for the `whole` parameter of `applyRowOp`. It expands nothing, so it suits only states that are never
+ * deltas.
+ */
 function unchanged(state: Uint8Array): Uint8Array {
   return state;
 }
@@ -148,7 +153,10 @@ function lock(
   return { state: isLocked ? state : lockedState(state, wanted), result: { kind: 'locked', state: free } };
 }
 
-/** Reads the status of the lock's transaction from the state of its transaction record. Throws `DamagedError`. */
+/**
+ * Reads the status of the lock's transaction from the state of its transaction record. Returns `over` if a later
+ * transaction has reused the record. Throws `DamagedError`.
+ */
 export function decisionAt(state: Uint8Array | undefined, { id }: RowLock): Decision | 'undecided' | 'over' {
   if (state === undefined) return 'undecided';
   const { type, value } = decodeRowState(state);

@@ -11,7 +11,10 @@
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 
-/** The maximum number of transactions, and of rows, in one entry. A larger batch would run for too long. */
+/**
+ * The maximum number of transactions, and of rows, in one queue entry. An entry's transactions run as one batch, and a
+ * larger batch would run for too long.
+ */
 const MAX_GATHERED = 128;
 const MAX_GATHERED_ROWS = 2048;
 
@@ -28,7 +31,9 @@ class QueueEntry<T> implements Ticket {
   readonly rows: RowName[] = [];
   /** The entries that must finish first. */
   readonly before = new Set<QueueEntry<T>>();
-  /** The transactions that share this entry; undefined if no others may join. */
+  /**
+   * The transactions that share this queue entry. It is undefined if the entry does not accept further transactions.
+   */
   gathered: T[] | undefined = undefined;
   readonly left: Promise<void>;
   private readonly last: Map<RowName, QueueEntry<T>>;
@@ -47,7 +52,7 @@ class QueueEntry<T> implements Ticket {
     return gathered !== undefined && gathered.length < MAX_GATHERED && this.rows.length + rows <= MAX_GATHERED_ROWS;
   }
 
-  /** Requires: no later entry is queued for these rows. */
+  /** Appends this entry to the queues of these rows. Requires: no entry that was opened later is queued for them. */
   queueFor(names: Iterable<RowName>): void {
     for (const row of names) {
       const earlier = this.last.get(row);
@@ -68,7 +73,8 @@ class QueueEntry<T> implements Ticket {
   }
 
   /**
-   * Waits for all earlier entries, including those added during the wait. Returns the transactions that have joined.
+   * Waits until all entries in `before` have left their rows, including entries that are added to `before` during the
+   * wait. Returns the transactions that share this entry.
    */
   async reach(): Promise<readonly T[]> {
     for (const earlier of this.before) await earlier.left;
@@ -96,14 +102,16 @@ export class RowQueue<T> {
     if (entry.before.size === 0) return entry;
     const reached = entry.reach();
     if (await Promise.race([reached.then(() => true), tooLate().then(() => false)])) return entry;
-    // The entry stays queued, because later entries must still wait for the earlier ones.
+    // The caller has timed out, but its entry stays queued until the earlier entries have left. Later entries wait only
+    // for this entry, and would otherwise overtake the earlier ones.
     void reached.then(() => entry.leave());
     return undefined;
   }
 
   /**
-   * Joins the newest entry that waits for any of these rows, if possible, and returns undefined. Otherwise opens a new
-   * entry and returns it. The caller must then await `reach` and run all transactions that have joined.
+   * Queues the transaction `one` for these rows. If the newest entry for any of the rows can take another transaction,
+   * `one` joins that entry and the result is undefined. Otherwise the result is a new entry. The caller must then await
+   * the new entry's `reach`, and run all transactions that it returns.
    */
   gather(names: readonly RowName[], one: T): (Ticket & { reach(): Promise<readonly T[]> }) | undefined {
     let newest: QueueEntry<T> | undefined;

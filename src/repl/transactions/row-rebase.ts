@@ -21,12 +21,14 @@ import { equalVersions, type Version } from '../../keyspace/versions/version.ts'
 import { Row } from '../../keyspace/rows/row.ts';
 
 /**
- * Returns `current` with `write` applied and the lock removed. The modification version becomes `ballot`, unless the
- * write kept the old one. `whole` expands a delta and may throw `Miss`. Requires: the writer holds the row's lock.
+ * Returns the locked state `current` with `write` applied and the lock removed. The row's modification version becomes
+ * `ballot`, unless `write` carries the same modification version as `current`. `whole` expands a delta into the
+ * complete state and may throw `Miss`. Requires: the writing transaction holds the row's lock.
  */
 export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Version, whole: Whole): Uint8Array {
   const before = modifiedOfState(current);
-  // A state that the transaction modified has no modification version yet, just like a row that was never written.
+  // A state that the transaction modified has the modification version zero so far. So does a row that was never
+  // written, which is why two zero versions do not mean that the version was kept.
   const isKept = before.stamp !== 0 && equalVersions(before, modifiedOfState(write));
   const modified = isKept ? before : ballot;
   if (!isDelta(write)) return modifiedState(write, modified);
@@ -38,7 +40,8 @@ export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Ver
   const front = readCollectionHead(now.value);
   assert(now.type === written.type, 'a locked row must keep its type');
   assert(front.count === countBefore(written.value, count, end), 'a locked row must keep its number of elements');
-  // An earlier write in the same ACCEPT has already turned the state into a non-empty delta.
+  // If an earlier write in the same ACCEPT has already made `current` a delta with changes of its own, expand it into
+  // the complete state before applying `write`.
   if (isDelta(current) && front.end < now.value.length) return writtenState(whole(current), write, ballot, whole);
   if (now.cells !== undefined) {
     const size = now.cells.size + cells.size - cells.sizeBefore;

@@ -1,7 +1,7 @@
 /**
  * Group commit for transactions that queued for the same rows (row-queue.ts). The batch locks all their rows once, runs
- * their bodies in order in memory, each seeing the writes of the earlier ones, and commits all writes in one
- * transaction record. To other nodes the batch is a single transaction.
+ * their bodies (their commands) in order in memory, and commits all writes in one transaction record. Each transaction,
+ * called a member, sees the writes of the earlier members. To other nodes the batch is a single transaction.
  *
  * ```
  * a member's watched row has changed      it writes nothing, and its outcome is `stale` if the batch commits
@@ -28,7 +28,7 @@ import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
-/** A batch starts no further body after this long, because it blocks the event loop. */
+/** A batch starts no further transaction after running for this long, because the batch blocks the event loop. */
 const MAX_MS = 10;
 
 /** The size limit of a batch's writes, which all go into the transaction record. A single transaction may exceed it. */
@@ -36,10 +36,13 @@ const MAX_BYTES = 1 << 20;
 
 const NO_MARKS: readonly RowMark[] = [];
 
-/** Two results mean that the member had no effect: after `next` it may join another batch, after `alone` it may not. */
+/**
+ * What became of a transaction in a batch. `next` and `alone` both mean that it had no effect and must run again. After
+ * `next` it may join another batch; after `alone` it must run by itself.
+ */
 export type Fate = TransactionOutcome | 'next' | 'alone';
 
-/** A member's result in the last run of the batch: its writes, or the reason why it is left out. */
+/** A transaction's result in the last run of its batch: its writes, or the reason why it was left out. */
 type Part = Writes | 'stale' | 'next' | 'alone';
 
 export class TransactionBatch {
@@ -49,7 +52,7 @@ export class TransactionBatch {
   private parts: Part[] = [];
   private readonly versions = new Map<RowName, Version>();
 
-  /** Members run in order of deadline, so that none is postponed again and again. */
+  /** The batch's transactions (`members`) run in order of deadline, so that none is postponed again and again. */
   constructor(members: readonly TransactionRun[], deps: TransactionBatch['deps']) {
     this.members = members.toSorted((a, b) => a.deadlineMs - b.deadlineMs);
     this.deps = deps;
@@ -59,10 +62,12 @@ export class TransactionBatch {
       rows,
       deadlineMs: (this.members[0] as TransactionRun).deadlineMs,
       body: (states, guess) => this.runAll(states, guess),
-      // Watched versions must be compared with locked rows, because a guess cannot distinguish two deletions.
+      // The batch runs speculatively, before locking, only if no transaction in it uses WATCH. Watched versions must be
+      // compared with locked rows, because the check of a speculative read treats all deleted states as equal.
       scouts: members.some((member) => member.scouts === true) && !members.some(hasMarks),
       locked: (row, version) => this.versions.set(row, version),
-      // The batch does not fetch a large collection; its members run alone and handle that themselves.
+      // If any transaction declines to fetch large collections, the batch does too. When one is lacking, the batch
+      // fails, and each transaction then runs alone and deals with the collection itself.
       lacked: members.some((member) => member.lacked !== undefined) ? () => undefined : undefined,
       mayCommit: members.some(({ mayCommit }) => mayCommit !== undefined)
         ? (lock) => this.mayAllCommit(lock)
@@ -90,7 +95,8 @@ export class TransactionBatch {
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
       if (written.has(row)) return { value: written.get(row) };
-      // Under a lease, a watched row may be locked by another transaction. Overwriting it would remove that lock.
+      // If the batch runs under a lease, `states` may hold a watched row that another transaction has locked. That
+      // state is not handed out, because overwriting it would remove the other transaction's lock.
       return states.has(row) && !isLockedState(states.get(row)) ? { value: states.get(row) } : guess(row);
     };
     const untilMs = deps.nowMs() + MAX_MS;
@@ -110,14 +116,17 @@ export class TransactionBatch {
     return written;
   }
 
-  /** Whether the member's watched rows are unchanged. Requires: they are all locked, and in `states`. */
+  /**
+   * Whether the rows that the transaction watches are unchanged. Requires: those rows are all locked, and in `states`.
+   */
   private areMarksHeld({ rows }: TransactionRun, states: States, written: Writes): boolean {
     const nowMs = this.deps.wallMs();
     for (const [row, marks] of rows) {
       if (marks.length === 0) continue;
       assert(states.has(row), 'a watched row must be locked');
       const state = written.has(row) ? written.get(row) : states.get(row);
-      // An earlier member has modified the row, which therefore has no modification version yet.
+      // A modification version of zero means that an earlier transaction of this batch has modified the row. The real
+      // version is assigned only when the write is applied.
       if (written.has(row) && equalVersions(modifiedOf(state), ZERO_VERSION)) return false;
       const now = markOfState(state, nowMs);
       if (marks.some((then) => isRowChanged(then, now))) return false;
@@ -129,12 +138,12 @@ export class TransactionBatch {
     return this.parts[this.members.indexOf(member)] ?? 'next';
   }
 
-  /** Whether the member's writes are included in the last run of the batch. */
+  /** Whether the writes of the transaction `member` are included in the last run of the batch. */
   isMade(member: TransactionRun): boolean {
     return typeof this.partFor(member) !== 'string';
   }
 
-  /** Derives a member's outcome from the outcome of the batch. */
+  /** Derives the outcome of the transaction `member` from the outcome of its batch. */
   fateOf(member: TransactionRun, outcome: TransactionOutcome): Fate {
     const part = this.partFor(member);
     const hasRun = typeof part !== 'string';
@@ -144,12 +153,14 @@ export class TransactionBatch {
         this.tellVersions(member, part);
         return outcome;
       case 'uncertain':
-        // A member that was left out can safely run again. It will wait for the batch's locks.
+        // A transaction that was left out of the batch had no effect, so it can safely run again. It will wait for any
+        // locks that the batch still holds.
         return hasRun ? outcome : 'alone';
       case 'overloaded':
         return outcome;
       case 'no-quorum':
-        // The batch has the earliest deadline of its members, so the others may still have time.
+        // The batch's deadline is the earliest of its transactions. If that deadline has passed, this transaction may
+        // still have time to join the next batch.
         return this.deps.nowMs() < this.run.deadlineMs ? outcome : 'next';
       default:
         return 'alone';
@@ -162,12 +173,16 @@ export function hasMarks({ rows }: TransactionRun): boolean {
   return false;
 }
 
-/** Runs a member's body. It is given only the rows that it declared, and guesses the others, as it would alone. */
+/**
+ * Runs the commands of one transaction of a batch. They are given only the rows that this transaction declared, and
+ * read any other row through `now`, just as they would use speculative reads if the transaction ran alone.
+ */
 function partOf(member: TransactionRun, states: States, now: Guess): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
   for (const row of member.rows.keys()) {
     if (!states.has(row)) continue;
-    // Another transaction has locked the row. That happens only under a lease (lease/leaseholder.ts).
+    // If the state still carries a lock, another transaction holds the row. That happens only if the batch runs under a
+    // lease (lease/leaseholder.ts).
     if (isLockedState(states.get(row))) return 'alone';
     own.set(row, now(row)?.value);
   }
@@ -175,7 +190,7 @@ function partOf(member: TransactionRun, states: States, now: Guess): Part {
     const ran = member.body(own, now);
     return 'missed' in ran || 'load' in ran ? 'alone' : ran;
   } catch {
-    // The member will throw again when it runs alone, and its client then gets the error.
+    // The transaction will throw again when it runs alone, and its client then gets the error.
     return 'alone';
   }
 }

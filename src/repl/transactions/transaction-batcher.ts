@@ -1,6 +1,6 @@
 /**
  * Decides which of this node's transactions run together. A transaction whose rows are free runs immediately and alone.
- * The others queue for their rows (row-queue.ts), and run as a batch once these are free (transaction-batch.ts).
+ * The others queue for their rows (row-queue.ts), and run as a batch once the rows are free (transaction-batch.ts).
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -19,7 +19,10 @@ interface Waiting {
   readonly end: (fate: Fate | Promise<Fate>) => void;
 }
 
-/** How often the deadlines of waiting transactions are checked. One timer each would far outlive the transaction. */
+/**
+ * How often the deadlines of waiting transactions are checked. A timer per transaction would cost more, because it
+ * would far outlive its transaction.
+ */
 const OVERDUE_MS = 50;
 
 export class TransactionBatcher {
@@ -30,13 +33,19 @@ export class TransactionBatcher {
   private readonly waiting = new Set<Waiting>();
   private isWatching = false;
 
-  /** `runOne` runs one transaction. If it is given no ticket, it must get one from `enter`. */
+  /**
+   * `runOne` runs one transaction. A ticket shows that the transaction has reached the front of its rows' queues. If
+   * `runOne` is given no ticket, it must get one from `enter`.
+   */
   constructor(deps: BatcherDeps, runOne: TransactionBatcher['runOne']) {
     this.deps = deps;
     this.runOne = runOne;
   }
 
-  /** Queues for the rows without joining a batch. Resolves to undefined at the deadline. */
+  /**
+   * Queues a transaction for the rows without joining a batch. Resolves to undefined if the rows are not free by the
+   * deadline.
+   */
   enter(rows: readonly RowName[], deadlineMs: number): Promise<Ticket | undefined> {
     return this.queue.enter(rows, () => this.deps.sleep(deadlineMs - this.deps.nowMs()));
   }
@@ -51,7 +60,10 @@ export class TransactionBatcher {
     return this.runOne(transaction);
   }
 
-  /** Waits for the transaction's rows, then runs it together with all others that have joined meanwhile. */
+  /**
+   * Waits until the transaction's rows are free, then runs it in one batch with the transactions that have joined its
+   * queue entry meanwhile.
+   */
   private gather(run: TransactionRun): Promise<Fate> {
     return new Promise((resolve) => {
       const one: Waiting = { run, end: resolve };

@@ -16,47 +16,62 @@ export interface TransactionRun {
   /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
   /**
-   * Runs the commands on `states`, and on `guess` for any other row. Returns the new states of the rows that it wrote,
-   * or what it is missing. It may be called several times, and the client gets the reply of the last call. A large
-   * collection may be given as a delta against this node's copy.
+   * Runs the transaction's commands. They read rows from `states`, and call `guess` for any row that is not there.
+   * Returns the new states of the written rows, or what the commands lacked to finish. This may be called several
+   * times, and the client gets the reply of the last call. A large collection may be given as a delta against this
+   * node's copy.
    */
   body(states: States, guess: Guess): Writes | Lacking;
-  /** Whether the body probably needs undeclared rows. It then runs speculatively first, to discover them. */
+  /**
+   * Whether `body` probably needs rows that are not declared in `rows`. If so, `body` first runs speculatively, without
+   * locks, to discover those rows.
+   */
   readonly scouts?: boolean;
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;
   /**
-   * If set, a large collection that this node lacks is not fetched. This is called instead, and the outcome is
-   * `too-large`.
+   * If this callback is set, a large collection that this node lacks is not fetched. The callback is called with the
+   * row instead, and the transaction's outcome is `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
-  /** The client's node, if it may get an early reply as a Paxos learner (coordinator/learner-reply.ts). */
+  /**
+   * The client's node, if it may get an early reply: one that becomes valid once that node's own replica has accepted
+   * the commit (coordinator/learner-reply.ts).
+   */
   readonly learner?: MemberId | undefined;
   /**
-   * Requests an early reply. Once the learner accepts `version` of the journal in the slot `home`, the last run
-   * of the body is committed and its rows have the version `written`. This may be called more than once.
+   * Asks the caller to send an early reply to the node `learner`. The transaction runs under a lease whose journal is
+   * stored in the slot `home`. Once the learner accepts `version` of that journal, the last run of `body` is committed,
+   * and the rows that it wrote have the version `written`. This may be called more than once.
    */
   tellLearner?(version: Version, home: number, written: Version): void;
   /**
-   * Called when the last run of the body is proposed in the journal of the slot `home`, where its rows get the
-   * version `written`. Returns the transaction's receipt if it was forwarded (lineage/link.ts).
+   * Called when the writes of the last run of `body` are proposed in a lease's journal. `home` is the journal's slot,
+   * and `written` is the version that the rows will get. For a forwarded transaction, returns a receipt: a record from
+   * which the sender can later learn the outcome (lineage/link.ts). Otherwise returns undefined.
    */
   proposedIn?(home: number, written: Version): RunReceipt | undefined;
   /** Called when the transaction will use two-phase commit rather than a lease. */
   takesLocks?(): void;
   /**
-   * Called before the last run of the body is committed under this lock. If it resolves to false, the body runs again.
+   * Called just before the writes of the last run of `body` are committed under this lock. If the result is false, the
+   * attempt is aborted and `body` runs again.
    */
   readonly mayCommit?: ((lock: RowLock) => Promise<boolean>) | undefined;
 }
 
-/** What a body is missing: further rows, or local data that is still on disk. `load` never rejects. */
+/**
+ * What a transaction's commands lacked to finish: further rows (`missed`), or local data that is still on disk. `load`
+ * reads that data into memory and never rejects.
+ */
 export type Lacking = { readonly missed: ReadonlySet<RowName> } | { readonly load: () => Promise<void> };
 
 /**
- * `stale`: a watched row has changed. `rows`: the body kept asking for more rows. `too-many`: it needs more than
- * MAX_ROWS. `too-large`: a collection is too large to be sent to this node. Unless the outcome is `committed` or
- * `uncertain`, the transaction had no effect.
+ * How a transaction ended. Unless the outcome is `committed` or `uncertain`, the transaction had no effect.
+ * - `stale`: a watched row has changed.
+ * - `rows`: the commands kept asking for more rows, round after round.
+ * - `too-many`: the transaction needs more than MAX_ROWS rows.
+ * - `too-large`: a collection is too large to be sent to this node.
  */
 export type TransactionOutcome =
   | 'committed'
@@ -70,6 +85,9 @@ export type TransactionOutcome =
 
 /** Runs transactions under a lease, without locks (lease/leases.ts). */
 export interface LeasedTransactions {
-  /** Returns undefined if this node has no lease on the slots. `elsewhere` means that it cannot run under the lease. */
+  /**
+   * Runs the transaction under a lease. Returns undefined if this node has no lease on the transaction's slots.
+   * Resolves to `elsewhere` if the transaction had no effect because it cannot run under the lease.
+   */
   run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
 }

@@ -12,25 +12,28 @@
  * ```
  *
  * A node that finds a row locked reads the transaction record that the lock names (keyspace/state/row-lock.ts). If the
- * transaction committed, the node applies its write. If it aborted, or a later transaction has reused the record, the
- * node removes the lock. If it is undecided, the node waits until the lock expires or the transaction's node is
- * unreachable, and then proposes ABORTED. Clocks and failure detection only decide when to give up; the record alone
- * decides the outcome.
+ * transaction committed, the node applies its write. If the transaction aborted, or a later transaction has reused the
+ * record, the node removes the lock. If the transaction is undecided, the node waits until the lock expires or the
+ * transaction's node is unreachable, and then proposes ABORTED. Clocks and failure detection only decide when to give
+ * up; the record alone decides the outcome.
  *
  * A node reuses its transaction records, so that they leave no tombstones. It reuses a record only after the previous
  * transaction has ended.
  *
  * The number of locking rounds does not depend on the number of rows. It is at most two if key names depend only on
- * rows that have a local copy. Otherwise it grows with the length of the chain of names that depend on one another.
+ * rows that have a local copy. Otherwise it grows with the longest chain of rows in which each row's value determines
+ * the next row's name.
  *
  * Invariants:
  * - The committed writes were computed from states that all rows had while all were locked. Absent rows are locked too,
  *   or the transaction could miss a row that was created, and acknowledged, before its commit.
  * - COMMITTED is proposed once per transaction, when all its rows are locked. A read-only transaction commits too,
  *   since only that proves that it held all locks at the same time. If the proposal's outcome is uncertain, the node
- *   reads the record. If that takes too long, the client gets UNCERTAIN and the record stays in use until it is read.
+ *   reads the record. If that takes too long, the client gets UNCERTAIN and the record stays in use until the node has
+ *   read it.
  * - A node's transactions on the same rows run one after another (row-queue.ts), or as a batch (transaction-batch.ts).
- *   One transaction's lock requests follow the previous one's writes to the coordinators, so they rarely conflict.
+ *   A transaction's lock requests reach the rows' coordinators after the previous transaction's writes, so they rarely
+ *   find a row locked.
  * - A locked row keeps its content, although no-op writes and slot moves may change its version.
  * - A read returns the value under a lock only if the record did not say COMMITTED, and the row still had the same lock
  *   and version afterwards.
@@ -52,28 +55,34 @@ import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 
-/** How long other nodes wait before they abort an undecided transaction. It doubles with each retry. */
+/**
+ * How long other nodes wait before they abort an undecided transaction. The time doubles each time that the transaction
+ * is retried.
+ */
 export const LOCK_MS = 500;
 
-/** The upper bound of that time, which limits how long the locks of a dead node can block others. */
+/**
+ * The longest time that other nodes wait before they abort an undecided transaction. It limits how long the locks of a
+ * dead node can block other transactions.
+ */
 const MAX_LOCK_MS = 32 * LOCK_MS;
 
 /** The backoff between retries of a step that must eventually succeed. It doubles up to the maximum. */
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
 
-/** The timeout of one background write. */
+/** The timeout of one write that finishes a transaction in the background, such as the removal of a lock. */
 const BACKGROUND_MS = 2_000;
 
 /**
- * How long the client's reply, and the next transaction on the rows, wait for the apply phase. Unreachable rows must
- * not block them.
+ * How long the client's reply, and the next transaction on the same rows, wait for a transaction's writes to be applied
+ * to its rows. The wait is limited so that an unreachable row blocks neither.
  */
 const APPLY_WAIT_MS = 100;
 
 /**
- * The maximum number of rounds in which a body may ask for further rows. More than two are needed only if key names
- * depend on rows without a local copy.
+ * The maximum number of rounds in which a transaction's commands may ask for further rows. More than two are needed
+ * only if key names depend on rows without a local copy.
  */
 const MAX_ROUNDS = 256;
 
@@ -90,13 +99,25 @@ const IGNORE = (): void => undefined;
  * outcome may be `uncertain`.
  */
 export interface TransactionDeps extends LockingDeps, RecordPoolDeps {
-  /** Resolves when all earlier operations have been sent to the replicas. It may be omitted if that is immediate. */
+  /**
+   * Resolves when all operations that were passed to `change` so far have been sent to the replicas. An implementation
+   * that sends them immediately may omit this method.
+   */
   sent?(): Promise<void>;
-  /** Runs the transaction under a lease. Returns undefined if there is none, and `elsewhere` if it did not run. */
+  /**
+   * Runs the transaction under a lease. Returns undefined if there is no suitable lease. Resolves to `elsewhere` if the
+   * transaction had no effect and must use two-phase commit instead.
+   */
   inJournal?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
-  /** Whether the transaction's node is or has been unreachable. The transaction may then be aborted without waiting. */
+  /**
+   * Whether the node that runs the lock's transaction is unreachable, or has been at some time since the transaction
+   * began. If so, the transaction may be aborted before its lock expires.
+   */
   isGone?(lock: RowLock): boolean;
-  /** Returns a version above all that this node has issued. Throws an `EngineError` `refused` if the clock cannot. */
+  /**
+   * Returns a version above all that this node has issued. Throws an `EngineError` with the code `refused` if the clock
+   * cannot issue a timestamp at the moment.
+   */
   newId(): Version;
 }
 
@@ -106,7 +127,7 @@ interface KnownRows extends TransactionRun {
   readonly ticket: Ticket;
 }
 
-/** The result of one run of the body, and the rows that it needs besides the locked ones. */
+/** The result of one run of a transaction's commands, and the rows that the run needed besides the locked ones. */
 interface Ran {
   readonly result: Writes | Lacking;
   readonly guesses: RowGuesses;
@@ -157,7 +178,10 @@ export class Transactions {
     return await this.batcher.run(transaction);
   }
 
-  /** `entered` is the transaction's ticket for its rows, if it has already queued for them. */
+  /**
+   * Runs one transaction, or one batch, by two-phase commit, and retries it if it is aborted. `entered` is the
+   * transaction's place in this node's row queue (row-queue.ts), if it has already waited there.
+   */
   private async runOne(transaction: TransactionRun, entered?: Ticket): Promise<TransactionOutcome> {
     const { deps } = this;
     const rows = new Map(transaction.rows);
@@ -189,13 +213,14 @@ export class Transactions {
   }
 
   /**
-   * Runs the body speculatively to discover its rows. They can then be locked in one round, and declared rows that it
-   * does not use need no lock. Returns undefined if the run gave no usable result.
+   * Runs the transaction's commands on speculative reads, without locks, to discover which rows they use. All those
+   * rows can then be locked in one round. Declared rows that are neither used nor watched need no lock. Returns
+   * undefined if a declared row has no local copy, or if the commands needed data from disk.
    */
   private async scout(known: KnownRows): Promise<Ran | undefined> {
     const { rows, ticket } = known;
     for (const row of rows.keys()) if (!this.deps.hasCopy(row)) return undefined;
-    // The local copies include the previous transaction's writes once those have been sent.
+    // Wait until the previous transaction's writes have been sent, because only then do the local copies include them.
     await this.deps.sent?.();
     try {
       const ran = this.runOn(NO_STATES, known, 0);
@@ -210,7 +235,10 @@ export class Transactions {
     }
   }
 
-  /** Runs the body on the locked rows, and on guesses for all others. `round` is the number of earlier runs. */
+  /**
+   * Runs the transaction's commands on the locked rows in `states`, and on speculative reads of all other rows. `round`
+   * is the number of earlier runs.
+   */
   private runOn(states: States, { body }: Pick<KnownRows, 'body'>, round: number): Ran {
     const guesses = new RowGuesses(this.deps, round);
     const result = body(states, guesses.at);
@@ -220,8 +248,9 @@ export class Transactions {
   }
 
   /**
-   * Makes one attempt to lock, run and commit. `scouted` is the result of the speculative run, if there was one.
-   * Releases the ticket once the rows are free for this node's next transaction, unless another attempt will follow.
+   * Makes one attempt to lock, run and commit. `scouted` is the result of the speculative run, if there was one. Unless
+   * another attempt will follow, this also releases the transaction's place in the row queue (`ticket`), as soon as the
+   * rows are free for this node's next transaction.
    */
   private async attempt(
     known: KnownRows,
@@ -276,7 +305,8 @@ export class Transactions {
         if (failure !== undefined) return giveUp(failure);
         continue;
       }
-      // A speculative run is valid if every row, now that it is locked, equals its guess.
+      // The result of a speculative run can be kept if every row that it read, now that the row is locked, has the
+      // state that was guessed. Otherwise the commands run on the locked states.
       if (ran?.guesses.hold(held.states) !== true) {
         try {
           ran = this.runOn(given, known, rounds);
@@ -301,7 +331,8 @@ export class Transactions {
       if (!isWhole) ran = undefined;
       if (++rounds > MAX_ROUNDS) return giveUp('rows');
       if (rows.size + missed.length > MAX_ROWS) return giveUp('too-many');
-      // Locks the further rows without waiting. If one is busy, the transaction starts over with all its rows.
+      // Lock the newly discovered rows without waiting, since waiting out of row order could deadlock. If another
+      // transaction holds one of them, this transaction starts over with all its rows.
       for (const row of missed) locked.push(row);
       if (!(await this.locking.lockMore(missed, wanted, held))) return again({ missed: new Set(missed) });
       for (const row of missed) rows.set(row, NO_MARKS);
@@ -309,7 +340,10 @@ export class Transactions {
     }
   }
 
-  /** Returns undefined if the clock has run out of stamps because it cannot persist a higher ceiling. */
+  /**
+   * Returns a new transaction id. Returns undefined if the clock cannot issue a timestamp, which happens when it has
+   * reached the upper bound that it stored on disk and cannot store a higher one.
+   */
   private newId(): Version | undefined {
     try {
       return this.deps.newId();
@@ -334,9 +368,11 @@ export class Transactions {
       const result = outcome.reply;
       if (result.kind === 'decided' && result.decision.kind === 'committed') {
         const written = this.finish(names, lock, record, result.decision);
-        // The next transaction's lock requests follow these writes to the coordinators, and may share their ACCEPT.
+        // Let this node's next transaction on these rows start now. Its lock requests reach the rows' coordinators
+        // after the writes that were just sent, and may share an ACCEPT with them.
         leave();
-        // The transaction is committed, but the reply waits for the writes because level `one` does not resolve locks.
+        // The transaction is committed, but the reply waits for its writes to be applied. A read at level `one` ignores
+        // locks, so it would otherwise return the old values after the client has had its reply.
         await this.waitBriefly(written);
         return 'committed';
       }
@@ -352,7 +388,10 @@ export class Transactions {
     return 'uncertain';
   }
 
-  /** Aborts the transaction if it is undecided, and returns its record. Returns `uncertain` at the deadline. */
+  /**
+   * Aborts the lock's transaction if it is undecided, and returns what its transaction record then says. Retries until
+   * the deadline, and then returns `uncertain`.
+   */
   async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
@@ -379,7 +418,7 @@ export class Transactions {
     }
   }
 
-  /** Applies the decision to every row, and frees the record once all of them have it. */
+  /** Applies the transaction's decision to every row, and then frees the transaction record for reuse. */
   private async finish(
     names: readonly RowName[],
     lock: RowLock,
@@ -391,8 +430,9 @@ export class Transactions {
   }
 
   /**
-   * Removes the locks of a transaction that certainly did not commit. The record may be reused immediately, because a
-   * lock that remains or arrives late is void once a later transaction has used the record.
+   * Removes the locks of a transaction that certainly did not commit, and frees its transaction record even if some
+   * removals fail. That is safe because a lock that remains, or arrives late, counts as aborted once a later
+   * transaction has used the record.
    */
   private async unlock(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
     const deadlineMs = this.deps.nowMs() + BACKGROUND_MS;
@@ -419,7 +459,8 @@ export class Transactions {
   // --- lock resolution -----------------------------------------------------------------------------------------------
 
   /**
-   * Removes another transaction's lock from a row, and applies its write if it committed. May abort that transaction.
+   * Removes another transaction's lock from a row if that transaction is decided, and applies its write if it
+   * committed. An undecided transaction is aborted first if its lock has expired or its node has been unreachable.
    */
   async resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     const { deps, counts } = this;
@@ -466,8 +507,9 @@ export class Transactions {
   }
 
   /**
-   * Reads the transaction record; returns undefined if that fails. A record that a later transaction has reused counts
-   * as aborted, since the lock is void.
+   * Reads the decision of the lock's transaction from its transaction record. Returns undefined if the read fails. If a
+   * later transaction has reused the record, the result is ABORTED, because the lock is then a leftover with nothing to
+   * apply.
    */
   private async decisionOf(lock: RowLock, deadlineMs: number): Promise<Decision | 'undecided' | undefined> {
     const outcome = await this.deps.read(transactionRecordRow(lock), deadlineMs);
@@ -495,14 +537,17 @@ export class Transactions {
 
   // --- helpers -------------------------------------------------------------------------------------------------------
 
-  /** Lets `work` continue after the reply. Calls `leave` when it finishes, or when others have waited long enough. */
+  /**
+   * Lets `work` continue after the client has had its reply. Calls `leave` when `work` finishes, or after APPLY_WAIT_MS
+   * at the latest.
+   */
   private inBackground(work: Promise<void>, leave: () => void): void {
     void this.waitBriefly(work).then(leave);
   }
 
   /**
-   * Waits for `work`, but at most APPLY_WAIT_MS; the work continues afterwards. Disk and network failures are ordinary
-   * outcomes, so a rejection is a bug and is rethrown.
+   * Waits for `work`, but at most APPLY_WAIT_MS; the work continues afterwards. `work` does not reject on disk or
+   * network failures, so a rejection is a bug and is rethrown as an uncaught exception.
    */
   private async waitBriefly(work: Promise<void>): Promise<void> {
     work.catch((error: unknown) => {
