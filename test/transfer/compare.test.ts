@@ -45,7 +45,7 @@ test('a Redis Cluster is compared with all its masters, on either side', needs('
   await askAll(node, [['FLUSHALL'], ['MSET', 'a', 1, 'b', 1]]);
   assert.match(await compare(second, node), /2 keys compared, 0 differ\nexit 0$/);
   await ask(second, 'FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 1 end)");
-  assert.match(await compare(first, node), /the library lib is missing[^]*exit 1$/);
+  assert.match(await compare(first, node), /the function library lib is missing[^]*exit 1$/);
 
   await new SlotMove(0, first, second).begin();
   assert.match(await compare(first, node), /^kvorum compare: the cluster of \S+ is moving slots.*\nexit 1$/);

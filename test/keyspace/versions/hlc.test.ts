@@ -113,7 +113,7 @@ test('a ceiling that cannot be persisted is tried again, and its lack ends the s
   assert.equal(tries, 4);
   assert.throws(() => {
     for (let i = 0; i <= (CEILING_STEP_MS + 1) * STAMPS_PER_MS; i++) clock.next();
-  }, /ceiling/);
+  }, /upper bound of the hybrid logical clock/);
 });
 
 test('a stamp given elsewhere is noted up to the bound ahead of the wall clock, with the ceiling above it', () => {
@@ -254,7 +254,11 @@ test('while no ceiling can be made durable, stamps run out with an error for wri
       assert.ok(stamp > last && stamp <= persisted && refusals === 0);
       last = stamp;
     } catch (error) {
-      assert.ok(error instanceof EngineError && error.code === 'refused' && /ceiling/.test(error.message));
+      assert.ok(
+        error instanceof EngineError &&
+          error.code === 'refused' &&
+          /upper bound of the hybrid logical clock/.test(error.message),
+      );
       refusals++;
     }
   }
