@@ -140,10 +140,12 @@ export class Sweep {
     }
   }
 
-  /** Repeats commands that time out in a busy cluster. */
+  /** Preparations are not judged, so they get a long request timeout, and are repeated if a busy cluster fails them. */
   private async untilDone(text: string): Promise<void> {
+    const usual = /(\d+)\r\n$/.exec(await this.send([['CONFIG', 'GET', 'request-timeout']], 0))?.[1] ?? '';
+    const commands = [timeoutOf(String(this.options.timeoutMs)), ...expand(text, this.options.size), timeoutOf(usual)];
     for (let attempt = 1; ; attempt++) {
-      const error = errorIn(await this.send(expand(text, this.options.size), 0));
+      const error = errorIn(await this.send(commands, 0));
       if (error === undefined) return;
       if (attempt === 5) throw new Error(`failed to prepare the case with '${text}': ${error}`);
     }
@@ -177,6 +179,10 @@ export class Sweep {
       socket.destroy();
     }
   }
+}
+
+function timeoutOf(ms: string): string[] {
+  return ['CONFIG', 'SET', 'request-timeout', ms];
 }
 
 function errorIn(replies: string): string | undefined {
