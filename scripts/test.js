@@ -1,11 +1,16 @@
 /**
- * Runs every compiled test: dist/test and dist/redis-compat-tests, two files at a time, so that a machine with two
- * cores is not overrun. Names after `npm test --` choose files whose path contains one of them.
+ * Runs every compiled test: dist/test and dist/redis-compat-tests. Names after `npm test --` choose files whose path
+ * contains one of them.
+ *
+ * Tests with real clocks run two files at a time, so that a machine with two cores is not overrun. They often wait. The
+ * simulations, which have no real deadlines, use that time at the lowest priority, and their report is printed last.
  */
 
-import { spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { constants, setPriority } from 'node:os';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -40,8 +45,31 @@ if (missing !== undefined && PROGRAMS_ARE_REQUIRED) {
 }
 const notice = missing && `Tests that need these missing programs are skipped: ${missing}`;
 
+/** Runs test files, and resolves to whether all passed. Their report starts once `ahead`, an earlier run, has ended. */
+async function run(paths, ahead) {
+  if (paths.length === 0) return true;
+  const flags = ['--test', '--test-concurrency=2', '--test-reporter=spec'];
+  const stdio = ['inherit', ahead === undefined ? 'inherit' : 'pipe', 'inherit'];
+  const child = spawn(process.execPath, [...flags, ...paths], { cwd: root, stdio });
+  const closed = once(child, 'close');
+  if (ahead !== undefined) {
+    setPriority(child.pid, constants.priority.PRIORITY_LOW);
+    const held = [];
+    let print = (chunk) => held.push(chunk);
+    child.stdout.on('data', (chunk) => print(chunk));
+    await ahead;
+    print = (chunk) => process.stdout.write(chunk);
+    print(Buffer.concat(held));
+  }
+  const [status] = await closed;
+  return status === 0;
+}
+
+const simulations = files.filter((file) => file.startsWith(join(root, 'dist/test/sim') + sep));
+const others = files.filter((file) => !simulations.includes(file));
+
 if (notice) console.log(notice);
-const flags = ['--test', '--test-concurrency=2', '--test-reporter=spec'];
-const { status } = spawnSync(process.execPath, [...flags, ...files], { cwd: root, stdio: 'inherit' });
+const first = others.length === 0 ? undefined : run(others);
+const passed = await Promise.all([first, run(simulations, first)]);
 if (notice) console.log(notice);
-process.exit(status ?? 1);
+process.exitCode = passed.includes(false) ? 1 : 0;

@@ -16,10 +16,16 @@ void test('workloads and faults in combination, seeds 1 to 10', async () => {
   assert.match(stdout, /^10 seeds of 3 or 5 nodes from 1: 0 failed;.* [1-9]\d* with a journal open;/m);
 });
 
-const MUTANTS = ['scriptDropsLock', 'staysStuckAfterPowerLoss', 'finishesRecoveryAtStop', 'missesYoungSnapshot'];
-for (const name of process.env['KVORUM_SIM_MUTANTS'] === 'all' ? MUTANTS : MUTANTS.slice(0, 1)) {
+/** Each mutant with the seed at which the search starts. A seed that catches it makes the search short. */
+const MUTANTS = Object.entries({
+  scriptDropsLock: 13,
+  staysStuckAfterPowerLoss: 1,
+  finishesRecoveryAtStop: 1,
+  missesYoungSnapshot: 1,
+});
+for (const [name, seed] of process.env['KVORUM_SIM_MUTANTS'] === 'all' ? MUTANTS : MUTANTS.slice(0, 1)) {
   void test(`the combined runs catch the wrong product ${name}`, async () => {
-    const { caught, output } = await hunt(name, { seed: 1, seeds: 300, words: COMBINED });
+    const { caught, output } = await hunt(name, { seed, seeds: 300, words: COMBINED });
     assert.ok(caught, output);
   });
 }
