@@ -256,7 +256,9 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed, later: 1 });
   const { network, loop, machines } = stage;
   const [stays, other, leaves, joins] = [0, 1, 2, 3] as const;
-  const before = await Promise.all(KEYS.map((key) => stage.ask(stays, 'INCR', key)));
+  // A quarter of the keys leaves each replica, so some of these will.
+  const keys = Array.from({ length: 40 }, (_, i) => `k${i}`);
+  const before = await Promise.all(keys.map((key) => stage.ask(stays, 'INCR', key)));
   const staying = clusterOf(must(machines[stays], 'a machine'));
   const leaving = clusterOf(must(machines[leaves], 'a machine'));
   const { epoch } = leaving.keeper;
@@ -264,7 +266,7 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   await stage.until(() => stage.members(stays) === 4 && stage.members(leaves) === 4, 'it is a member');
   stage.isolate(leaves, 'both');
   await stage.settled([stays, other, joins], 4);
-  const key = KEYS.find((each) => !stage.ownersOf(each).includes(leaves));
+  const key = keys.find((each) => !stage.ownersOf(each).includes(leaves));
   if (key === undefined || before.some((reply) => reply !== ':1')) return 'no key has left its owner';
   // Mostly it hears of the new document before it asks anything; this request has been on its way.
   let promised = '';
