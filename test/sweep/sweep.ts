@@ -132,12 +132,22 @@ export class Sweep {
     const writes = namesIn(text).some((name) => isWrite(COMMANDS.get(name) as AnyCommand));
     for (const [key, fill] of Object.entries(FIXTURES)) {
       if (!text.split(' ').includes(key)) continue;
-      if (!this.built.has(key)) await this.untilDone(`DEL all:${key} ; ${fill.replaceAll('@', `all:${key}`)}`);
-      if (!this.intact.has(key)) await this.untilDone(`COPY all:${key} ${key} REPLACE`);
-      this.built.add(key);
+      if (!this.intact.has(key)) await this.restore(key, fill);
       if (writes) this.intact.delete(key);
       else this.intact.add(key);
     }
+  }
+
+  /** Copies a fixture from its original. In a cluster COPY is a transaction, and a single command fills it sooner. */
+  private async restore(key: string, fill: string): Promise<void> {
+    const filled = (name: string): string => `DEL ${name} ; ${fill.replaceAll('@', name)}`;
+    if (this.options.nodes > 1 && !fill.includes(';')) {
+      await this.untilDone(filled(key));
+      return;
+    }
+    if (!this.built.has(key)) await this.untilDone(filled(`all:${key}`));
+    this.built.add(key);
+    await this.untilDone(`COPY all:${key} ${key} REPLACE`);
   }
 
   /** Preparations are not judged, so they get a long request timeout, and are repeated if a busy cluster fails them. */
