@@ -54,6 +54,17 @@ const MAX_FORWARDED = 100_000;
  */
 export const FORWARD_TIMEOUT_MS = 600;
 
+/** A slow rate at which a coordinator runs the arguments of a request. It does not answer heartbeats meanwhile. */
+const RUN_BYTES_PER_MS = 250;
+
+/**
+ * Returns how long to wait for an unhealthy node. A long command makes its coordinator look unhealthy, and would do the
+ * same to the next one. So the wait grows with the size of the request, and doubles with each attempt that was given up.
+ */
+function forwardTimeoutMs(requestBytes: number, givenUp: number): number {
+  return (FORWARD_TIMEOUT_MS + Math.floor(requestBytes / RUN_BYTES_PER_MS)) * 2 ** givenUp;
+}
+
 /** How often the requests in flight are checked for unhealthy targets. */
 const CHECK_INTERVAL_MS = 100;
 
@@ -133,6 +144,8 @@ class Underway implements Outgoing {
   tracking: Tracking | undefined = undefined;
   /** How many times a coordinator has returned the request without running it, for example because it had expired. */
   postponed = 0;
+  /** How many times this node has stopped waiting for an unhealthy node's answer to the request. */
+  givenUp = 0;
   readonly row: RowName;
   readonly task: ForwardTask;
   target: MemberId;
@@ -421,6 +434,7 @@ export class Forwarder implements Asker<Underway> {
     else {
       const change = new Underway(row, request, task, clientDeadlineMs, target);
       change.postponed = old.postponed;
+      change.givenUp = old.givenUp;
       this.counts.forwardedAgain++;
       this.send(change);
     }
@@ -429,7 +443,6 @@ export class Forwarder implements Asker<Underway> {
   private readonly onTimer = (): void => {
     this.timer = undefined;
     const nowMs = this.nowMs();
-    const before = nowMs - FORWARD_TIMEOUT_MS;
     for (const change of this.underway.slice()) {
       // The callback of a request earlier in this loop may have ended the current request.
       if (change.isOver) continue;
@@ -439,8 +452,10 @@ export class Forwarder implements Asker<Underway> {
         if (nowMs > change.deadlineMs) this.giveUp(change);
         continue;
       }
-      if (change.sentMs > before) continue;
-      if (!this.view.isHealthy(change.target)) this.giveUp(change);
+      if (nowMs - change.sentMs < forwardTimeoutMs(change.request.length, change.givenUp)) continue;
+      if (this.view.isHealthy(change.target)) continue;
+      change.givenUp++;
+      this.giveUp(change);
     }
     if (this.underway.length > 0) this.timer = this.env.timers.after(CHECK_INTERVAL_MS, this.onTimer);
   };
