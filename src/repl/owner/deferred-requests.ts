@@ -58,6 +58,7 @@ export class DeferredRequests {
   private readonly room: WaitingRoom;
   /** Requests with an epoch that this node does not know yet. */
   private early: { readonly epoch: number; readonly run: () => void }[] = [];
+  private isClosed = false;
 
   constructor(options: DeferredRequestsOptions) {
     this.options = options;
@@ -75,6 +76,7 @@ export class DeferredRequests {
 
   /** Stops the timers. Requests that are still waiting are never answered. */
   close(): void {
+    this.isClosed = true;
     this.marks.close();
   }
 
@@ -199,6 +201,7 @@ export class DeferredRequests {
 
   private takeUp(kept: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
     this.room.leave(kept);
-    this.options.ask(kept, epoch, answer);
+    // The node saves its Merkle trees after `close`, so they would lack a row that is written now.
+    if (!this.isClosed) this.options.ask(kept, epoch, answer);
   }
 }

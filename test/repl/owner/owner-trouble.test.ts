@@ -149,3 +149,19 @@ void test('writes kept back until they are known to be chosen are bounded in byt
   for (const request of requests) missed.chosen(request.ballot);
   assert.deepEqual(hints, [1, 2, 5, 6], 'what is forgotten or kept for good makes room');
 });
+
+void test('a write that is still waiting when the replica closes is not stored', async () => {
+  for (const closes of [false, true]) {
+    const store = new MemoryStore();
+    const owner = newOwner({ store });
+    const before = store.writeCount;
+    Object.assign(store, { writeDelayMs: 1 });
+    const [version, next] = [ballot(1), ballot(2)];
+    owner.ask({ kind: 'accept', row: ROW, ballot: version, value: stringState('v', version), next }, 1_000, () => {});
+    assert.equal(store.writeCount, before, 'the write waits');
+    Object.assign(store, { writeDelayMs: 0 });
+    if (closes) await owner.close();
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    assert.equal(store.writeCount > before, !closes);
+  }
+});
