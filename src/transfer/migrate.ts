@@ -32,19 +32,24 @@ export async function migrateKeys(
     throw new CommandError(`IOERR error or timeout connecting to the client: ${messageOf(error)}`);
   });
   try {
-    const late = sleep(timers, timeoutMs).then(() => {
-      throw new CommandError('IOERR error or timeout reading from target instance');
-    });
-    late.catch(() => undefined);
-    const moving = new Migration(new LocalStream(server, dispatcher), target, request).run();
+    const migration = new Migration(new LocalStream(server, dispatcher), target, request);
+    const moving = migration.run();
     moving.catch(() => undefined);
-    return await Promise.race([moving, late]);
+    // As in Redis, the timeout limits the time without progress, and not the whole command.
+    for (let handled = -1; handled < migration.handled;) {
+      ({ handled } = migration);
+      const reply = await Promise.race([moving, sleep(timers, timeoutMs)]);
+      if (reply !== undefined) return reply;
+    }
+    throw new CommandError('IOERR error or timeout reading from target instance');
   } finally {
     target.close();
   }
 }
 
 class Migration {
+  /** The number of keys that were moved or found missing so far. */
+  handled = 0;
   private readonly stream: LocalStream;
   private readonly target: RemoteServer;
   private readonly request: MigrateRequest;
@@ -61,7 +66,10 @@ class Migration {
     try {
       const format = await this.formatOfTarget();
       await this.target.call('SELECT', String(database));
-      for (const key of keys) if (await this.move(key, format)) moved++;
+      for (const key of keys) {
+        if (await this.move(key, format)) moved++;
+        this.handled++;
+      }
     } catch (error) {
       if (error instanceof RemoteError)
         throw new CommandError(`ERR Target instance replied with error: ${error.message}`);
