@@ -46,6 +46,12 @@ const TICK_MS = 4;
 /** A write gives up after this many refused attempts. So many refusals mean that another node keeps writing the row. */
 const MAX_TRIES = 8;
 
+/**
+ * How long a write whose hints are enough still waits for a replica to take it. A replica may first wait 100 ms for a
+ * journal to close (handoff/parked-writes.ts).
+ */
+const AFTER_HINTS_MS = 150;
+
 export interface WriteTask {
   /** Returns the state to write under this version. It is called again, with a higher version, for each retry. */
   stateFor(version: Version): Uint8Array | undefined;
@@ -554,10 +560,13 @@ class WriteRun implements Run {
     // Reads do not see hints. So a write that is so far stored only in hints keeps waiting for a replica to accept it,
     // until every replica has failed or the time is up.
     const awaitsReplica = this.written === this.hinted && !isLate && (!isAnswered || mayRetry);
-    if (!awaitsReplica && this.level.isEnoughToWrite(tally, this.written, levels.centres)) {
-      this.end();
-      this.task.written(this.request.ballot);
-      return;
+    if (this.level.isEnoughToWrite(tally, this.written, levels.centres)) {
+      if (!awaitsReplica) {
+        this.end();
+        this.task.written(this.request.ballot);
+        return;
+      }
+      this.dueMs = Math.min(this.dueMs, levels.nowMs() + AFTER_HINTS_MS);
     }
     if (isAnswered && mayRetry) {
       this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS * Math.min(this.tries - 1, 4));
