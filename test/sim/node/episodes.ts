@@ -26,6 +26,9 @@ type Replicas = readonly [Machine, Machine, Machine];
 
 /** The longest that a node may take to start, to stop or to recover. */
 const PATIENCE_MS = 40_000;
+
+/** Longer than any request timeout of the simulation. */
+const ABANDONED_MS = 5_000;
 const STEP_MS = 20;
 
 /** Nodes notice within this time that a peer is unreachable. */
@@ -142,7 +145,9 @@ export class Episodes {
     const key = `{${this.tag}}weak`;
     const value = `one${this.counts.episodes}`;
     // At `available` the hints alone may be enough, so only the write at `one` must be visible.
-    await this.expect(client, target, ['KV.WITH', 'available', 'SET', key, 'hinted'], 'OK');
+    const attempts = await this.expect(client, target, ['KV.WITH', 'available', 'SET', key, 'hinted'], 'OK');
+    // An attempt that the client gave up may take effect until its request times out, and would overwrite the next write.
+    if (attempts > 1) await this.sleep(ABANDONED_MS, ABANDONED_MS);
     await this.expect(client, target, ['KV.WITH', 'one', 'SET', key, value], 'OK');
     for (const level of ['one', 'available']) await this.expect(client, target, ['KV.WITH', level, 'GET', key], value);
     await this.recover('after two replicas were lost');
@@ -217,12 +222,12 @@ export class Episodes {
   }
 
   /** Asks until the reply is the expected one. A node that has just started may have to wait for its clock. */
-  private async expect(client: Talker, target: string, words: readonly string[], expected: string): Promise<void> {
+  private async expect(client: Talker, target: string, words: readonly string[], expected: string): Promise<number> {
     const untilUs = this.world.loop.nowUs + PATIENCE_MS * 1000;
-    while (this.world.loop.nowUs < untilUs) {
+    for (let attempts = 1; this.world.loop.nowUs < untilUs; attempts++) {
       client.move(target);
       const told = await client.ask([words]);
-      if (told.kind === 'done' && told.reply === expected) return;
+      if (told.kind === 'done' && told.reply === expected) return attempts;
       await this.sleep(200, 200);
     }
     throw new Error(`${words.join(' ')} is never answered ${expected} at ${target}`);
