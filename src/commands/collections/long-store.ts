@@ -47,7 +47,8 @@ export function inTurns(
 
 /**
  * Creates the missing row of argument 1 from very many arguments, every `step`th from argument 2 on, and returns the
- * number of elements; undefined: as `inTurns`. `put` may get the same element twice: the last one counts.
+ * number of elements. Returns undefined if the caller must create the row itself, in this tick. If `put` gets the same
+ * element twice, the last one counts. Throws `LongChange`.
  */
 export function fillInTurns(
   view: View,
