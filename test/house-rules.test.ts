@@ -10,7 +10,8 @@ import { allCommands } from '../src/server/all-commands.ts';
 import { globMatches } from '../src/config/text-glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
 
-const DATA = ['repl', 'keyspace', 'engine', 'cluster'];
+const DOCUMENTS = ['search', 'json'];
+const DATA = ['repl', 'keyspace', 'engine', 'cluster', ...DOCUMENTS];
 const SERVING = ['rdb', 'run', 'commands', 'config', ...DATA];
 
 /** Folder → the folders under src/ that it may import from, besides itself, `util/` and `env/env.ts`. */
@@ -20,10 +21,12 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   config: [],
   engine: [],
   lua: [],
+  json: [],
+  search: ['json'],
   cluster: ['config'],
-  keyspace: ['engine', 'cluster'],
-  repl: ['keyspace', 'engine', 'cluster'],
-  rdb: ['cluster'],
+  keyspace: ['engine', 'cluster', ...DOCUMENTS],
+  repl: ['keyspace', 'engine', 'cluster', ...DOCUMENTS],
+  rdb: ['cluster', 'json'],
   commands: ['rdb', 'config', ...DATA],
   run: ['rdb', 'commands', 'config', 'lua', ...DATA],
   server: SERVING,
