@@ -1,0 +1,121 @@
+/** Turns a tree into JSON text, with numbers spelled as RedisJSON spells them. */
+
+import { bytesText } from '../util/bytes.ts';
+import { MAX_DEPTH, MAX_DOCUMENT_BYTES, MAX_OUTPUT_LENGTH, MAX_VALUES } from './limits.ts';
+import { isArray, type Json, type JsonArray, JsonError, type JsonObject } from './value.ts';
+
+/** The white space of JSON.GET. */
+export interface Layout {
+  /** Written once per level at the start of each line. */
+  readonly indent: string;
+  /** Written before each member of an array or object, and after the last. */
+  readonly newline: string;
+  /** Written between a key and its value. */
+  readonly space: string;
+}
+
+export const COMPACT: Layout = { indent: '', newline: '', space: '' };
+
+interface Bounds {
+  readonly depth: number;
+  readonly values: number;
+  readonly length: number;
+  readonly tooLong: string;
+}
+
+export const DOCUMENT_TOO_LONG = `a JSON document may be at most ${bytesText(MAX_DOCUMENT_BYTES)} long`;
+
+const DOCUMENT: Bounds = {
+  depth: MAX_DEPTH,
+  values: MAX_VALUES,
+  length: MAX_DOCUMENT_BYTES,
+  tooLong: DOCUMENT_TOO_LONG,
+};
+
+const OUTPUT: Bounds = {
+  depth: Infinity,
+  values: Infinity,
+  length: MAX_OUTPUT_LENGTH,
+  tooLong: `the JSON text of a reply may be at most ${bytesText(MAX_OUTPUT_LENGTH)} long`,
+};
+
+/** Returns the text of a value for a reply. Throws `JsonError` if it is too long. */
+export function serializeJson(value: Json, layout = COMPACT): string {
+  return new Writer(layout, OUTPUT).text(value, 0);
+}
+
+/** Returns a document as it is stored: compact text in UTF-8. Throws `JsonError` if it exceeds a limit. */
+export function encodeDocument(document: Json): Uint8Array {
+  const bytes = Buffer.from(new Writer(COMPACT, DOCUMENT).text(document, 0));
+  if (bytes.length > MAX_DOCUMENT_BYTES) throw new JsonError(DOCUMENT_TOO_LONG);
+  return bytes;
+}
+
+/** The shortest text that parses to the same double, and never looks like an integer: `1.0`, `0.00001`, `1e-6`, `1e16`. */
+export function floatText(value: number): string {
+  if (value === 0) return Object.is(value, -0) ? '-0.0' : '0.0';
+  const magnitude = Math.abs(value);
+  if (magnitude < 1e-5 || magnitude >= 1e16) return value.toExponential().replace('e+', 'e');
+  return Number.isInteger(value) ? `${value}.0` : String(value);
+}
+
+class Writer {
+  private readonly layout: Layout;
+  private readonly bounds: Bounds;
+  private values = 0;
+  private length = 0;
+
+  constructor(layout: Layout, bounds: Bounds) {
+    this.layout = layout;
+    this.bounds = bounds;
+  }
+
+  /** `depth` is the number of arrays and objects around the value. */
+  text(value: Json, depth: number): string {
+    if (++this.values > this.bounds.values) {
+      throw new JsonError(`a JSON document may have at most ${this.bounds.values} values`);
+    }
+    if (typeof value === 'string') return this.counted(JSON.stringify(value));
+    if (typeof value === 'number') return this.counted(floatText(value));
+    if (typeof value !== 'object' || value === null) return this.counted(String(value));
+    if (depth >= this.bounds.depth) {
+      throw new JsonError(`recursion limit exceeded: a JSON document may be at most ${this.bounds.depth} levels deep`);
+    }
+    return isArray(value) ? this.array(value, depth) : this.object(value, depth);
+  }
+
+  private array(items: JsonArray, depth: number): string {
+    if (items.length === 0) return this.counted('[]');
+    const line = this.lineStart(depth + 1, items.length);
+    const texts = items.map((item) => this.text(item, depth + 1));
+    return `[${line}${texts.join(`,${line}`)}${this.lineStart(depth, 1)}]`;
+  }
+
+  private object(members: JsonObject, depth: number): string {
+    if (members.size === 0) return this.counted('{}');
+    const line = this.lineStart(depth + 1, members.size);
+    let text = '';
+    for (const [key, member] of members) {
+      const name = this.counted(`${JSON.stringify(key)}:${this.layout.space}`);
+      text += `${text === '' ? '{' : ','}${line}${name}${this.text(member, depth + 1)}`;
+    }
+    return `${text}${this.lineStart(depth, 1)}}`;
+  }
+
+  /** Returns the white space before a line. Counts it `times` times, each with one comma or bracket. */
+  private lineStart(depth: number, times: number): string {
+    const { indent, newline } = this.layout;
+    this.count(times * (1 + newline.length + depth * indent.length));
+    return indent === '' ? newline : newline + indent.repeat(depth);
+  }
+
+  private counted(text: string): string {
+    this.count(text.length);
+    return text;
+  }
+
+  private count(length: number): void {
+    this.length += length;
+    if (this.length > this.bounds.length) throw new JsonError(this.bounds.tooLong);
+  }
+}
