@@ -28,6 +28,7 @@ import type { Outgoing, BusOutcome } from './bus-core.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { BusLink, type LinkOwner } from './bus-link.ts';
 import type { BusPeer } from './bus-peer.ts';
+import { type Feature, missingFeature } from './capabilities.ts';
 import type { FrameWriter } from './frame.ts';
 import { refusal, type HelloPeer, type HelloSelf, type Judgement, type Refusal, type Refused } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
@@ -85,6 +86,8 @@ export interface MeetingHost {
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
   hello(): HelloSelf;
+  /** The features that every peer must support. */
+  features(): readonly Feature[];
   nowMs(): number;
   listeningMs(): number;
   /** Hands a connection to its peer after the handshake. */
@@ -251,6 +254,10 @@ export class BusMeeting implements LinkOwner {
   judge(link: BusLink, hello: HelloPeer): Judgement {
     const { identity } = hello;
     if (identity === this.identity) return judgeOwn(link, hello);
+    const missing = missingFeature(this.host.features(), hello.capabilities);
+    if (missing !== undefined) {
+      return { code: refusal.VERSION, reason: `the cluster uses the feature ${missing}, which needs a later release` };
+    }
     const peer = this.host.peers.get(identity);
     if (this.isClosed || (peer === undefined && this.host.peers.size >= MAX_PEERS)) {
       return { code: refusal.BUSY, reason: 'the node is stopping or has too many peers' };

@@ -101,6 +101,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   link: BusLink | undefined = undefined;
   /** Undefined without a connection, and until the release of a peer that announced nothing has been identified. */
   capabilities: CapabilitySet | undefined = undefined;
+  /** The capabilities of the process at the other end of the previous link. */
+  formerCapabilities: CapabilitySet | undefined = undefined;
   /** When this object was created, in listening time. */
   readonly sinceMs: number;
   private readonly core: BusCore<Ended | Bundle>;
@@ -301,6 +303,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (link === undefined || this.link !== link) return;
     this.hasClosed = this.isHealthy && !this.isLate && this.owner.clockMs() - this.readMs < LATE_MS;
     this.link = undefined;
+    this.formerCapabilities = this.capabilities;
     this.capabilities = undefined;
     link.close(reason);
     this.updateHealth();

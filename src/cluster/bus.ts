@@ -33,7 +33,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
 import { BusPeer, type PeerOwner } from './bus-peer.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
-import { type CapabilitySet, OWN_CAPABILITIES } from './capabilities.ts';
+import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
@@ -63,6 +63,8 @@ export interface BusOptions {
   readonly capabilities?: CapabilitySet;
   /** Undefined until the node belongs to a cluster. Nodes of different clusters exchange nothing but JOIN. */
   clusterId(): string | undefined;
+  /** Returns the features that the cluster has switched on. A node that lacks one is refused in the handshake. */
+  features?(): readonly Feature[];
   /** Returns the topology epoch that answers carry. The default is 0. */
   epoch?(): number;
   /** Called when another running process has this node's identity, because a data directory was copied. */
@@ -268,6 +270,12 @@ export class Bus {
     return this.peers.get(name)?.capabilities;
   }
 
+  /** Like `capabilitiesOf`, but for a node that is not connected it returns what the node announced last. */
+  lastCapabilitiesOf(name: NodeName): CapabilitySet | undefined {
+    const peer = this.peers.get(name);
+    return peer?.link === undefined ? peer?.formerCapabilities : peer.capabilities;
+  }
+
   /** Whether the node's last connection ended while it was healthy, as when its process ends. */
   hasJustClosed(name: NodeName): boolean {
     return this.peers.get(name)?.hasClosed ?? false;
@@ -411,6 +419,7 @@ export class Bus {
       counters: this.counters,
       writer: this.writer,
       hello: () => this.hello(),
+      features: () => this.options.features?.() ?? [],
       nowMs: () => this.clockMs(),
       listeningMs: () => this.listening.nowMs,
       met: (link, hello) => this.met(link, hello),

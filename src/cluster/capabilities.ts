@@ -30,9 +30,31 @@ const FIRST_RELEASE = {
   'lost-writes': 'next',
   /** Refuses writes and stops expiring keys while another member follows a Redis server (REPLICAOF). */
   following: 'next',
+  /** Reads strings that are stored in pieces. */
+  'string-pieces': 'next',
+  /** Reads JSON documents. */
+  json: 'next',
+  /** Maintains secondary indexes and answers queries. */
+  search: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
+
+/** The capabilities that change what is stored, and so have a one-way switch (keyspace/rows/features.ts). */
+export const FEATURES = ['string-pieces', 'json', 'search'] as const satisfies readonly Capability[];
+export type Feature = (typeof FEATURES)[number];
+
+export function isFeature(name: string): name is Feature {
+  return (FEATURES as readonly string[]).includes(name);
+}
+
+/** Returns the first of `features` that a node with these capabilities lacks. */
+export function missingFeature(
+  features: readonly Feature[],
+  capabilities: CapabilitySet | undefined,
+): Feature | undefined {
+  return features.find((feature) => capabilities?.has(feature) !== true);
+}
 
 /** A peer's set may contain names that only a later release knows. */
 export type CapabilitySet = ReadonlySet<string>;

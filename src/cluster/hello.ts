@@ -47,7 +47,7 @@ export const MAX_HELLO_FRAME_BYTES = 4_096;
 export const helloStep = { HELLO: 1, PROOF: 2, REFUSAL: 3 } as const;
 
 export const refusal = {
-  /** There is no version that both speak. */
+  /** There is no version that both speak, or the refused node lacks a feature that the cluster uses. */
   VERSION: 1,
   SECRET: 2,
   /** The pair already has a connection, or is about to. */

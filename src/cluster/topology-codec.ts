@@ -2,7 +2,7 @@
  * Encoding of the topology document, as it is stored and sent: about 100 KB. Big-endian.
  *
  * ```
- * u32  magic "KvTp"          u16  version (1)
+ * u32  magic "KvTp"          u16  version (1 or 2)
  * u32  length of what follows the checksum      u32  CRC32C of it
  * --
  * u64  epoch    16 bytes cluster id    u8 replicas    u32 next member number
@@ -11,13 +11,15 @@
  * u32  length, then the policies as JSON
  * u16  distinct sets of owners, each: owners
  * 16,384 × { u16 index of the set of owners, u32 epoch − since }
+ * version 2 only: u8 features, each: text
  *
  * owners = u8 current, u8 incoming, then u16 index of the member for each        text = u8 length, UTF-8
  * ```
  *
  * A document is valid if and only if magic, version, length and checksum fit, nothing is left over, every index is in
  * range and `checkTopology` finds no violation. Anything else is a `DamagedError`; another member has the document. A
- * later version is refused: a node stores only what it understands.
+ * later version or an unknown feature is refused: a node stores only what it understands. A document without features
+ * is written as version 1, which earlier releases read.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -25,6 +27,7 @@ import { AssertionError } from '../util/assert.ts';
 import { copyOf, textOf, utf8 } from '../util/bytes.ts';
 import { readU32 } from './big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
+import { type Feature, isFeature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
 import type { Owners } from './owners.ts';
 import type { Policy } from './policy.ts';
@@ -32,7 +35,8 @@ import { SLOT_COUNT } from './slot.ts';
 import { checkTopology, MAX_MEMBERS, type SlotEntry, type Topology } from './topology.ts';
 
 const MAGIC = 0x4b_76_54_70;
-const VERSION = 1;
+const PLAIN_VERSION = 1;
+const FEATURES_VERSION = 2;
 const HEADER_BYTES = 14;
 const IDENTITY_BYTES = 20;
 const CLUSTER_ID_BYTES = 16;
@@ -56,8 +60,12 @@ export function encodeTopology(topology: Topology): Uint8Array {
   for (const { owners, since } of topology.slots) {
     body.u16(sets.get(owners) as number).u32(Math.min(0xffff_ffff, topology.epoch - since));
   }
+  const { features } = topology;
+  const version = features.length > 0 ? FEATURES_VERSION : PLAIN_VERSION;
+  if (version === FEATURES_VERSION) body.u8(features.length);
+  for (const feature of features) body.text(feature);
   const bytes = body.written();
-  return new ByteWriter().u32(MAGIC).u16(VERSION).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
+  return new ByteWriter().u32(MAGIC).u16(version).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
 }
 
 /** Number of recently decoded documents that are kept, with their bytes. */
@@ -83,12 +91,14 @@ function readDocument(bytes: Uint8Array): Topology {
   if (bytes.length > MAX_TOPOLOGY_BYTES) throw new DamagedError('the topology document is too large');
   const header = new ByteReader(bytes, 0, Math.min(HEADER_BYTES, bytes.length));
   if (header.u32() !== MAGIC) throw new DamagedError('not a topology document');
-  if (header.u16() !== VERSION) throw new DamagedError('unknown version of the topology document');
+  const version = header.u16();
+  if (version !== PLAIN_VERSION && version !== FEATURES_VERSION)
+    throw new DamagedError('unknown version of the topology document');
   if (header.u32() !== bytes.length - HEADER_BYTES) throw new DamagedError('wrong length of the topology document');
   const checksum = header.u32();
   if (checksum !== crc32c(bytes.subarray(HEADER_BYTES)))
     throw new DamagedError('wrong checksum of the topology document');
-  const topology = readBody(new ByteReader(bytes, HEADER_BYTES));
+  const topology = readBody(new ByteReader(bytes, HEADER_BYTES), version);
   try {
     checkTopology(topology);
   } catch (error) {
@@ -98,7 +108,7 @@ function readDocument(bytes: Uint8Array): Topology {
   return topology;
 }
 
-function readBody(body: ByteReader): Topology {
+function readBody(body: ByteReader, version: number): Topology {
   const epoch = body.u64();
   const clusterId = Buffer.from(body.raw(CLUSTER_ID_BYTES)).toString('hex');
   const replicas = body.u8();
@@ -111,8 +121,15 @@ function readBody(body: ByteReader): Topology {
   const voters = resolve(voterIndexes, members);
   const sets = Array.from({ length: body.u16() }, () => resolve(readIndexes(body), members));
   const slots = readSlots(body.raw(SLOT_BYTES * SLOT_COUNT), sets, epoch);
+  const features = version === FEATURES_VERSION ? Array.from({ length: body.u8() }, () => readFeature(body)) : [];
   body.finish();
-  return { clusterId, epoch, replicas, members, nextId, voters, policies, slots };
+  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, slots };
+}
+
+function readFeature(body: ByteReader): Feature {
+  const name = body.text();
+  if (!isFeature(name)) throw new DamagedError(`the cluster uses the feature ${name}, which needs a later release`);
+  return name;
 }
 
 /** Slots with the same owners since the same epoch share one entry. */

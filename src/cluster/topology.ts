@@ -14,6 +14,7 @@
  */
 
 import { assert, unreachable } from '../util/assert.ts';
+import type { Feature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
 import { distinctOwners, sameMembers, sameOwners, type Owners } from './owners.ts';
 import { planTable, type SlotTable } from './placement.ts';
@@ -47,6 +48,8 @@ export interface Topology {
   readonly nextId: MemberId;
   readonly voters: Owners;
   readonly policies: readonly Policy[];
+  /** The stored formats that are switched on. Every member supports them, and none is ever removed. */
+  readonly features: readonly Feature[];
   /** One entry for each of the 16,384 slots. */
   readonly slots: readonly SlotEntry[];
 }
@@ -69,7 +72,8 @@ export type TopologyChange =
   /** Requires: one voter is added or removed. */
   | { readonly kind: 'start-voters'; readonly to: readonly MemberId[] }
   | { readonly kind: 'finish-voters' }
-  | { readonly kind: 'set-policies'; readonly policies: readonly Policy[] };
+  | { readonly kind: 'set-policies'; readonly policies: readonly Policy[] }
+  | { readonly kind: 'add-feature'; readonly feature: Feature };
 
 /** Returns the first document of a cluster, in which the founder owns every slot and is the only voter. */
 export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, replicas: number): Topology {
@@ -83,6 +87,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
     nextId: 2,
     voters: owners,
     policies: [],
+    features: [],
     slots: Array.from({ length: SLOT_COUNT }, () => entry),
   };
 }
@@ -130,6 +135,9 @@ function apply(topology: Topology, change: TopologyChange): Topology {
       return { ...topology, voters: { current: topology.voters.incoming, incoming: [] } };
     case 'set-policies':
       return { ...topology, policies: change.policies };
+    case 'add-feature':
+      assert(!topology.features.includes(change.feature), 'a feature is switched on once');
+      return { ...topology, features: [...topology.features, change.feature] };
     default:
       return unreachable(change);
   }

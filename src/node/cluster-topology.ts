@@ -15,6 +15,7 @@ import type { Engine } from '../engine/engine.ts';
 import { SlotMoves } from '../repl/moves/slot-moves.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { Rebalancer } from '../repl/topology/rebalancer.ts';
+import { TopologyFeatures } from '../repl/topology/topology-features.ts';
 import { type Entry, RESTORED_POLICIES, TopologyJoin } from '../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../repl/topology/topology-register.ts';
@@ -67,6 +68,12 @@ export class ClusterTopology {
     });
     this.moves = new SlotMoves({ env, view: keeper, deps });
     this.rebalancer = new Rebalancer({ env, keeper, register, runMove: (slot) => this.moves.run(slot) });
+    const { features } = options.server.keyspace;
+    features.agreement = new TopologyFeatures({ env, keeper, register, bus });
+    // Each member also lists the cluster's features in its own manifest, from which checkpoints and backups take them.
+    keeper.onTopology((next) => {
+      for (const feature of next.features) void features.enable(feature);
+    });
     const ownRows = new OwnRows(options);
     this.joining = new TopologyJoin({
       env,
@@ -77,6 +84,7 @@ export class ClusterTopology {
       entry,
       replicas: config.get('replicas'),
       policies: restoredPolicies(engine),
+      features: () => features.names,
       holdsKeys: () => ownRows.exist(),
       clear: () => ownRows.clear(),
       whyAlone: () => ownRows.whyAlone(),

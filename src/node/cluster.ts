@@ -108,6 +108,7 @@ export class NodeCluster {
       secret: secretOf(config),
       ...busTls(config, env.disk),
       clusterId: () => made.keeper?.clusterId,
+      features: () => made.keeper?.topology?.features ?? [],
       epoch: () => made.keeper?.epoch ?? 0,
       onDuplicate: (duplicate) => {
         if (made.cluster === undefined) made.duplicate = duplicate;

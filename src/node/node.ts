@@ -26,6 +26,8 @@ import { type Background, startBackground } from './background.ts';
 import { type Identity, identify } from './identity.ts';
 import { takeOverUsers } from './users.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
+import { FEATURES_VALUE } from '../engine/manifest/manifest.ts';
+import { Features } from '../keyspace/rows/features.ts';
 import { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { mending, readOwnRows } from './mend-at-start.ts';
@@ -81,7 +83,7 @@ export class Node {
       ...env,
       directory,
       hooks: state.hooks,
-      copiedValues: [CLOCK_CEILING],
+      copiedValues: [CLOCK_CEILING, FEATURES_VALUE],
       frequentValues: [CLOCK_CEILING],
       rules: { moduleUrl: ROW_THREAD, filterState: () => rowFilterState(state, !purge.isAllowed()) },
       options: engineSettings(config),
@@ -137,7 +139,7 @@ export class Node {
   private constructor(options: NodeOptions, engine: Engine, state: KeyspaceState, identity: Identity) {
     const { env, config, machine, version } = options;
     const { hlc, actor, nodeId } = identity;
-    const keyspace = new Keyspace({ store: engine, state, hlc, actor });
+    const keyspace = new Keyspace({ store: engine, state, hlc, actor, features: new Features(engine) });
     keyspace.cells.rest = () => turnEnd(env.timers);
     const server = new Server({ env, keyspace, config, machine, version, nodeId, values: engine });
     const dispatcher = new Dispatcher(server, allCommands(server));

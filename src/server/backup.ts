@@ -68,6 +68,7 @@ async function tables(_view: View, args: Args, context: ServerContext): Promise<
     ['may-lack-writes', Number(mayLackWrites)],
     ['topology', topology === undefined ? null : encodeTopology(topology)],
     ['tables', placed.map(encodeTable)],
+    ['features', server.keyspace.features.names],
   ]);
 }
 

@@ -21,7 +21,9 @@ import {
   applyEdit,
   emptyManifestState,
   manifestDamage,
-  MANIFEST_FORMAT,
+  FEATURES_VALUE,
+  isKnownFormat,
+  manifestFormat,
   MAX_NAMED_VALUE_BYTES,
   type ManifestState,
   type ManifestStore,
@@ -197,7 +199,7 @@ function encodeContent({ state, values }: Content): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + body.length);
   const view = new DataView(bytes.buffer);
   bytes.set(MAGIC);
-  bytes[7] = MANIFEST_FORMAT;
+  bytes[7] = manifestFormat(values.has(FEATURES_VALUE));
   bytes.set(body, HEADER_BYTES);
   view.setUint32(8, body.length, true);
   view.setUint32(12, contentChecksum(bytes), true);
@@ -220,7 +222,7 @@ function readContent(disk: Disk, path: string): Content {
   if (bytes.length < HEADER_BYTES) throw manifestDamage(path, 'it is shorter than its header');
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   for (let i = 0; i < MAGIC.length; i++) if (bytes[i] !== MAGIC[i]) throw manifestDamage(path, 'wrong magic number');
-  if (bytes[7] !== MANIFEST_FORMAT) throw manifestDamage(path, `unknown format version ${bytes[7]}`);
+  if (!isKnownFormat(bytes[7])) throw manifestDamage(path, `unknown format version ${bytes[7]}`);
   if (view.getUint32(8, true) !== bytes.length - HEADER_BYTES) throw manifestDamage(path, 'its length is wrong');
   if (view.getUint32(12, true) !== contentChecksum(bytes)) throw manifestDamage(path, 'checksum mismatch');
   const reader = new VarintReader(bytes, HEADER_BYTES);

@@ -33,7 +33,9 @@ import {
   encodeCounters,
   encodeTable,
   manifestDamage,
-  MANIFEST_FORMAT,
+  FEATURES_VALUE,
+  isKnownFormat,
+  manifestFormat,
   MAX_NAMED_VALUE_BYTES,
   readCounters,
   readTable,
@@ -116,12 +118,11 @@ export class LmdbManifest implements ManifestStore {
       for (const { number, record } of added) words.set(number, tableWord(record));
       const counters = encodeCounters(countersOf(after, sumOf(words)));
       await this.#transact(COUNTERS, () => {
-        const format = new VarintWriter().number(MANIFEST_FORMAT).finish();
         return [
           ...edit.removed.map((number) => this.#database.remove(tableKey(number))),
           ...added.map(({ number, record }) => this.#put(tableKey(number), record)),
           this.#put(COUNTERS, counters),
-          this.#put(FORMAT, format),
+          this.#putFormat(this.#values.has(FEATURES_VALUE)),
         ];
       });
       for (const number of edit.removed) this.#words.delete(number);
@@ -139,7 +140,10 @@ export class LmdbManifest implements ManifestStore {
     const own = copyOf(value);
     return this.#next(async () => {
       const key = `${VALUE}${name}`;
-      await this.#transact(key, () => [this.#put(key, own)]);
+      await this.#transact(key, () => [
+        this.#put(key, own),
+        ...(name === FEATURES_VALUE ? [this.#putFormat(true)] : []),
+      ]);
       this.#values.set(name, own);
     });
   }
@@ -202,6 +206,10 @@ export class LmdbManifest implements ManifestStore {
 
   #stored(key: string): string {
     return this.#database.get(key)?.toString('latin1') ?? '';
+  }
+
+  #putFormat(hasFeatures: boolean): Promise<boolean> {
+    return this.#put(FORMAT, new VarintWriter().number(manifestFormat(hasFeatures)).finish());
   }
 
   #put(key: string, value: Uint8Array): Promise<boolean> {
@@ -283,7 +291,7 @@ function readRecords(database: Database, path: string): Records {
   }
   if (counters === undefined && tables.length === 0) return { state: emptyManifestState, values, words };
   if (counters === undefined) throw manifestDamage(path, 'its counters are missing');
-  if (format !== MANIFEST_FORMAT) throw manifestDamage(path, `unknown format version ${format}`);
+  if (!isKnownFormat(format)) throw manifestDamage(path, `unknown format version ${format}`);
   const state = stateOf(readCounters(new VarintReader(counters)), tables, sumOf(words));
   if (typeof state === 'string') throw manifestDamage(path, state);
   return { state, values, words };

@@ -20,8 +20,20 @@ import type { TableMeta } from '../table/format.ts';
 import { VarintReader, VarintWriter } from '../varint.ts';
 import { LEVELS, Version, type Placed, type VersionEdit } from './version.ts';
 
-/** Version of the records; a manifest with another one is refused. */
-export const MANIFEST_FORMAT = 1;
+/** The named value that lists the features that the data uses (keyspace/rows/features.ts). */
+export const FEATURES_VALUE = 'features';
+
+/**
+ * The format version of a manifest. Version 2 has the same records as version 1. It marks a directory whose data uses
+ * a feature, so that releases which do not know `FEATURES_VALUE` refuse to open it.
+ */
+export function manifestFormat(hasFeatures: boolean): number {
+  return hasFeatures ? 2 : 1;
+}
+
+export function isKnownFormat(format: number | undefined): boolean {
+  return format === 1 || format === 2;
+}
 
 /** Largest named value: they are read at open and kept in memory. */
 export const MAX_NAMED_VALUE_BYTES = 1 << 20;

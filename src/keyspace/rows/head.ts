@@ -1,8 +1,8 @@
 /**
- * A row's head: the record that describes the row. Format 1, big-endian:
+ * A row's head: the record that describes the row. Big-endian:
  *
  * ```
- * u8   format (1)
+ * u8   format: 1, or 2 for the types after stream
  * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream
  * u8   flags
  * u64  version: stamp      u32  version: actor
@@ -16,10 +16,11 @@
  * ```
  *
  * BORN and DIED are not part of the state: they say what this write did to the number of live rows (+1, -1), so that
- * replaying a WAL restores the counts without reading old values. A head is valid if its format is 1, its type is
- * known and its fixed fields fit; anything else is corruption.
+ * replaying a WAL restores the counts without reading old values. A head is valid if its type is known, its
+ * format is that of its type, and its fixed fields fit; anything else is corruption.
  *
- * All eight flag bits are in use. docs/design/capabilities.md says how the format can grow.
+ * The two formats have the same layout. Releases that know only format 1 do not check the type, and would misread a
+ * newer one. All eight flag bits are in use; docs/design/capabilities.md says how the format can grow.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -31,7 +32,9 @@ import { LOCK_BYTES } from '../state/row-lock.ts';
 export const rowType = { DELETED: 0, STRING: 1, HASH: 2, LIST: 3, SET: 4, SORTED_SET: 5, STREAM: 6 } as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
 
-const FORMAT = 1;
+function formatOf(type: number): number {
+  return type <= rowType.STREAM ? 1 : 2;
+}
 
 export const headFlag = {
   EXPIRES: 1,
@@ -106,9 +109,10 @@ export class Head {
 
 /** Fills `head` from bytes[start, end). */
 export function readHead(head: Head, bytes: Bytes, start: number, end: number): void {
-  assert(end - start >= FIXED_LENGTH && bytes[start] === FORMAT, 'a head must have format 1');
+  const type = bytes[start + 1] as RowType;
+  assert(end - start >= FIXED_LENGTH && bytes[start] === formatOf(type), 'a head must have the format of its type');
   const flags = bytes[start + 2] as number;
-  head.type = bytes[start + 1] as RowType;
+  head.type = type;
   head.flags = flags;
   head.stamp = readStamp(bytes, start + 3);
   head.actor = readU32(bytes, start + 11);
@@ -158,7 +162,7 @@ export function headLength(flags: number, payloadLength: number): number {
 
 /** Writes the fixed and optional fields at target[at…]; returns where the inline value begins. */
 export function writeHead(target: Uint8Array, at: number, head: Head): number {
-  target[at] = FORMAT;
+  target[at] = formatOf(head.type);
   target[at + 1] = head.type;
   target[at + 2] = head.flags;
   writeStamp(target, at + 3, head.stamp);

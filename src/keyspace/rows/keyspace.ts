@@ -14,6 +14,7 @@ import { CellElements } from '../cells/element-cells.ts';
 import { collectionHeadLength, packCollection, writeCollectionHead } from '../cells/element-pack.ts';
 import type { Elements } from '../cells/elements.ts';
 import { ExpectedRows } from './expected-rows.ts';
+import { Features } from './features.ts';
 import { Head, headFlag, MAX_INLINE_BYTES } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
 import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from './keyspace-state.ts';
@@ -32,6 +33,7 @@ export const DATABASE_LIMIT = 255;
 
 export class Keyspace {
   readonly store: Store;
+  readonly features: Features;
   private readonly state: KeyspaceState;
   private readonly hlc: Hlc;
   private readonly actor: number;
@@ -61,8 +63,9 @@ export class Keyspace {
   /** Set while a script waits for its next slice. */
   paused: PausedView | undefined = undefined;
 
-  constructor(options: { store: Store; state: KeyspaceState; hlc: Hlc; actor: number }) {
+  constructor(options: { store: Store; state: KeyspaceState; hlc: Hlc; actor: number; features?: Features }) {
     this.store = options.store;
+    this.features = options.features ?? new Features();
     this.expected = new ExpectedRows(options.store);
     this.state = options.state;
     this.hlc = options.hlc;

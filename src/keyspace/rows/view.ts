@@ -19,6 +19,7 @@ import { CellElements } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { Elements } from '../cells/elements.ts';
 import type { ExpectedRows, Ranges } from './expected-rows.ts';
+import type { Features } from './features.ts';
 import { ELEMENT_HEADER, Head, headFlag, readHead, rowType, type RowType } from './head.ts';
 import { heapGuard } from './heap-guard.ts';
 import { isHeadOf, KeptRow } from './kept-row.ts';
@@ -37,6 +38,7 @@ import { EMPTY_ROW, type Sibling, type SiblingRow } from '../versions/siblings.t
 /** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
+  readonly features: Features;
   /** The rows that long changes hold, by the text of their head keys. */
   readonly held: ReadonlyMap<string, LongRun>;
   readonly paused: PausedView | undefined;

@@ -23,6 +23,7 @@ import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../cluster/cluster-id.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { type CapabilitySet, type Feature, missingFeature } from '../../cluster/capabilities.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member } from '../../cluster/member.ts';
 import { foundTopology, MAX_MEMBERS, type Topology, type TopologyChange } from '../../cluster/topology.ts';
@@ -88,12 +89,17 @@ function decodeJoin(bytes: Uint8Array): JoinRequest {
 }
 
 /** Returns a plan that adds the node to the topology document, or updates its entry if it is a member already. */
-function entering(entry: Entry): TopologyPlan {
+function entering(entry: Entry, capabilities: CapabilitySet | undefined): TopologyPlan {
   return (topology: Topology): TopologyChange[] => {
     const known = topology.members.find((member) => member.identity === entry.identity);
     if (known !== undefined) return updating(entry)(topology);
     if (topology.members.length >= MAX_MEMBERS) {
       throw new TopologyError('refused', `the cluster has ${MAX_MEMBERS} members already`);
+    }
+    // The handshake checks this too, but a feature may have been switched on since.
+    const missing = missingFeature(topology.features, capabilities);
+    if (missing !== undefined) {
+      throw new TopologyError('refused', `the cluster uses the feature ${missing}, which needs a later release`);
     }
     // The node id in a version (`actor`) is a prefix of the node's identity. Two members with the same prefix could
     // issue the same version.
@@ -124,9 +130,11 @@ export interface TopologyJoinOptions {
   readonly keeper: TopologyKeeper;
   /** The initial key policies (cluster/policy.ts) if this node founds a cluster. By default there are none. */
   readonly policies?: readonly Policy[];
+  /** The features that this node's data uses, which a cluster that it founds must have. By default there are none. */
+  features?(): readonly Feature[];
   readonly register: TopologyRegister;
   readonly voter: TopologyVoter;
-  readonly bus: Pick<Bus, 'requestAt' | 'whyMissed'>;
+  readonly bus: Pick<Bus, 'requestAt' | 'whyMissed' | 'capabilitiesOf'>;
   readonly entry: Entry;
   /** The replication factor if this node founds a cluster. */
   readonly replicas: number;
@@ -289,7 +297,7 @@ export class TopologyJoin {
       const reason = (await this.whyAlone()) ?? this.options.whySwapped();
       if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     }
-    const plan = entering(entry);
+    const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity));
     // A node that is already a member gets its answer without a change of the topology, unless its entry differs. It
     // may have crashed while it joined, and a change might need the vote of that very node.
     let topology = must(keeper.topology, 'a member has a document');
@@ -330,7 +338,8 @@ export class TopologyJoin {
   private async found(): Promise<void> {
     const clusterId = newClusterId(this.env.random.bytes(CLUSTER_ID_RANDOM_BYTES));
     const { entry, replicas, policies = [] } = this.options;
-    await this.keeper.adopt({ ...foundTopology(clusterId, entry, replicas), policies });
+    const features = this.options.features?.() ?? [];
+    await this.keeper.adopt({ ...foundTopology(clusterId, entry, replicas), policies, features });
     this.env.log.info('founded a cluster', { cluster: clusterId });
   }
 

@@ -37,6 +37,8 @@ export interface ListedNode {
   /** The node has given no version from this stamp on. */
   readonly clockCeiling: number;
   readonly tables: readonly ListedTable[];
+  /** The features that the tables may use. Absent in backups of earlier releases. */
+  readonly features?: readonly string[];
 }
 
 export interface BackupList {

@@ -269,8 +269,8 @@ function listOf(made: {
     sentBytes,
     unsureSlots: unsure.length,
     nodes: copied.map(({ from, tables }) => {
-      const { node, version, clockCeiling, link } = from;
-      return { node, address: link.address, version, clockCeiling, tables };
+      const { node, version, clockCeiling, features, link } = from;
+      return { node, address: link.address, version, clockCeiling, tables, features };
     }),
     ...(topology === undefined ? {} : { topology: Buffer.from(topology).toString('base64') }),
   };

@@ -20,6 +20,8 @@ import { type Env, silentLog } from '../../env/env.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { CLOCK_CEILING } from '../../keyspace/versions/hlc.ts';
 import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';
+import { encodeFeatures } from '../../keyspace/rows/features.ts';
 import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
 import { dataFiles, type ToolParts } from '../tool.ts';
 import { type BackupList, bytesOfList, type ListedNode, placedOf, topologyOf } from './backup-list.ts';
@@ -130,6 +132,8 @@ export class ClusterRestore {
     });
     try {
       await state.load(engine);
+      const features = this.list.nodes.flatMap((node) => node.features ?? []);
+      if (features.length > 0) await engine.setValue(FEATURES_VALUE, encodeFeatures(features));
       const rows = new RestoredRows(engine, state, env.timers, databasesOf(sources));
       const total = bytesOfList(this.list);
       progress.begin('merging', total);

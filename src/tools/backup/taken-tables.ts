@@ -16,6 +16,8 @@ export interface TakenTables extends Taken {
   /** The topology document. Undefined if the node is alone. */
   readonly topology: Uint8Array | undefined;
   readonly placed: readonly Placed[];
+  /** The features that the node's data may use. Earlier releases report none. */
+  readonly features: readonly string[];
 }
 
 /** Rejects if the node does not answer, or could not write its tables. */
@@ -26,7 +28,10 @@ export async function tablesOf(taken: Taken): Promise<TakenTables> {
     return value instanceof Uint8Array ? textOf(value) : String(value);
   };
   const topology = fields.get('topology');
-  const tables = fields.get('tables');
+  const strings = (name: string): Uint8Array[] => {
+    const list = fields.get(name);
+    return (Array.isArray(list) ? (list as readonly BytesAnswer[]) : []).filter((each) => each instanceof Uint8Array);
+  };
   return {
     ...taken,
     node: text('node'),
@@ -34,9 +39,8 @@ export async function tablesOf(taken: Taken): Promise<TakenTables> {
     clockCeiling: Number(text('clock-ceiling')),
     mayLackWrites: text('may-lack-writes') === '1',
     topology: topology instanceof Uint8Array ? topology : undefined,
-    placed: (Array.isArray(tables) ? (tables as readonly BytesAnswer[]) : []).flatMap((record) =>
-      record instanceof Uint8Array ? [readTable(new VarintReader(record))] : [],
-    ),
+    placed: strings('tables').map((record) => readTable(new VarintReader(record))),
+    features: strings('features').map((name) => textOf(name)),
   };
 }
 

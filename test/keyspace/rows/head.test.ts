@@ -48,9 +48,9 @@ test('a head reads back as it was written, with its value behind it', () => {
   );
 });
 
-test('bytes that are no head of format 1 are refused', () => {
-  assert.throws(() => readHead(new Head(), new Uint8Array(15), 0, 15), /format 1/);
-  assert.throws(() => readHead(new Head(), Uint8Array.of(1, 1), 0, 2), /format 1/);
+test('bytes that are no head are refused', () => {
+  assert.throws(() => readHead(new Head(), new Uint8Array(15), 0, 15), /the format of its type/);
+  assert.throws(() => readHead(new Head(), Uint8Array.of(1, 1), 0, 2), /the format of its type/);
 });
 
 test('a head of format 1, byte by byte: old bytes stay readable', () => {

@@ -1,0 +1,68 @@
+/** Switches a stored feature on for the whole cluster, by adding it to the topology document. */
+
+import type { Bus } from '../../cluster/bus.ts';
+import { type Feature, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
+import type { Topology, TopologyChange } from '../../cluster/topology.ts';
+import { type Env, monotonicMs } from '../../env/env.ts';
+import type { FeatureAgreement } from '../../keyspace/rows/features.ts';
+import type { TopologyKeeper } from './topology-keeper.ts';
+import { TopologyError, type TopologyRegister } from './topology-register.ts';
+
+/** Shorter than the default request timeout, so that the waiting write can still finish or fail in time. */
+const SWITCH_TIMEOUT_MS = 3_000;
+
+export interface TopologyFeaturesOptions {
+  readonly env: Pick<Env, 'clock' | 'log'>;
+  readonly keeper: TopologyKeeper;
+  readonly register: TopologyRegister;
+  readonly bus: Pick<Bus, 'lastCapabilitiesOf'>;
+}
+
+export class TopologyFeatures implements FeatureAgreement {
+  private readonly options: TopologyFeaturesOptions;
+
+  constructor(options: TopologyFeaturesOptions) {
+    this.options = options;
+  }
+
+  has(feature: Feature): boolean {
+    return this.options.keeper.topology?.features.includes(feature) === true;
+  }
+
+  obstacle(feature: Feature): string | undefined {
+    const { topology, self } = this.options.keeper;
+    if (this.has(feature)) return undefined;
+    if (topology === undefined || self === 0) return 'this node is not a member of a cluster';
+    return this.obstacleIn(topology, feature);
+  }
+
+  async add(feature: Feature): Promise<void> {
+    const { env, register } = this.options;
+    const obstacle = this.obstacle(feature);
+    if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
+    await register.change((topology) => this.plan(topology, feature), monotonicMs(env.clock) + SWITCH_TIMEOUT_MS);
+    env.log.info('switched on a feature; releases that lack it can no longer be members', { feature });
+  }
+
+  /** The members are checked again, because one may have joined since. */
+  private plan(topology: Topology, feature: Feature): TopologyChange[] {
+    if (topology.features.includes(feature)) return [];
+    const obstacle = this.obstacleIn(topology, feature);
+    if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
+    return [{ kind: 'add-feature', feature }];
+  }
+
+  /**
+   * A member that is down counts with the capabilities that it announced last, so that one failed node does not block
+   * the first use of a feature. If it comes back with an earlier release, the others refuse it in the handshake.
+   */
+  private obstacleIn({ members }: Topology, feature: Feature): string | undefined {
+    const { keeper, bus } = this.options;
+    for (const { id, identity, host, port } of members) {
+      const capabilities = id === keeper.self ? OWN_CAPABILITIES : bus.lastCapabilitiesOf(identity);
+      if (capabilities === undefined) return `this node has not heard from the member ${host}:${port} yet`;
+      if (!capabilities.has(feature)) return `the member ${host}:${port} runs an earlier release`;
+    }
+    return undefined;
+  }
+}
