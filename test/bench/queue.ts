@@ -15,6 +15,7 @@ const HELP = `npm run bench -- queue [options]
   --jobs N         jobs of one round (default 5000)
   --rounds N       rounds that count (default 5)
   --warm N         rounds before them, in which the nodes' code is compiled (default 1)
+  --beside MAIN    beside another Kvorum, by the path of its main.js, instead of redis-server
 `;
 
 const CLIENTS = 50;
@@ -22,6 +23,13 @@ const CLIENTS = 50;
 interface Rates {
   readonly added: number;
   readonly worked: number;
+}
+
+interface Contender {
+  readonly name: string;
+  /** BullMQ's prefix of all keys. */
+  readonly prefix: string;
+  readonly port: number;
 }
 
 async function measure(port: number, prefix: string, name: string, jobs: number): Promise<Rates> {
@@ -54,6 +62,7 @@ export async function run(words: readonly string[]): Promise<void> {
       jobs: { type: 'string', default: '5000' },
       rounds: { type: 'string', default: '5' },
       warm: { type: 'string', default: '1' },
+      beside: { type: 'string' },
     },
   });
   const started: { stop(): Promise<unknown> }[] = [];
@@ -63,13 +72,22 @@ export async function run(words: readonly string[]): Promise<void> {
   };
   console.log(`${await machine()}; ${values.jobs} jobs, ${values.rounds} rounds\n`);
   try {
-    const contenders = [
+    const kvorums = async (label: string, main?: string): Promise<Contender[]> => {
+      const cluster = async (): Promise<number> => kept(await startCluster({ nodes: 3, main })).node(0).port;
+      return [
+        { name: `${label}one node`, prefix: 'bull', port: kept(await startKvorum({ main })).port },
+        { name: `${label}three nodes`, prefix: 'bull', port: await cluster() },
+        { name: `${label}three nodes, one hash tag`, prefix: '{b}', port: await cluster() },
+      ];
+    };
+    const redises = async (): Promise<Contender[]> => [
       { name: 'redis-server', prefix: 'bull', port: kept(await startRedis()).port },
       { name: 'with a log', prefix: 'bull', port: kept(await startReference(['--appendfsync', 'everysec'])).port },
-      { name: 'one node', prefix: 'bull', port: kept(await startKvorum()).port },
-      { name: 'three nodes', prefix: 'bull', port: kept(await startCluster({ nodes: 3 })).node(0).port },
-      { name: 'three nodes, one hash tag', prefix: '{b}', port: kept(await startCluster({ nodes: 3 })).node(0).port },
     ];
+    const { beside } = values;
+    const references = beside === undefined ? await redises() : await kvorums('other: ', beside);
+    const contenders = [...references, ...(await kvorums(''))];
+    const referenceOf = (i: number): number => (beside === undefined ? 0 : i % references.length);
     const samples = contenders.map((): Rates[] => []);
     for (let round = -Number(values.warm); round < Number(values.rounds); round++) {
       for (const [i, { port, prefix }] of contenders.entries()) {
@@ -79,9 +97,13 @@ export async function run(words: readonly string[]): Promise<void> {
     }
     const rowOf = (field: keyof Rates): string[] => {
       const all = samples.map((each) => each.map((rates) => rates[field]));
-      return [field, ...all.map((each) => `${rate(median(each))}, ${fixed(median(ratios(each, all[0] ?? [])), 2)}`)];
+      const ratioOf = (each: number[], i: number): string => fixed(median(ratios(each, all[referenceOf(i)] ?? [])), 2);
+      return [field, ...all.map((each, i) => `${rate(median(each))}, ${ratioOf(each, i)}`)];
     };
-    const header = ['jobs a second, ratio to Redis', ...contenders.map(({ name }) => name)];
+    const header = [
+      `jobs a second, ratio to ${beside === undefined ? 'Redis' : 'the other'}`,
+      ...contenders.map(({ name }) => name),
+    ];
     console.log(markdownTable(header, [rowOf('added'), rowOf('worked')]));
   } finally {
     await Promise.all(started.map((server) => server.stop()));
