@@ -85,6 +85,9 @@ export class OwnerJournals implements RowListener {
   /** The journals of all slots below this one have been looked up, so any wide journal among them is known. */
   private homesKnown = 0;
   private isWriting = false;
+  /** How often `forget` has run, and that number when the journals of these slots were last looked up. */
+  private forgotten = 0;
+  private readonly learned = new WeakMap<readonly SlotRange[], number>();
   /** The home slots of journals for which this replica refuses every PREPARE at the moment (lease/lease-revoker.ts). */
   readonly abstaining = new Set<number>();
 
@@ -220,6 +223,41 @@ export class OwnerJournals implements RowListener {
       }
     }
     return true;
+  }
+
+  /**
+   * Like `stillness`, but waits only for the entries that are pending now, of all open journals, and does not visit each
+   * slot again if it gets the same array. Returns undefined if there is nothing to wait for.
+   */
+  whenEntriesWritten(slots: readonly SlotRange[]): Promise<boolean> | undefined {
+    const isKnown = this.learned.get(slots) === this.forgotten;
+    const isPending = [...this.open.values()].some(({ pending }) => pending !== undefined);
+    return isKnown && !isPending ? undefined : this.untilEntriesWritten(slots);
+  }
+
+  private async untilEntriesWritten(slots: readonly SlotRange[]): Promise<boolean> {
+    const { forgotten } = this;
+    // No entry is as old as -1, so this only looks the journals up.
+    if (this.learned.get(slots) !== forgotten) await this.stillness(slots, -1);
+    this.learned.set(slots, forgotten);
+    const written = await Promise.all([...this.open.keys()].map((home) => this.whenNonePending(home)));
+    // A journal that was forgotten meanwhile may still have a pending entry.
+    return !written.includes(false) && forgotten === this.forgotten;
+  }
+
+  /** Checks in the waiter's callback, since a busy journal has its next entry by the time that a promise settles. */
+  private whenNonePending(home: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const again = (): void => {
+        const open = this.open.get(home);
+        if (open?.pending === undefined) resolve(true);
+        else {
+          open.readers.add({ again, giveUp: () => resolve(false) });
+          this.onEntryAwaited(home);
+        }
+      };
+      again();
+    });
   }
 
   /**
@@ -470,6 +508,7 @@ export class OwnerJournals implements RowListener {
   }
 
   private forget(slot: number): void {
+    this.forgotten++;
     const open = this.drop(slot, slotState.UNKNOWN);
     this.states[slot] = slotState.UNKNOWN;
     if (slot < HOMES) {

@@ -120,6 +120,11 @@ export class OwnerSlots {
     return this.blocked.size > 0 && this.blocked.has(slot);
   }
 
+  /** Whether any slot is still being emptied. */
+  get hasBlocked(): boolean {
+    return this.blocked.size > 0;
+  }
+
   /** Whether the slot is owned and has been emptied of old rows. It may still be recovering. */
   isReady(slot: number): boolean {
     return this.owned[slot] === 1 && !this.isBlocked(slot);

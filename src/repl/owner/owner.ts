@@ -113,6 +113,8 @@ export class Owner {
   private readonly store: Store;
   private readonly hlc: Hlc;
   private readonly view: OwnerOptions['view'];
+  /** The topology in which `ownsAll` has last found all of these slots owned. */
+  private readonly ownedIn = new WeakMap<readonly SlotRange[], object>();
   private readonly rows: OwnerRows;
   private readonly plain: PlainRequests;
   private readonly promises: PromiseTable;
@@ -299,6 +301,21 @@ export class Owner {
   /** Whether this node is a current or incoming replica of the slot, and may vote on it. */
   owns(slot: number): boolean {
     return this.isThere(slot) && this.recall.votes(slot);
+  }
+
+  /**
+   * Like `owns`, for many slots. Unless some slot is being emptied or recovered, the answer depends only on the topology,
+   * and is remembered for as long as the caller keeps the array.
+   */
+  ownsAll(slots: readonly SlotRange[]): boolean {
+    const { topology } = this.view;
+    const { recall } = this;
+    const isSteady = !this.slots.hasBlocked && recall.recoveringSlots + recall.unconfirmedSlots === 0;
+    if (topology === undefined) return false;
+    if (isSteady && this.ownedIn.get(slots) === topology) return true;
+    for (const { from, end } of slots) for (let slot = from; slot < end; slot++) if (!this.owns(slot)) return false;
+    this.ownedIn.set(slots, topology);
+    return true;
   }
 
   /**
