@@ -89,6 +89,12 @@ class Permissions {
     return this.keys.some(({ pattern, reads }) => reads && isAll(pattern));
   }
 
+  /** Whether the command is allowed and may read, or also write, every key that begins with the prefix. */
+  coversPrefix(name: string, prefix: Uint8Array, writes: boolean): boolean {
+    if (this.allowed !== undefined && !this.allowed.has(name)) return false;
+    return this.keys.some((each) => each.reads && (each.writes || !writes) && matchesAllWith(each.pattern, prefix));
+  }
+
   /** Applies one rule. Returns false if it is not about permissions. Throws `CommandError` for an invalid one. */
   apply(rule: string, names: CommandNames): boolean {
     const lower = rule.toLowerCase();
@@ -264,6 +270,13 @@ function isAll(pattern: Uint8Array): boolean {
   return pattern.length === 1 && pattern[0] === 0x2a;
 }
 
+/** Whether the pattern matches every key with this prefix. It may deny that for an unusual pattern that does. */
+function matchesAllWith(pattern: Uint8Array, prefix: Uint8Array): boolean {
+  // The last character must be a star that is neither escaped nor in a class. It then matches any continuation.
+  const endsOpen = /^(?:[^\\[]|\\.|\[[^\\\]]+\])*\*$/s.test(latin1(pattern));
+  return isAll(pattern) || (endsOpen && globMatches(pattern, prefix));
+}
+
 function keyWord({ pattern, reads, writes }: KeyPattern): string {
   const text = latin1(pattern);
   if (reads && writes) return `~${text}`;
@@ -407,6 +420,11 @@ export class AclUser {
   /** Whether a command, by its full name, may show this user the values of all keys. */
   readsAll(name: string): boolean {
     return this.root.readsAll(name) || this.selectors.some((selector) => selector.readsAll(name));
+  }
+
+  /** Whether a command may read, or also write, every key that begins with the prefix. */
+  coversPrefix(name: string, prefix: Uint8Array, writes: boolean): boolean {
+    return [this.root, ...this.selectors].some((each) => each.coversPrefix(name, prefix, writes));
   }
 
   /** As ACL LIST shows it, without `user` and the name. */
