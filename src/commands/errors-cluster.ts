@@ -13,6 +13,11 @@ export const NO_QUORUM = 'NOQUORUM too few owners of this key could be reached i
 export const UNREAD = 'NOQUORUM too few owners of the key could be reached in time to read it';
 /** For DBSIZE, SCAN and similar commands. */
 export const UNLISTED = 'NOQUORUM too few replicas of some slots could be reached in time to list their keys';
+export const UNSEARCHED = 'NOQUORUM too few replicas of some slots could be reached in time to answer the query';
+export const UNREAD_INDEXES =
+  'NOQUORUM too few replicas could be reached in time to read the definitions of the indexes';
+export const QUERY_TIMED_OUT = 'ERR a replica did not finish the query within five minutes';
+export const INDEXES_IN_SCRIPT = 'ERR scripts cannot create, change or drop indexes in a cluster of several nodes';
 export const FLUSHED_IN_PART =
   'UNCERTAIN too few replicas of some slots could be reached in time; the keys of other slots may have been removed';
 export const WRITTEN_IN_PART = 'UNCERTAIN not all keys could be written; some of them may have been written';
@@ -60,6 +65,11 @@ export function localOnly(command: string): string {
 export const FLUSH_AT_MAJORITY =
   'ERR FLUSHALL and FLUSHDB are confirmed by a majority of the replicas, and this level asks for more; ' +
   'nothing was changed';
+
+/** For the other changes of the whole cluster, such as FT.CREATE. */
+export function atMajority(command: string): string {
+  return `ERR '${command}' is confirmed by a majority of the replicas, and this level asks for more; nothing was changed`;
+}
 
 /** All queued commands are one change, and so have one level. */
 export function levelOfExec(level: string): string {

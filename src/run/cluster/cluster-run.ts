@@ -45,7 +45,13 @@ import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import { explainOneKey, explainRoute } from './cluster-explain.ts';
 import { type Beyond, type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from './cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
-import { FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED, WRITTEN_IN_PART } from '../../commands/errors-cluster.ts';
+import {
+  atMajority,
+  FLUSH_AT_MAJORITY,
+  levelOfExec,
+  NOT_JOINED,
+  WRITTEN_IN_PART,
+} from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, planExec } from './exec-plan.ts';
 import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
@@ -364,7 +370,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   /** Returns an error text if the command cannot run at the level that the client or a policy asks for. */
   levelError(client: Client, command: AnyCommand, args: Args): string | undefined {
-    if (command.keys === undefined) return this.isFlushBeyond(client, command) ? FLUSH_AT_MAJORITY : undefined;
+    if (command.keys === undefined) return this.errorIfBeyond(client, command);
     if (!this.levels.countsOwners(client)) return undefined;
     const rows = keyIndexes(command, args).map((i) => this.rowAt(client.database, args, i));
     return this.levelErrorFor(client, rows, command.access === 'read');
@@ -386,12 +392,13 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 
   /**
-   * Whether the command is a FLUSHDB or FLUSHALL at a level above quorum. Such a level cannot be met, because a flush
-   * is only guaranteed to reach a majority.
+   * Returns an error text for a write without keys, such as FLUSHALL, at a level above quorum. Such a level cannot be
+   * met, because the write is only guaranteed to reach a majority.
    */
-  private isFlushBeyond(client: Client, command: AnyCommand): boolean {
-    const isFlush = isOnDatabases(command) && isWrite(command) && command.needsUnsharedRows !== true;
-    return isFlush && client.cluster.named !== undefined && this.levels.beyondOf(client)(ANY_ROW) !== undefined;
+  private errorIfBeyond(client: Client, command: AnyCommand): string | undefined {
+    if (!isOnDatabases(command) || !isWrite(command) || command.needsUnsharedRows === true) return undefined;
+    if (client.cluster.named === undefined || this.levels.beyondOf(client)(ANY_ROW) === undefined) return undefined;
+    return command.categories.includes('keyspace') ? FLUSH_AT_MAJORITY : atMajority(command.name);
   }
 
   async explain(client: Client, args: Args): Promise<Reply> {
@@ -579,8 +586,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       return this.refuse(client, command, args, startUs, planned.message);
     }
     if (planned.every(({ rows, places }) => rows.size === 0 && !places.includes(AFTERWARDS))) return undefined;
-    const isFlush = queue.some((queued) => this.isFlushBeyond(client, queued.command));
-    let error = isFlush ? FLUSH_AT_MAJORITY : undefined;
+    let error: string | undefined;
+    for (const queued of queue) error ??= this.errorIfBeyond(client, queued.command);
     for (const { rows } of planned) error ??= this.levelErrorFor(client, rows.keys(), false);
     const beyond = this.levels.beyondOf(client);
     forgetTransaction(client);
