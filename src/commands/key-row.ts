@@ -52,6 +52,7 @@ const TYPE_NAMES: Readonly<Record<RowType, string>> = {
   [rowType.SET]: 'set',
   [rowType.SORTED_SET]: 'zset',
   [rowType.STREAM]: 'stream',
+  [rowType.JSON]: 'ReJSON-RL',
 };
 
 /** The name of a type as in the reply of TYPE. */

@@ -6,7 +6,7 @@ import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { clientMemory } from './info-sections.ts';
-import { headFlag, rowType } from '../keyspace/rows/head.ts';
+import { hasElements, headFlag, rowType } from '../keyspace/rows/head.ts';
 import { HEAD_OVERHEAD } from '../keyspace/rows/row-key.ts';
 import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
 import { INT64_MIN } from '../commands/number.ts';
@@ -34,7 +34,7 @@ function usage(view: View, args: Args): Reply {
   const key = args.at(2);
   const row = view.row(key);
   if (!row.live) return null;
-  const value = row.type === rowType.STRING ? view.stringLength(row) : collectionBytes(view, row, samples);
+  const value = hasElements(row.type) ? collectionBytes(view, row, samples) : view.stringLength(row);
   return key.length + HEAD_OVERHEAD + ROW_OVERHEAD_BYTES + value;
 }
 

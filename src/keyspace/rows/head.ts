@@ -3,7 +3,7 @@
  *
  * ```
  * u8   format: 1, or 2 for the types after stream
- * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream
+ * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 8 JSON
  * u8   flags
  * u64  version: stamp      u32  version: actor
  * [u64 deadline in ms]                          flag EXPIRES
@@ -11,6 +11,7 @@
  * [u64 generation of its cells]                 flag CELLS: a collection stored in cells, see element-cells.ts
  * [24 bytes: lock of a transaction]             flag LOCKED, see row-lock.ts
  * string:     the value (with flag SIBLINGS several, see sibling-codec.ts)
+ * JSON:       the document as compact text, stored like a string
  * collection: element-pack.ts; with flag CELLS only its count and meta bytes
  * either, with flag APART: u32 length of the value, which is stored in element STRING_ELEMENT
  * ```
@@ -29,8 +30,20 @@ import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { readStamp, writeStamp } from './row-key.ts';
 import { LOCK_BYTES } from '../state/row-lock.ts';
 
-export const rowType = { DELETED: 0, STRING: 1, HASH: 2, LIST: 3, SET: 4, SORTED_SET: 5, STREAM: 6 } as const;
+export const rowType = { DELETED: 0, STRING: 1, HASH: 2, LIST: 3, SET: 4, SORTED_SET: 5, STREAM: 6, JSON: 8 } as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
+
+/** Bit n is set if n is a type. */
+const KNOWN_TYPES = Object.values(rowType).reduce<number>((bits, type) => bits | (1 << type), 0);
+
+export function isRowType(type: number): type is RowType {
+  return type >= 0 && type < 32 && (KNOWN_TYPES & (1 << type)) !== 0;
+}
+
+/** Whether the value of a live row of this type is made of elements. Otherwise it is one string of bytes. */
+export function hasElements(type: RowType): boolean {
+  return type > rowType.STRING && type !== rowType.JSON;
+}
 
 function formatOf(type: number): number {
   return type <= rowType.STREAM ? 1 : 2;

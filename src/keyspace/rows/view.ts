@@ -20,7 +20,7 @@ import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { Elements } from '../cells/elements.ts';
 import type { ExpectedRows, Ranges } from './expected-rows.ts';
 import type { Features } from './features.ts';
-import { ELEMENT_HEADER, Head, headFlag, readHead, rowType, type RowType } from './head.ts';
+import { ELEMENT_HEADER, hasElements, Head, headFlag, readHead, rowType, type RowType } from './head.ts';
 import { heapGuard } from './heap-guard.ts';
 import { isHeadOf, KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
@@ -344,6 +344,12 @@ export class View {
     row.isWrittenAhead = false;
   }
 
+  /** Like `setString`, for the text of a JSON document. `string` and `stringLength` read it. */
+  setJson(row: Row, text: Uint8Array, expiresAtMs: number): void {
+    this.setString(row, text, expiresAtMs);
+    row.type = rowType.JSON;
+  }
+
   /** Sets the deadline of a live row in ms since 1970; 0: none. */
   setExpiry(row: Row, expiresAtMs: number): void {
     row.expiresAtMs = expiresAtMs;
@@ -378,8 +384,9 @@ export class View {
 
   /** Makes `to` a copy of `from`, deadline included. Requires: from.live. Throws `Miss`, `LongChange`. */
   copyRow(from: Row, to: Row): void {
-    if (from.type === rowType.STRING) {
+    if (!hasElements(from.type)) {
       this.setString(to, this.string(from), from.expiresAtMs);
+      to.type = from.type;
       return;
     }
     const source = this.elements(from);

@@ -10,7 +10,7 @@
  * [u64 deadline in ms]                          flag EXPIRES
  * [24 bytes: lock of a transaction]             flag LOCKED, see row-lock.ts
  * [36 bytes: the base of the delta]             flag CELLS, see row-delta.ts
- * string: its value, to the end (with flag SIBLINGS several, see sibling-codec.ts)
+ * string, JSON: its value, to the end (with flag SIBLINGS several, see sibling-codec.ts)
  * collection: see element-pack.ts
  * ```
  *
@@ -27,7 +27,7 @@
 import { copyInto, EMPTY, pooledBytes, pooledCopy } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { type Head, headFlag, LARGE, rowType, type RowType } from '../rows/head.ts';
+import { hasElements, type Head, headFlag, isRowType, LARGE, rowType, type RowType } from '../rows/head.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from './row-lock.ts';
 import { type Version, ZERO_VERSION } from '../versions/version.ts';
@@ -183,7 +183,7 @@ export function decodeRowState(bytes: Uint8Array): RowState {
   const lockEnd = lockEndOf(flags);
   const lock = (flags & LOCKED) === 0 ? undefined : bytes.subarray(lockEnd - LOCK_BYTES, lockEnd);
   const cells = (flags & CELLS) === 0 ? undefined : readCells(bytes, lockEnd);
-  if (cells !== undefined && (type <= rowType.STRING || !isInRange(cells))) {
+  if (cells !== undefined && (!hasElements(type) || !isInRange(cells))) {
     throw new DamagedError('a row state refers to cells but has no base version');
   }
   return { type, expiresAtMs, modified, siblings, lock, cells, value };
@@ -312,10 +312,6 @@ function flagsOf(state: Uint8Array): number {
 /** The version of the last change. Requires: a state. */
 export function modifiedOfState(bytes: Uint8Array): Version {
   return { stamp: readStamp(bytes, 3), actor: readU32(bytes, 11) };
-}
-
-function isRowType(type: number): type is RowType {
-  return type <= rowType.STREAM;
 }
 
 /** Whether readers see the row at `nowMs`: written, not deleted, not expired. */
