@@ -24,6 +24,8 @@ export const CATEGORIES: readonly string[] = [
   'connection',
   'transaction',
   'scripting',
+  'json',
+  'search',
 ];
 
 export function categoriesOf(command: CommandRow): readonly string[] {

@@ -1,10 +1,15 @@
 /** The limits on documents and paths. A command reads a whole document in one tick, so they bound its time and memory. */
 
+import { bytesText } from '../util/bytes.ts';
+
 /** Levels of arrays and objects in a document, as in Redis. It also bounds the recursion of everything in this folder. */
 export const MAX_DEPTH = 128;
 
 /** The length of a document without white space, in UTF-8. */
 export const MAX_DOCUMENT_BYTES = 16 * 1024 * 1024;
+
+/** The length of a text that is parsed. White space and escapes may make it longer than the document. */
+export const MAX_TEXT_BYTES = 4 * MAX_DOCUMENT_BYTES;
 
 /** Values in a document. Their number matters more for memory than their text: `{}` takes about 200 bytes in a tree. */
 export const MAX_VALUES = 2_000_000;
@@ -23,3 +28,8 @@ export const MAX_PATH_VISITS = 3 * MAX_VALUES;
 
 /** The length of a regular expression in a filter. The time to match is proportional to it. */
 export const MAX_PATTERN_LENGTH = 1024;
+
+export const TOO_DEEP = `recursion limit exceeded: a JSON document may be at most ${MAX_DEPTH} levels deep`;
+export const TOO_LONG = `a JSON document may be at most ${bytesText(MAX_DOCUMENT_BYTES)} long`;
+export const TOO_MANY_VALUES = `a JSON document may have at most ${MAX_VALUES} values`;
+export const OUTPUT_TOO_LONG = `the JSON text of a reply may be at most ${bytesText(MAX_OUTPUT_LENGTH)} long`;

@@ -2,8 +2,16 @@
 
 import { isUtf8 } from 'node:buffer';
 import { textOf } from '../util/bytes.ts';
-import { MAX_DEPTH, MAX_VALUES } from './limits.ts';
-import { type Json, type JsonArray, JsonError, type JsonObject, MAX_INTEGER, MIN_INTEGER } from './value.ts';
+import { MAX_DEPTH, MAX_TEXT_BYTES, MAX_VALUES, TOO_LONG, TOO_MANY_VALUES } from './limits.ts';
+import {
+  type Json,
+  type JsonArray,
+  JsonError,
+  type JsonObject,
+  JsonSyntaxError,
+  MAX_INTEGER,
+  MIN_INTEGER,
+} from './value.ts';
 
 const TAB = 0x09;
 const LINE_FEED = 0x0a;
@@ -46,6 +54,7 @@ export const ESCAPES: ReadonlyMap<string, string> = new Map([
 
 /** Parses text, or its UTF-8 bytes. Of two equal keys the later one gives the value. Throws `JsonError`. */
 export function parseJson(source: string | Uint8Array): Json {
+  if (source.length > MAX_TEXT_BYTES) throw new JsonError(TOO_LONG);
   if (typeof source !== 'string' && !isUtf8(source)) throw new JsonError('the JSON text is not valid UTF-8');
   return new Parser(typeof source === 'string' ? source : textOf(source)).document();
 }
@@ -80,7 +89,7 @@ class Parser {
 
   /** `depth` is the number of arrays and objects around the value. */
   private value(depth: number): Json {
-    if (++this.values > MAX_VALUES) throw new JsonError(`a JSON document may have at most ${MAX_VALUES} values`);
+    if (++this.values > MAX_VALUES) throw new JsonError(TOO_MANY_VALUES);
     const code = this.skipSpace();
     switch (code) {
       case QUOTE:
@@ -239,6 +248,6 @@ class Parser {
     let line = 1;
     for (let i = read.indexOf('\n'); i >= 0; i = read.indexOf('\n', i + 1)) line++;
     const column = Buffer.byteLength(read.slice(read.lastIndexOf('\n') + 1));
-    throw new JsonError(`${problem} at line ${line} column ${column}`);
+    throw new JsonSyntaxError(`${problem} at line ${line} column ${column}`);
   }
 }

@@ -15,7 +15,7 @@
 
 import { MAX_PATH_DEPTH, MAX_PATH_LENGTH } from './limits.ts';
 import { ESCAPES, numberOf } from './parse.ts';
-import { type Json, JsonError } from './value.ts';
+import { type Json, JsonError, JsonSyntaxError } from './value.ts';
 
 export interface JsonPath {
   /** The path as the client wrote it. */
@@ -235,6 +235,6 @@ class PathParser {
     const { text, at } = this;
     const before = text.slice(Math.max(0, at - QUOTED_LENGTH), at);
     const after = text.slice(at, at + QUOTED_LENGTH);
-    throw new JsonError(`Error occurred on position ${at}, "${before} <<<<---- ${after}", ${problem}`);
+    throw new JsonSyntaxError(`Error occurred on position ${at}, "${before} <<<<---- ${after}", ${problem}`);
   }
 }

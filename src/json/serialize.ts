@@ -1,7 +1,15 @@
 /** Turns a tree into JSON text, with numbers spelled as RedisJSON spells them. */
 
-import { bytesText } from '../util/bytes.ts';
-import { MAX_DEPTH, MAX_DOCUMENT_BYTES, MAX_OUTPUT_LENGTH, MAX_VALUES } from './limits.ts';
+import {
+  MAX_DEPTH,
+  MAX_DOCUMENT_BYTES,
+  MAX_OUTPUT_LENGTH,
+  MAX_VALUES,
+  OUTPUT_TOO_LONG,
+  TOO_DEEP,
+  TOO_LONG,
+  TOO_MANY_VALUES,
+} from './limits.ts';
 import { isArray, type Json, type JsonArray, JsonError, type JsonObject } from './value.ts';
 
 /** The white space of JSON.GET. */
@@ -23,21 +31,8 @@ interface Bounds {
   readonly tooLong: string;
 }
 
-export const DOCUMENT_TOO_LONG = `a JSON document may be at most ${bytesText(MAX_DOCUMENT_BYTES)} long`;
-
-const DOCUMENT: Bounds = {
-  depth: MAX_DEPTH,
-  values: MAX_VALUES,
-  length: MAX_DOCUMENT_BYTES,
-  tooLong: DOCUMENT_TOO_LONG,
-};
-
-const OUTPUT: Bounds = {
-  depth: Infinity,
-  values: Infinity,
-  length: MAX_OUTPUT_LENGTH,
-  tooLong: `the JSON text of a reply may be at most ${bytesText(MAX_OUTPUT_LENGTH)} long`,
-};
+const DOCUMENT: Bounds = { depth: MAX_DEPTH, values: MAX_VALUES, length: MAX_DOCUMENT_BYTES, tooLong: TOO_LONG };
+const OUTPUT: Bounds = { depth: Infinity, values: Infinity, length: MAX_OUTPUT_LENGTH, tooLong: OUTPUT_TOO_LONG };
 
 /** Returns the text of a value for a reply. Throws `JsonError` if it is too long. */
 export function serializeJson(value: Json, layout = COMPACT): string {
@@ -47,7 +42,7 @@ export function serializeJson(value: Json, layout = COMPACT): string {
 /** Returns a document as it is stored: compact text in UTF-8. Throws `JsonError` if it exceeds a limit. */
 export function encodeDocument(document: Json): Uint8Array {
   const bytes = Buffer.from(new Writer(COMPACT, DOCUMENT).text(document, 0));
-  if (bytes.length > MAX_DOCUMENT_BYTES) throw new JsonError(DOCUMENT_TOO_LONG);
+  if (bytes.length > MAX_DOCUMENT_BYTES) throw new JsonError(TOO_LONG);
   return bytes;
 }
 
@@ -72,15 +67,11 @@ class Writer {
 
   /** `depth` is the number of arrays and objects around the value. */
   text(value: Json, depth: number): string {
-    if (++this.values > this.bounds.values) {
-      throw new JsonError(`a JSON document may have at most ${this.bounds.values} values`);
-    }
+    if (++this.values > this.bounds.values) throw new JsonError(TOO_MANY_VALUES);
     if (typeof value === 'string') return this.counted(JSON.stringify(value));
     if (typeof value === 'number') return this.counted(floatText(value));
     if (typeof value !== 'object' || value === null) return this.counted(String(value));
-    if (depth >= this.bounds.depth) {
-      throw new JsonError(`recursion limit exceeded: a JSON document may be at most ${this.bounds.depth} levels deep`);
-    }
+    if (depth >= this.bounds.depth) throw new JsonError(TOO_DEEP);
     return isArray(value) ? this.array(value, depth) : this.object(value, depth);
   }
 

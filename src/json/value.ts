@@ -14,10 +14,14 @@ export type JsonArray = Json[];
 export type JsonObject = Map<string, Json>;
 
 export const MIN_INTEGER = -(2n ** 63n);
+export const MAX_SIGNED = 2n ** 63n - 1n;
 export const MAX_INTEGER = 2n ** 64n - 1n;
 
-/** Invalid JSON, an invalid path, or a limit that was exceeded. The message is meant for the client. */
+/** Bad input, or a limit that was exceeded. The message is meant for the client. */
 export class JsonError extends Error {}
+
+/** Invalid JSON text or an invalid path. The message names the position. */
+export class JsonSyntaxError extends JsonError {}
 
 /** The names that JSON.TYPE uses. */
 export type JsonType = 'null' | 'boolean' | 'integer' | 'number' | 'string' | 'array' | 'object';
@@ -52,6 +56,13 @@ export function cloneJson(value: Json): Json {
   return copy;
 }
 
+/** The number of values in the tree, including arrays and objects. */
+export function countValues(value: Json): number {
+  let count = 1;
+  if (isArray(value) || isObject(value)) for (const child of value.values()) count += countValues(child);
+  return count;
+}
+
 /** Deep equality. The order of keys does not matter, and `1` differs from `1.0`. */
 export function equalJson(a: Json, b: Json | undefined): boolean {
   if (isArray(a)) return isArray(b) && a.length === b.length && a.every((item, i) => equalJson(item, b[i]));
@@ -61,9 +72,9 @@ export function equalJson(a: Json, b: Json | undefined): boolean {
   return true;
 }
 
-/** Applies a merge patch (RFC 7396) and returns the result. It may change `target`, and shares nothing with `patch`. */
+/** Applies a merge patch (RFC 7396) and returns the result. It may change `target`, and use parts of `patch`. */
 export function mergePatch(target: Json | undefined, patch: Json): Json {
-  if (!isObject(patch)) return cloneJson(patch);
+  if (!isObject(patch)) return patch;
   const merged: JsonObject = isObject(target) ? target : new Map();
   for (const [key, member] of patch) {
     if (member === null) merged.delete(key);

@@ -67,6 +67,10 @@ const CHECKSUM_BYTES = 8;
 /** With this much of a collection in the window, and no end of it, it is read in parts. */
 const LARGE_BYTES = 4 * 2 ** 20;
 
+/** The module type under which Redis saves the definitions of its search indexes. */
+const SEARCH_INDEXES = 'ft_index0';
+const NO_INDEXES = 'the definitions of search indexes: create them again with FT.CREATE';
+
 export class RdbFileReader {
   /** Known as soon as the magic was read. */
   format: Format | undefined = undefined;
@@ -233,8 +237,14 @@ export class RdbFileReader {
         };
       case opcode.MODULE_AUX: {
         const name = moduleName(from.length64());
-        skipModuleParts(from);
-        return { kind: 'left-out', what: `auxiliary data of the module ${name}` };
+        // The first part says whether the module wrote this before or after the keys.
+        from.length();
+        from.length();
+        if (!skipModuleParts(from)) return undefined;
+        return {
+          kind: 'left-out',
+          what: name === SEARCH_INDEXES ? NO_INDEXES : `auxiliary data of the module ${name}`,
+        };
       }
       case opcode.FUNCTION_BEFORE_7_0:
         throw new DamagedError(

@@ -18,8 +18,13 @@ import type { RdbReader } from './reader.ts';
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
 const MODULE_BEFORE_4_0 = 6;
-const MODULE = 7;
+export const MODULE = 7;
 const ARRAY = 28;
+
+/** The opcode before each part of what a module writes. */
+export const modulePart = { END: 0, SIGNED: 1, UNSIGNED: 2, FLOAT: 3, DOUBLE: 4, STRING: 5 } as const;
+
+const VERSION_BITS = 10n;
 
 /** What names a value of this form. Returns undefined if it is not known. Throws `DamagedError`. */
 export function skipForeign(form: number, from: RdbReader, dialect: Dialect): string | undefined {
@@ -27,9 +32,9 @@ export function skipForeign(form: number, from: RdbReader, dialect: Dialect): st
     throw new DamagedError('a module value in the format of Redis 4.0 RC, which cannot be skipped');
   }
   if (form === MODULE) {
-    const name = moduleName(from.length64());
+    const id = from.length64();
     skipModuleParts(from);
-    return `a value of the module type ${name}`;
+    return `a value of the module type ${moduleName(id)} (encoding version ${moduleVersion(id)})`;
   }
   if (form !== ARRAY || dialect === 'valkey') return undefined;
   skipArray(from);
@@ -38,22 +43,40 @@ export function skipForeign(form: number, from: RdbReader, dialect: Dialect): st
 
 /** The type that a module gave its values. */
 export function moduleName(id: Uint8Array): string {
-  let bits = new DataView(id.buffer, id.byteOffset, id.length).getBigUint64(0) >> 10n;
+  let bits = Buffer.from(id).readBigUInt64BE() >> VERSION_BITS;
   let name = '';
   for (let i = 0; i < 9; i++, bits >>= 6n) name = (LETTERS[Number(bits & 63n)] ?? '') + name;
   return name;
 }
 
-/** Reads over what a module has written. Throws `DamagedError`. */
-export function skipModuleParts(from: RdbReader): void {
-  for (;;) {
+/** The version of the encoding that a module has used. */
+export function moduleVersion(id: Uint8Array): number {
+  return Number(Buffer.from(id).readBigUInt64BE() % (1n << VERSION_BITS));
+}
+
+export function moduleId(name: string, version: number): Uint8Array {
+  let bits = 0n;
+  for (const letter of name) bits = (bits << 6n) | BigInt(LETTERS.indexOf(letter));
+  const id = Buffer.alloc(8);
+  id.writeBigUInt64BE((bits << VERSION_BITS) | BigInt(version));
+  return id;
+}
+
+/**
+ * Reads over what a module has written. Returns whether that was anything but zeros, which is what a module writes when
+ * it has nothing to save. Throws `DamagedError`.
+ */
+export function skipModuleParts(from: RdbReader): boolean {
+  for (let hasContent = false; ;) {
     const part = from.length();
-    if (part === 0) return;
-    if (part === 1 || part === 2) from.length();
-    else if (part === 3) from.skip(4);
-    else if (part === 4) from.skip(8);
-    else if (part === 5) from.string();
+    if (part === modulePart.END) return hasContent;
+    if (part === modulePart.SIGNED || part === modulePart.UNSIGNED) {
+      if (from.length() === 0) continue;
+    } else if (part === modulePart.FLOAT) from.skip(4);
+    else if (part === modulePart.DOUBLE) from.skip(8);
+    else if (part === modulePart.STRING) from.string();
     else throw new DamagedError('a module value has an unknown opcode');
+    hasContent = true;
   }
 }
 

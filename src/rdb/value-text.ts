@@ -5,6 +5,9 @@
  */
 
 import { compareBytes } from '../util/bytes.ts';
+import { parseJson } from '../json/parse.ts';
+import { encodeDocument } from '../json/serialize.ts';
+import { JsonError } from '../json/value.ts';
 import type { GroupImage, StreamImage } from './stream.ts';
 import type { RdbValue } from './value.ts';
 
@@ -32,8 +35,20 @@ export function valueText(value: RdbValue): string {
     }
     case 'stream':
       return `stream ${streamText(value.stream)}`;
+    case 'json':
+      return `json ${quoted(canonicalJson(value.text))}`;
     default:
       return value.what;
+  }
+}
+
+/** Servers spell the same numbers and strings differently. Text that Kvorum cannot parse is compared as it is. */
+function canonicalJson(text: Uint8Array): Uint8Array {
+  try {
+    return encodeDocument(parseJson(text));
+  } catch (error) {
+    if (error instanceof JsonError) return text;
+    throw error;
   }
 }
 

@@ -9,7 +9,7 @@
  * 16 hash     string: listpack (13: ziplist, 9: zipmap)     17 sorted set  string: listpack (12: ziplist)
  * 18 list     length nodes, each: length 1 string, or 2 string: listpack      (14: strings: ziplists; 10: one ziplist)
  * 15, 19, 21, 26, 27 stream     stream.ts
- *  7 value of a module     its name as a length, then parts (foreign.ts)
+ *  7 value of a module     its name as a length, then parts (foreign.ts); RedisJSON's are in rejson.ts
  *
  * only Redis:
  * 24 hash     i64 LE earliest deadline, length, then each: length deadline - earliest + 1 (0: none), field, value strings
@@ -22,7 +22,7 @@
  * ```
  *
  * Written are 0, 1, 2, 4, 5 and 19, which Redis 7.0 reads and converts to its packed encodings itself, and 24 or
- * Valkey's 22 for hashes with field deadlines.
+ * Valkey's 22 for hashes with field deadlines. JSON documents are written as 7, which needs a server with that module.
  */
 
 import { minOf } from '../util/arrays.ts';
@@ -32,7 +32,8 @@ import { DamagedError } from '../cluster/byte-cursor.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './listpack.ts';
 import type { RdbReader } from './reader.ts';
 import { COMMON, type Dialect, type Format, hasFieldDeadlines, REDIS_FIELD_DEADLINES } from './format.ts';
-import { skipForeign } from './foreign.ts';
+import { MODULE, skipForeign } from './foreign.ts';
+import { readJson, writeJson } from './rejson.ts';
 import { formatOfStream, isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
 import type { RdbWriter } from './writer.ts';
 
@@ -49,6 +50,7 @@ export type RdbValue =
   | { readonly kind: 'hash'; readonly words: readonly Uint8Array[]; readonly deadlines: readonly number[] }
   | { readonly kind: 'sorted-set'; readonly members: readonly Scored[] }
   | { readonly kind: 'stream'; readonly stream: StreamImage }
+  | { readonly kind: 'json'; readonly text: Uint8Array }
   /** A value of a type that exists only there: `what` names it. */
   | { readonly kind: 'foreign'; readonly what: string };
 
@@ -111,6 +113,9 @@ export function writeValue(out: RdbWriter, value: RdbValue, format: Format): voi
     case 'stream':
       writeStream(out, value.stream, format);
       return;
+    case 'json':
+      writeJson(out, value.text);
+      return;
     case 'foreign':
       assert(false, `${value.what} has no encoding`);
   }
@@ -160,6 +165,10 @@ export function readForm(form: number, from: RdbReader, dialect: Dialect): RdbVa
   if (form === 0) return { kind: 'string', value: from.string() };
   if (isStreamForm(form)) return { kind: 'stream', stream: readStream(from, form) };
   switch (form) {
+    case MODULE: {
+      const text = readJson(from);
+      return text === undefined ? foreignValue(form, from, dialect) : { kind: 'json', text };
+    }
     case 1:
       return { kind: 'list', values: strings(from, from.count()) };
     case 10:

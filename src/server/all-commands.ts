@@ -18,6 +18,7 @@ import { hashCommands } from '../commands/collections/hash.ts';
 import { hotkeysCommands } from './hotkeys.ts';
 import { hyperloglogCommands } from '../commands/strings/hyperloglog.ts';
 import { infoCommands } from './info.ts';
+import { jsonCommands } from '../commands/json/json.ts';
 import { keyCommands } from '../commands/keys/key.ts';
 import { latencyCommands } from './latency.ts';
 import { levelCommands } from './level-commands.ts';
@@ -48,6 +49,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...bitmapCommands,
     ...hyperloglogCommands,
     ...geoCommands,
+    ...jsonCommands,
     ...sortCommands,
     ...about(pubsubCommands),
     ...about(scriptCommands),

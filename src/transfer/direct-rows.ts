@@ -4,6 +4,8 @@
  */
 
 import type { RdbRow } from '../rdb/row.ts';
+import type { RdbValue } from '../rdb/value.ts';
+import { CommandError } from '../commands/errors.ts';
 import { fillRow } from '../commands/keys/rdb-row.ts';
 import { whenDurable } from '../engine/store.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
@@ -120,15 +122,27 @@ export class DirectRows implements RowSink {
     }
     if (value.kind === 'string') view.setString(target, value.value, expiresAtMs);
     else {
-      if (!fillRow(view, target, value)) {
-        view.remove(target);
+      const problem = this.fill(target, value);
+      if (problem !== undefined) {
         counts.leftOut++;
-        this.options.tell(`${rowName(row)} is damaged: it has a duplicate member`);
+        this.options.tell(`${rowName(row)} ${problem}`);
         return;
       }
       if (expiresAtMs > 0) view.setExpiry(target, expiresAtMs);
     }
     counts.written++;
+  }
+
+  /** Returns why the value cannot be stored, or undefined if it was staged. Throws `Miss`. */
+  private fill(target: Row, value: RdbValue): string | undefined {
+    try {
+      if (fillRow(this.view, target, value)) return undefined;
+    } catch (thrown) {
+      if (thrown instanceof CommandError) return `was refused: ${thrown.message}`;
+      throw thrown;
+    }
+    this.view.remove(target);
+    return 'is damaged: it has a duplicate member';
   }
 
   private commit(): void {

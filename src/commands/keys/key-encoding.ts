@@ -52,6 +52,8 @@ export function encodingOf(view: View, row: Row, config: Config): Encoding {
         : 'skiplist';
     case rowType.STREAM:
       return 'stream';
+    case rowType.JSON:
+      return 'raw';
     default:
       return stringEncoding(view, row);
   }

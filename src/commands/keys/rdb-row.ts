@@ -9,6 +9,7 @@ import { fieldsOfHash, membersOfSet, membersOfSortedSet, valuesOfList } from './
 import { HashFields } from '../collections/hash-fields.ts';
 import { List } from '../collections/list-row.ts';
 import { memberKey } from '../collections/member-key.ts';
+import { restoreDocument } from '../json/json-row.ts';
 import type { RdbValue } from '../../rdb/value.ts';
 import { SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { fillStream, imageOfStream } from '../streams/stream-image.ts';
@@ -27,6 +28,8 @@ export function valueOfRow(view: View, row: Row): RdbValue {
       return hashOfRow(view, row);
     case rowType.STREAM:
       return { kind: 'stream', stream: imageOfStream(new Stream(view.elements(row)), view.nowMs) };
+    case rowType.JSON:
+      return { kind: 'json', text: copyOf(view.string(row)) };
     default:
       return { kind: 'string', value: copyOf(view.string(row)) };
   }
@@ -42,9 +45,14 @@ function hashOfRow(view: View, row: Row): RdbValue {
 
 /**
  * Sets a row to a value, without a deadline, whatever it was. Returns false if the value has duplicate members or
- * fields, or is of a type that is not here. Throws `Miss`.
+ * fields, or is of a type that is not here. Throws `Miss`, and `CommandError` for a JSON document that cannot be stored;
+ * the row is then unchanged.
  */
 export function fillRow(view: View, row: Row, value: RdbValue): boolean {
+  if (value.kind === 'json') {
+    restoreDocument(view, row, value.text);
+    return true;
+  }
   view.remove(row);
   switch (value.kind) {
     case 'string':

@@ -179,7 +179,7 @@ export function readScanOption(bounds: ScanBounds, name: string, args: Args, i: 
 }
 
 function isWanted(rows: RowScan, filter: ScanFilter): boolean {
-  if (filter.type !== undefined && typeName(rows.type) !== filter.type) return false;
+  if (filter.type !== undefined && typeName(rows.type).toLowerCase() !== filter.type) return false;
   return filter.pattern === undefined || globMatches(filter.pattern, rows.key);
 }
 

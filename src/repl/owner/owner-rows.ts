@@ -29,7 +29,15 @@ import { PackedElements, readCollectionHead } from '../../keyspace/cells/element
 import { Elements } from '../../keyspace/cells/elements.ts';
 import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
 import { RangeSizes } from '../../keyspace/cells/range-sizes.ts';
-import { ELEMENT_HEADER, Head, headFlag, MAX_INLINE_BYTES, readHead, rowType } from '../../keyspace/rows/head.ts';
+import {
+  ELEMENT_HEADER,
+  hasElements,
+  Head,
+  headFlag,
+  MAX_INLINE_BYTES,
+  readHead,
+  rowType,
+} from '../../keyspace/rows/head.ts';
 import type { HeldRows } from './held-rows.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
@@ -352,7 +360,7 @@ export class OwnerRows {
     // A small collection is packed in its head. The buffer that held the head may have been reused since the lookup, so
     // the head is read again.
     if (this.lookUpStore(this.lookedUp) === lookup.MISS) return false;
-    return this.exists && before.type > rowType.STRING && (before.flags & headFlag.APART) === 0;
+    return this.exists && hasElements(before.type) && (before.flags & headFlag.APART) === 0;
   }
 
   /** Copies the state of the row that was looked up last into `stateRead`. Returns false if the caller must `fetch`. */
@@ -449,7 +457,7 @@ export class OwnerRows {
   private putValue(state: RowState, from: BaseSource | undefined): Changes | undefined {
     const { writer, before } = this;
     const { type, value, cells } = state;
-    if (type === rowType.STRING) {
+    if (!hasElements(type)) {
       writer.putString(value);
       return undefined;
     }

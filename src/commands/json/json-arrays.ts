@@ -1,0 +1,140 @@
+/** JSON.ARRAPPEND, ARRINSERT, ARRPOP, ARRTRIM, ARRINDEX and ARRLEN. A negative index counts from the end. */
+
+import { serializeJson } from '../../json/serialize.ts';
+import { equalJson, isArray, type Json, type JsonArray } from '../../json/value.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Args } from '../args.ts';
+import type { Command } from '../command.ts';
+import { CommandError } from '../errors.ts';
+import { clampedIntegerOf } from '../number.ts';
+import type { Reply } from '../reply.ts';
+import { missingPath, OUT_OF_BOUNDS, unsuitablePath, wrongValueType } from './json-errors.ts';
+import { changeMatches, readMatches, resultsReply } from './json-matches.ts';
+import { jsonReader, jsonRowAt, jsonWriter, pathAt, valueAt } from './json-row.ts';
+
+const NOT_AN_ARRAY = 'not an array';
+
+export const jsonArrayCommands: readonly Command[] = [
+  jsonWriter({
+    name: 'json.arrappend',
+    arity: -4,
+    syntax: 'key path value...',
+    summary: 'Appends values to the arrays at a path.',
+    run: (view, args) => insert(view, args, undefined, 3),
+  }),
+  jsonWriter({
+    name: 'json.arrinsert',
+    arity: -5,
+    syntax: 'key path index:i value...',
+    summary: 'Inserts values before an index of the arrays at a path.',
+    run: (view, args) => insert(view, args, clampedIntegerOf(args, 3), 4),
+  }),
+  jsonWriter({
+    name: 'json.arrpop',
+    arity: -2,
+    maxArity: 4,
+    syntax: 'key [path [index:i]]',
+    onlyRemoves: true,
+    summary: 'Removes and returns one element of the arrays at a path, by default the last.',
+    run: pop,
+  }),
+  jsonWriter({
+    name: 'json.arrtrim',
+    arity: 5,
+    syntax: 'key path start:i stop:i',
+    onlyRemoves: true,
+    summary: 'Trims the arrays at a path to an inclusive range.',
+    run: trim,
+  }),
+  jsonReader({
+    name: 'json.arrindex',
+    arity: -4,
+    maxArity: 6,
+    syntax: 'key path value [start:i [stop:i]]',
+    summary: 'Returns the first index of a value in the arrays at a path.',
+    run: indexOf,
+  }),
+  jsonReader({
+    name: 'json.arrlen',
+    arity: -2,
+    maxArity: 3,
+    syntax: 'key [path]',
+    summary: 'Returns the length of the arrays at a path.',
+    run: length,
+  }),
+];
+
+/** Inserts the arguments from `first` on. Without an index it appends them. */
+function insert(view: View, args: Args, index: number | undefined, first: number): Reply {
+  const path = pathAt(args, 2);
+  const values = Array.from({ length: args.count - first }, (_, i) => valueAt(args, first + i));
+  const results = changeMatches(view, args, path, ({ value: array }, draft) => {
+    if (!isArray(array)) return undefined;
+    const at = index === undefined ? array.length : fromStart(index, array);
+    if (at < 0 || at > array.length) throw new CommandError(OUT_OF_BOUNDS);
+    const rest = array.splice(at);
+    for (const value of values) array.push(draft.copyOf(value));
+    for (const value of rest) array.push(value);
+    return array.length;
+  });
+  return resultsReply(path, results, NOT_AN_ARRAY);
+}
+
+function pop(view: View, args: Args): Reply {
+  const path = pathAt(args, 2);
+  const index = args.count > 3 ? clampedIntegerOf(args, 3) : -1;
+  const results = changeMatches(view, args, path, ({ value: array }) => {
+    if (!isArray(array)) return undefined;
+    return array.length === 0 ? null : serializeJson(array.splice(nearest(index, array), 1)[0] as Json);
+  });
+  return resultsReply(path, results, NOT_AN_ARRAY);
+}
+
+function trim(view: View, args: Args): Reply {
+  const path = pathAt(args, 2);
+  const start = clampedIntegerOf(args, 3);
+  const stop = clampedIntegerOf(args, 4);
+  const results = changeMatches(view, args, path, ({ value: array }) => {
+    if (!isArray(array)) return undefined;
+    const first = Math.max(fromStart(start, array), 0);
+    array.splice(nearest(stop, array) + 1);
+    array.splice(0, first);
+    return array.length;
+  });
+  return resultsReply(path, results, NOT_AN_ARRAY);
+}
+
+/** `stop` is exclusive, and 0 stands for the end. */
+function indexOf(view: View, args: Args): Reply {
+  const path = pathAt(args, 2);
+  const wanted = valueAt(args, 3);
+  const start = args.count > 4 ? clampedIntegerOf(args, 4) : 0;
+  const stop = args.count > 5 ? clampedIntegerOf(args, 5) : 0;
+  if (!jsonRowAt(view, args, 1).live) throw missingPath(path);
+  return readMatches(view, args, path, {
+    read: (array) => {
+      if (!isArray(array)) return undefined;
+      const end = stop === 0 ? array.length : Math.min(fromStart(stop, array), array.length);
+      for (let i = nearest(start, array); i < end; i++) if (equalJson(wanted, array[i])) return i;
+      return -1;
+    },
+    wrongType: (found) => wrongValueType('array', found),
+  });
+}
+
+function length(view: View, args: Args): Reply {
+  const path = pathAt(args, 2);
+  return readMatches(view, args, path, {
+    read: (array) => (isArray(array) ? array.length : undefined),
+    wrongType: () => unsuitablePath(path, NOT_AN_ARRAY),
+  });
+}
+
+function fromStart(index: number, array: JsonArray): number {
+  return index < 0 ? array.length + index : index;
+}
+
+/** Rounds an index that is out of range to the first or last element. */
+function nearest(index: number, array: JsonArray): number {
+  return Math.max(Math.min(fromStart(index, array), array.length - 1), 0);
+}
