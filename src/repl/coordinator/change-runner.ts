@@ -86,8 +86,6 @@ export class ChangeRunner {
   private runOnCopy(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const { owner, copies, hasStandIn } = this.options;
     const whole = this.wholeOf(row);
-    if (!isDelta(value) && !isJournalRow(row)) return runTasks(tasks, value, modified, whole);
-    const loaded = (): void => this.options.loaded(row);
     try {
       if (!isDelta(value)) return runTasks(tasks, value, modified, whole);
       const base = baseOf(value);
@@ -102,10 +100,13 @@ export class ChangeRunner {
       if (held === undefined || compareVersions(held.version, base) > 0 || copies === undefined) return 'moved';
       copies.missed(row, isDelta(held.value) ? held.version : ZERO_VERSION, base);
       if (mayPassOn()) return 'elsewhere';
-      copies.want(row, base, loaded);
+      copies.want(row, base, () => this.options.loaded(row));
       return 'later';
     } catch (thrown) {
-      if (!(thrown instanceof Miss) && !(thrown instanceof EngineError)) throw thrown;
+      // Any write may miss, since its handler may wait for a feature to be switched on.
+      const readsCells = isDelta(value) || isJournalRow(row);
+      if (!(thrown instanceof Miss) && !(thrown instanceof EngineError && readsCells)) throw thrown;
+      const loaded = (): void => this.options.loaded(row);
       // After a failed disk read, the writes are retried until they time out. No error is reported here, because
       // commands report their own storage errors.
       if (thrown instanceof Miss) thrown.load().then(loaded, loaded);

@@ -38,6 +38,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { Timers } from '../../env/env.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
@@ -136,7 +137,7 @@ export class FastPath implements BatchListener {
     const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
     const proposal = new Proposal(row, ballot, change, deadlineMs, route);
-    proposal.value = change.nextState(held.value, ballot, this.options.wholeOf(row));
+    if (!this.runChange(proposal, held.value, ballot)) return false;
     if (!proposal.isShort || !register.reserve()) return false;
     if (task.receipts !== undefined) this.recordLink(proposal, ballot, held.value);
     proposal.direct = task;
@@ -215,7 +216,11 @@ export class FastPath implements BatchListener {
     }
     const proposal = new Proposal(row, ballot, change, deadlineMs, route);
     proposal.next = next;
-    proposal.value = change.nextState(held.value, modified, this.options.wholeOf(row));
+    if (!this.runChange(proposal, held.value, modified)) {
+      register.release();
+      ballots.put(row, cached);
+      return false;
+    }
     this.recordLink(proposal, modified, held.value);
     const { batch, tally } = route;
     const { isShort } = proposal;
@@ -228,6 +233,21 @@ export class FastPath implements BatchListener {
       this.options.ask(proposal, tally.members);
     }
     return true;
+  }
+
+  /**
+   * Computes the proposal's value. Returns false if the handler must wait for something, such as a feature that is
+   * being switched on. `RegisterCore` can wait, and runs the write again.
+   */
+  private runChange(proposal: Proposal, before: Uint8Array | undefined, modified: Version): boolean {
+    try {
+      proposal.value = proposal.change.nextState(before, modified, this.options.wholeOf(proposal.row));
+      return true;
+    } catch (thrown) {
+      if (!(thrown instanceof Miss)) throw thrown;
+      thrown.load().catch(() => undefined);
+      return false;
+    }
   }
 
   private recordLink({ row, value, change }: Proposal, ballot: Version, before: Uint8Array | undefined): void {
