@@ -52,6 +52,7 @@ const TYPE_NAMES: Readonly<Record<RowType, string>> = {
   [rowType.SET]: 'set',
   [rowType.SORTED_SET]: 'zset',
   [rowType.STREAM]: 'stream',
+  [rowType.PIECED_STRING]: 'string',
   [rowType.JSON]: 'ReJSON-RL',
 };
 

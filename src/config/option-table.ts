@@ -405,6 +405,23 @@ export const options = {
     change: 'start',
     summary: 'bytes of SSTable blocks cached in memory',
   }),
+  'string-piece-size': single({
+    initial: 4096,
+    parse(word) {
+      const bytes = memoryBytes(word) ?? 0;
+      if (bytes >= 16 && bytes <= MIB && Number.isInteger(Math.log2(bytes))) return bytes;
+      throw new OptionError('argument must be a power of two between 16 and 1mb');
+    },
+    format: String,
+    change: 'start',
+    summary: 'bytes in a piece of a large string; a longer string is stored in pieces once a part of it is changed',
+  }),
+  'string-max-whole-size': memory({
+    initial: 64 * 1024,
+    max: 16 * MIB,
+    change: 'start',
+    summary: 'bytes of the longest string that SET stores in one record instead of in pieces',
+  }),
   'compaction-rate-limit': memory({
     initial: 0,
     change: 'start',
@@ -460,6 +477,8 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'checkpoint-keep',
     'memtable-size',
     'block-cache-size',
+    'string-piece-size',
+    'string-max-whole-size',
     'compaction-rate-limit',
     'compression',
     'maxmemory',

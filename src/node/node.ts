@@ -141,6 +141,9 @@ export class Node {
     const { hlc, actor, nodeId } = identity;
     const keyspace = new Keyspace({ store: engine, state, hlc, actor, features: new Features(engine) });
     keyspace.cells.rest = () => turnEnd(env.timers);
+    keyspace.pieceLoader.timers = env.timers;
+    const pieceBytes = config.get('string-piece-size');
+    keyspace.pieceSizes = { pieceBytes, wholeBytes: Math.max(pieceBytes, config.get('string-max-whole-size')) };
     const server = new Server({ env, keyspace, config, machine, version, nodeId, values: engine });
     const dispatcher = new Dispatcher(server, allCommands(server));
     server.setCommands(dispatcher.table.rows);

@@ -41,6 +41,14 @@ export function compressLzf(bytes: Uint8Array, limit: number): Uint8Array | unde
   return found;
 }
 
+/**
+ * Compresses a part of a long string, even if that makes it longer. The streams of consecutive parts together are a
+ * valid stream of the whole.
+ */
+export function compressLzfPart(bytes: Uint8Array): Uint8Array {
+  return compressLzf(bytes, 2 * bytes.length) as Uint8Array;
+}
+
 function compress(bytes: Uint8Array, limit: number): Uint8Array | undefined {
   const out = new Uint8Array(limit + MAX_LITERALS + 4);
   let end = 0;
@@ -74,27 +82,65 @@ export function decompressLzf(stream: Uint8Array, length: number): Uint8Array | 
   if (length > stream.length * MAX_RATIO) return undefined;
   // Filled wholly, or thrown away.
   const out = Buffer.allocUnsafe(length);
-  let end = 0;
-  for (let at = 0; at < stream.length;) {
+  const places = { at: 0, end: 0 };
+  return expand(stream, out, places, Infinity) && places.end === length ? out : undefined;
+}
+
+/**
+ * Like `decompressLzf`, but yields the result in parts of about `partBytes`, each valid until the next. Returns false
+ * if the stream is invalid.
+ */
+export function* decompressLzfInParts(
+  stream: Uint8Array,
+  length: number,
+  partBytes: number,
+): Generator<Uint8Array, boolean> {
+  const out = new Uint8Array(MAX_OFFSET + partBytes + MAX_MATCH);
+  const places = { at: 0, end: 0 };
+  let left = length;
+  while (places.at < stream.length) {
+    const start = places.end;
+    if (!expand(stream, out, places, start + partBytes)) return false;
+    const { end } = places;
+    left -= end - start;
+    if (left < 0) return false;
+    yield out.subarray(start, end);
+    // Later copies may reach back into this part.
+    places.end = Math.min(end, MAX_OFFSET);
+    out.copyWithin(0, end - places.end, end);
+  }
+  return left === 0;
+}
+
+/**
+ * Decodes from stream[places.at] to out[places.end] and advances both, until the stream ends or the output reaches
+ * `enough`. Returns false if the stream is invalid or `out` is too short.
+ */
+function expand(stream: Uint8Array, out: Uint8Array, places: { at: number; end: number }, enough: number): boolean {
+  const { length } = out;
+  let { at, end } = places;
+  while (at < stream.length && end < enough) {
     const control = stream[at++] as number;
     if (control < MAX_LITERALS) {
       const count = control + 1;
-      if (at + count > stream.length || end + count > length) return undefined;
+      if (at + count > stream.length || end + count > length) return false;
       for (const to = end + count; end < to;) out[end++] = stream[at++] as number;
       continue;
     }
     let count = (control >> 5) + 2;
     if (count === 9) count += stream[at++] ?? length;
     const low = stream[at++];
-    if (low === undefined) return undefined;
+    if (low === undefined) return false;
     const from = end - (((control & 0x1f) << 8) | low) - 1;
-    if (from < 0 || end + count > length) return undefined;
+    if (from < 0 || end + count > length) return false;
     // A byte that repeats is the most frequent copy.
     if (from === end - 1) out.fill(out[from] as number, end, end + count);
     else for (let i = 0; i < count; i++) out[end + i] = out[from + i] as number;
     end += count;
   }
-  return end === length ? out : undefined;
+  places.at = at;
+  places.end = end;
+  return true;
 }
 
 function findMatch(bytes: Uint8Array, at: number): { offset: number; length: number } | undefined {

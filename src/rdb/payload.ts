@@ -17,7 +17,8 @@ import { RdbReader } from './reader.ts';
 import { formatOfValue, type RdbValue, readValue, writeValue } from './value.ts';
 import { RdbWriter } from './writer.ts';
 
-const FOOTER_BYTES = 10;
+/** The version and the checksum. */
+export const FOOTER_BYTES = 10;
 
 /** The payload of a value. Requires: no foreign value. */
 export function dumpValue(value: RdbValue, format?: Format): Uint8Array {

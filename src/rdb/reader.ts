@@ -13,7 +13,7 @@ export class CutError extends DamagedError {}
 const INTEGER_BYTES: Readonly<Record<number, number>> = { [INT8]: 1, [INT16]: 2, [INT32]: 4 };
 
 /** Redis's own limit, `proto-max-bulk-len`; a longer string is damage. */
-const MAX_STRING_BYTES = 2 ** 29;
+export const MAX_STRING_BYTES = 2 ** 29;
 
 const CUT = 'the data is truncated';
 

@@ -9,6 +9,8 @@ import { compareBytes } from '../util/bytes.ts';
 import { levelText, ONE, QUORUM } from '../repl/coordinator/level.ts';
 import { MAX_LEDGER_ENTRIES } from '../repl/eventual/ledger.ts';
 import { versionText } from '../keyspace/versions/version.ts';
+import { leadingBytes } from '../keyspace/cells/string-pieces.ts';
+import { rowType } from '../keyspace/rows/head.ts';
 import { keyOfHead } from '../keyspace/rows/row-key.ts';
 import { decodeRowState } from '../keyspace/state/row-state.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
@@ -105,7 +107,8 @@ function ledger(_view: View, args: Args, { server }: ServerContext): Reply {
 function valueOf(state: Uint8Array | undefined): Reply {
   if (state === undefined) return null;
   try {
-    return decodeRowState(state).value.slice();
+    const { type, value } = decodeRowState(state);
+    return (type === rowType.PIECED_STRING ? leadingBytes(value) : value).slice();
   } catch (thrown) {
     if (thrown instanceof DamagedError) return null;
     throw thrown;

@@ -34,11 +34,11 @@ function usage(view: View, args: Args): Reply {
   const key = args.at(2);
   const row = view.row(key);
   if (!row.live) return null;
-  const value = hasElements(row.type) ? collectionBytes(view, row, samples) : view.stringLength(row);
+  const value = hasElements(row.storedType) ? collectionBytes(view, row, samples) : view.stringLength(row);
   return key.length + HEAD_OVERHEAD + ROW_OVERHEAD_BYTES + value;
 }
 
-/** Size of a collection, estimated from some of its elements. */
+/** Size of a collection or of a string in pieces, estimated from some of its elements. */
 function collectionBytes(view: View, row: Row, samples: number): number {
   const elements = view.elements(row);
   const inCells = (row.before.flags & headFlag.CELLS) !== 0;

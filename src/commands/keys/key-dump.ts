@@ -1,7 +1,9 @@
 /** DUMP and RESTORE: values in Redis's serialized format. */
 
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { PiecesAhead } from '../../keyspace/cells/pieces-ahead.ts';
 import { type RowType, rowType } from '../../keyspace/rows/head.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { SLICED_FROM } from '../collections/collection-row.ts';
@@ -11,13 +13,15 @@ import { FIRST_KEY, keyCommand, keyDoc, rowAt } from '../key-row.ts';
 import { inTurns } from '../collections/long-store.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
-import { formatsByName } from '../../rdb/format.ts';
+import { COMMON, formatsByName } from '../../rdb/format.ts';
 import { canHold } from '../../rdb/value.ts';
 import { dumpValue, isIntact, restoreValue } from '../../rdb/payload.ts';
 import { fillRow, valueOfRow } from './rdb-row.ts';
 import { dumpSliced, dumpsSliced, isIntactSliced, restoreSliced, slicedTypeOf } from './rdb-sliced.ts';
+import { dumpedString, dumpStringSliced, restoreStringSliced } from './rdb-string.ts';
 import { OK, type Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
+import { SLICE_BYTES } from '../strings/string-slices.ts';
 import { each } from '../events.ts';
 
 const NO_FIELD_DEADLINES =
@@ -37,7 +41,7 @@ export const dumpCommands: readonly Command[] = [
     doc: keyDoc('Returns a value as a payload for RESTORE, here or in Redis.', '2.6.0', 'O(N) for a value of N bytes'),
     run: dump,
     isLong: (view, args) => isLongDump(view, args),
-    runSliced: (view, args) => dumpSliced(view, rowAt(view, args, 1)),
+    runSliced: dumpInSlices,
   }),
   keyCommand({
     name: 'restore',
@@ -68,7 +72,14 @@ function dump(view: View, args: Args, { config }: Context): Reply {
 
 function isLongDump(view: View, args: Args): boolean {
   const row = rowAt(view, args, 1);
+  if (row.isInPieces) return view.stringLength(row) > SLICE_BYTES;
   return row.live && dumpsSliced(view, row, SLICED_FROM);
+}
+
+function dumpInSlices(view: View, args: Args, { config }: Context): Sliced<Reply> {
+  const row = rowAt(view, args, 1);
+  if (!row.isInPieces) return dumpSliced(view, row);
+  return dumpStringSliced(view.lastingPieces(row), formatsByName[config.get('dump-format')] ?? COMMON);
 }
 
 interface RestoreOptions {
@@ -84,14 +95,10 @@ function restore(view: View, args: Args): Reply {
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   const payload = args.at(3);
   const deadlineMs = ttl === 0 ? 0 : Math.min(ttl + (options.absolute ? 0 : view.nowMs), Number.MAX_SAFE_INTEGER);
-  const type = slicedTypeOf(payload);
-  if (type !== undefined) {
-    const becoming = { type, expiresAtMs: deadlineMs, isLong: true };
-    const stored = inTurns(view, row, becoming, (cells) => restoredSliced(payload, type, cells));
-    if (stored !== undefined) {
-      if (deadlineMs !== 0 && deadlineMs <= view.expiryMs) view.remove(row);
-      return stored;
-    }
+  const stored = restoreInTurns(view, row, payload, deadlineMs);
+  if (stored !== undefined) {
+    if (deadlineMs !== 0 && deadlineMs <= view.expiryMs) view.remove(row);
+    return stored;
   }
   if (!isIntact(payload)) throw new CommandError(BAD_CHECKSUM);
   const value = restoreValue(payload);
@@ -102,9 +109,23 @@ function restore(view: View, args: Args): Reply {
   return OK;
 }
 
-function* restoredSliced(payload: Uint8Array, type: RowType, cells: CellsAhead): Sliced<Reply> {
+/** Restores a large value as a long change. Returns undefined if the caller must restore it in this tick. */
+function restoreInTurns(view: View, row: Row, payload: Uint8Array, expiresAtMs: number): Reply | undefined {
+  const inTurnsAs = (type: RowType, write: (cells: CellsAhead) => Sliced<boolean>): Reply | undefined =>
+    inTurns(view, row, { type, expiresAtMs, isLong: true }, (cells) => restoredSliced(payload, write(cells)));
+  const type = slicedTypeOf(payload);
+  if (type !== undefined) return inTurnsAs(type, (cells) => restoreSliced(payload, type, cells));
+  const { pieceBytes, wholeBytes } = view.keyspace.pieceSizes;
+  const string = dumpedString(payload);
+  if (string === undefined || string.length <= Math.max(SLICE_BYTES, wholeBytes) || !view.mayHavePieces(row))
+    return undefined;
+  return inTurnsAs(rowType.PIECED_STRING, (cells) => restoreStringSliced(string, new PiecesAhead(cells, pieceBytes)));
+}
+
+/** `writing` is started only if the payload is intact. */
+function* restoredSliced(payload: Uint8Array, writing: Sliced<boolean>): Sliced<Reply> {
   if (!(yield* isIntactSliced(payload))) throw new CommandError(BAD_CHECKSUM);
-  if (!(yield* restoreSliced(payload, type, cells))) throw new CommandError(BAD_DATA);
+  if (!(yield* writing)) throw new CommandError(BAD_DATA);
   return OK;
 }
 

@@ -214,6 +214,8 @@ function* valueOf(view: View, key: Uint8Array): Sliced<Uint8Array | null | undef
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       yield thrown.load();
+      // A head from an earlier tick may not match the value's records any more.
+      view.forgetUnchanged();
     }
   }
 }

@@ -4,16 +4,18 @@
  */
 
 import { maxOf } from '../../util/arrays.ts';
+import { copyOf } from '../../util/bytes.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
-import { bitmapCommand, bitmapDoc, bitOffsetOf, stringWithRoom } from './bitmap-row.ts';
+import { bitmapCommand, bitmapDoc, bitOffsetOf, bytesWithin } from './bitmap-row.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { int64Of } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
-import { checkLength, stringOrEmpty, stringRowAt } from './string-row.ts';
+import { editString } from './string-edit.ts';
+import { stringRowAt } from './string-row.ts';
 import { each } from '../events.ts';
 import { hasWord } from '../key-flags.ts';
 
@@ -67,21 +69,28 @@ function bitfield(view: View, args: Args, context: Context, readOnly: boolean): 
   const steps = stepsOf(args, context.maxBulkBytes, readOnly);
   const row = stringRowAt(view, args, 1);
   const writes = steps.filter(({ kind }) => kind !== 'GET');
-  if (writes.length === 0) {
-    const bytes = stringOrEmpty(view, row);
-    return steps.map(({ type, offset }) => narrow(readField(bytes, type, offset)));
-  }
-  const length = maxOf(writes.map(({ type, offset }) => Math.ceil((offset + type.bits) / 8)));
-  checkLength(context, length);
-  return change(view, row, steps, length);
+  if (writes.length === 0) return steps.map((step) => narrow(fieldOf(view, row, step)));
+  const length = maxOf(writes.map((step) => bytesOfField(step).end));
+  return change(view, row, steps, length, context);
 }
 
-function change(view: View, row: Row, steps: readonly FieldStep[], length: number): Reply {
-  const before = stringOrEmpty(view, row);
-  const bytes = stringWithRoom(before, length);
-  let changed = bytes.length !== before.length;
-  const replies = steps.map(({ kind, type, offset, operand, overflow }) => {
-    const old = readField(bytes, type, offset);
+/** The bytes [start, end) that contain a field. */
+function bytesOfField({ type, offset }: FieldStep): { readonly start: number; readonly end: number } {
+  return { start: Math.floor(offset / 8), end: Math.ceil((offset + type.bits) / 8) };
+}
+
+/** Throws `Miss`. */
+function fieldOf(view: View, row: Row, step: FieldStep): bigint {
+  const { start, end } = bytesOfField(step);
+  return readField(bytesWithin(view, row, start, end), step.type, step.offset % 8);
+}
+
+/** The string grows to `length` even if no field changes, as in Redis. */
+function change(view: View, row: Row, steps: readonly FieldStep[], length: number, context: Context): Reply {
+  let edit = row.live && length <= view.stringLength(row) ? undefined : editString(view, row, length, context);
+  return steps.map((step) => {
+    const { kind, type, offset, operand, overflow } = step;
+    const old = fieldOf(view, row, step);
     if (kind === 'GET') return narrow(old);
     // As in Redis, a value for an unsigned field is read as an unsigned 64-bit number.
     const wanted =
@@ -89,13 +98,13 @@ function change(view: View, row: Row, steps: readonly FieldStep[], length: numbe
     const value = fit(wanted, type, overflow);
     if (value === undefined) return null;
     if (value !== old) {
-      writeField(bytes, type, offset, value);
-      changed = true;
+      const { start, end } = bytesOfField(step);
+      const bytes = copyOf(view.stringPart(row, start, end));
+      writeField(bytes, type, offset % 8, value);
+      (edit ??= editString(view, row, length, context)).write(start, bytes);
     }
     return narrow(kind === 'SET' ? old : value);
   });
-  if (changed) view.setString(row, bytes, row.expiresAtMs);
-  return replies;
 }
 
 function stepsOf(args: Args, maxBytes: number, readOnly: boolean): FieldStep[] {

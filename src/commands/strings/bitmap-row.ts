@@ -1,5 +1,8 @@
 /** What the commands on bits share. */
 
+import { type Bytes, EMPTY } from '../../util/bytes.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, CommandDoc } from '../command.ts';
 import { CommandError } from '../errors.ts';
@@ -30,9 +33,8 @@ export function bitOffsetOf(args: Args, i: number, maxBytes: number, width = 0):
   return offset;
 }
 
-/** A copy of the string with at least `length` bytes, padded with zeros. */
-export function stringWithRoom(before: Uint8Array, length: number): Uint8Array {
-  const bytes = new Uint8Array(Math.max(before.length, length));
-  bytes.set(before);
-  return bytes;
+/** Returns the bytes [start, end) of a string or a missing row, as far as they exist. Throws `Miss`. */
+export function bytesWithin(view: View, row: Row, start: number, end: number): Bytes {
+  const length = row.live ? view.stringLength(row) : 0;
+  return start < length ? view.stringPart(row, start, Math.min(end, length)) : EMPTY;
 }

@@ -71,10 +71,14 @@ export function isComparison(name: string): name is Comparison {
 export function comparisonHolds(view: View, row: Row, comparison: Comparison, args: Args, at: number): boolean {
   const wantsEqual = comparison === 'IFEQ' || comparison === 'IFDEQ';
   if (!row.live) return !wantsEqual;
-  const value = view.string(row);
-  if (comparison === 'IFEQ' || comparison === 'IFNE') return equalBytes(value, args.at(at)) === wantsEqual;
+  if (comparison === 'IFEQ' || comparison === 'IFNE') return hasValue(view, row, args.at(at)) === wantsEqual;
   if (args.length(at) !== DIGEST_LENGTH) throw new CommandError(BAD_DIGEST);
-  return (xxh3(value) === args.text(at).toLowerCase()) === wantsEqual;
+  return (xxh3(view.string(row)) === args.text(at).toLowerCase()) === wantsEqual;
+}
+
+/** A large string of another length is not read. Throws `Miss`. */
+function hasValue(view: View, row: Row, value: Uint8Array): boolean {
+  return view.stringLength(row) === value.length && equalBytes(view.string(row), value);
 }
 
 function digest(view: View, args: Args): Reply {
@@ -97,5 +101,5 @@ function deleteIfEqual(view: View, args: Args): Reply {
   const row = rowAt(view, args, 1);
   if (!row.live) return 0;
   if (row.type !== rowType.STRING) throw new CommandError(WRONG_TYPE);
-  return equalBytes(view.string(row), args.at(2)) ? Number(view.remove(row)) : 0;
+  return hasValue(view, row, args.at(2)) ? Number(view.remove(row)) : 0;
 }

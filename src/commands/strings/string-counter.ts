@@ -7,7 +7,7 @@ import { CommandError, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW } from '../errors.t
 import { addInt64, int64Of, integerBytes, negateInt64, parseInt64 } from '../number.ts';
 import type { Reply } from '../reply.ts';
 import { addLongDouble, formatLongDouble, isFinite, type LongDouble, parseLongDouble } from './string-long-double.ts';
-import { stringCommand, stringDoc, stringRowAt } from './string-row.ts';
+import { numberText, stringCommand, stringDoc, stringRowAt } from './string-row.ts';
 import { each } from '../events.ts';
 
 export const counterCommands: readonly Command[] = [
@@ -67,7 +67,7 @@ function add(view: View, args: Args, increment: number | bigint): Reply {
   const row = stringRowAt(view, args, 1);
   let current: number | bigint | undefined = 0;
   if (row.live) {
-    const value = view.string(row);
+    const value = numberText(view, row);
     current = parseInt64(value, 0, value.length);
     if (current === undefined) throw new CommandError(NOT_AN_INTEGER);
   }
@@ -85,7 +85,7 @@ function subtract(view: View, args: Args): Reply {
 
 function addFloat(view: View, args: Args): Reply {
   const row = stringRowAt(view, args, 1);
-  const current = row.live ? longDouble(view.string(row)) : parseLongDouble('0');
+  const current = row.live ? longDouble(numberText(view, row)) : parseLongDouble('0');
   const increment = longDouble(args.at(2));
   const sum = current === undefined ? undefined : addLongDouble(current, increment);
   if (sum === undefined || !isFinite(sum)) throw new CommandError('ERR increment would produce NaN or Infinity');

@@ -19,7 +19,7 @@ import {
   negateLongDouble,
   parseLongDouble,
 } from './string-long-double.ts';
-import { stringCommand, stringDoc, stringRowAt } from './string-row.ts';
+import { numberText, stringCommand, stringDoc, stringRowAt } from './string-row.ts';
 
 /** The arithmetic of BYINT or BYFLOAT. */
 interface Arithmetic<T> {
@@ -149,7 +149,7 @@ function increment<T>(arithmetic: Arithmetic<T>, view: View, args: Args, options
   const wantedMs = deadlineOf(args, options, view.nowMs);
 
   const row = stringRowAt(view, args, 1);
-  const current = row.live ? arithmetic.parse(view.string(row)) : zero;
+  const current = row.live ? arithmetic.parse(numberText(view, row)) : zero;
   if (current === undefined) throw new CommandError(arithmetic.invalidValue);
   if (arithmetic.isInfinite(current)) throw new CommandError('ERR value cannot be Infinity');
   let value = arithmetic.add(current, step);

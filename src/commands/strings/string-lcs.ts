@@ -75,6 +75,8 @@ function* bothStrings(view: View, args: Args): Sliced<{ a: Uint8Array; b: Uint8A
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       yield thrown.load();
+      // A head from an earlier tick may not match the value's records any more.
+      view.forgetUnchanged();
     }
   }
 }

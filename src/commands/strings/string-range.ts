@@ -8,7 +8,8 @@ import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { clampedIntegerOf } from '../number.ts';
 import type { Reply } from '../reply.ts';
-import { checkLength, stringCommand, stringDoc, stringOrEmpty, stringRowAt } from './string-row.ts';
+import { editString } from './string-edit.ts';
+import { stringCommand, stringDoc, stringRowAt } from './string-row.ts';
 import { each } from '../events.ts';
 
 export const stringRangeCommands: readonly Command[] = [
@@ -65,14 +66,7 @@ function append(view: View, args: Args, context: Context): Reply {
     view.setString(row, tail, 0);
     return tail.length;
   }
-  const before = view.string(row);
-  const length = before.length + tail.length;
-  checkLength(context, length);
-  const whole = new Uint8Array(length);
-  whole.set(before);
-  whole.set(tail, before.length);
-  view.setString(row, whole, row.expiresAtMs);
-  return length;
+  return overwrite(view, row, view.stringLength(row), tail, context);
 }
 
 function setRange(view: View, args: Args, context: Context): Reply {
@@ -81,17 +75,13 @@ function setRange(view: View, args: Args, context: Context): Reply {
   const row = stringRowAt(view, args, 1);
   const part = args.at(3);
   if (part.length === 0) return row.live ? view.stringLength(row) : 0;
-  checkLength(context, offset + part.length);
-  return overwrite(view, row, offset, part);
+  return overwrite(view, row, offset, part, context);
 }
 
-function overwrite(view: View, row: Row, offset: number, part: Uint8Array): number {
-  const before = stringOrEmpty(view, row);
-  const whole = new Uint8Array(Math.max(before.length, offset + part.length));
-  whole.set(before);
-  whole.set(part, offset);
-  view.setString(row, whole, row.expiresAtMs);
-  return whole.length;
+/** Returns the new length. */
+function overwrite(view: View, row: Row, offset: number, part: Uint8Array, context: Context): number {
+  editString(view, row, offset + part.length, context).write(offset, part);
+  return view.stringLength(row);
 }
 
 function getRange(view: View, args: Args): Reply {
@@ -102,5 +92,5 @@ function getRange(view: View, args: Args): Reply {
   const length = view.stringLength(row);
   const start = Math.max(first < 0 ? length + first : first, 0);
   const end = Math.min(Math.max(last < 0 ? length + last : last, 0), length - 1);
-  return start > end ? EMPTY : view.string(row).subarray(start, end + 1);
+  return start > end ? EMPTY : view.stringPart(row, start, end + 1);
 }

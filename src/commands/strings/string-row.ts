@@ -1,16 +1,15 @@
 /** What handlers of strings share: type-checked access to a row, and the common parts of their rows in the table. */
 
-import { EMPTY } from '../../util/bytes.ts';
+import { type Bytes, EMPTY } from '../../util/bytes.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
-import type { Command, CommandDoc, Context, KeyRange } from '../command.ts';
+import type { Command, CommandDoc, KeyRange } from '../command.ts';
 import { CommandError, WRONG_TYPE } from '../errors.ts';
-import { TOO_LARGE } from '../errors-cluster.ts';
-import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 
-const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
+/** No longer text is accepted as a number, as in Redis. */
+const MAX_NUMBER_BYTES = 5 * 1024;
 
 export const ONE_KEY: KeyRange = { first: 1, last: 1, step: 1 };
 
@@ -36,12 +35,11 @@ export function stringOrEmpty(view: View, row: Row): Uint8Array {
 }
 
 /**
- * Requires room for a string of `length` bytes, before a command makes it: an offset of a few digits could otherwise
- * have every node busy with half a gigabyte that none of them may keep. Throws `CommandError`.
+ * The value of a live string row that should be a number. A string that is too long for that is not read, and stands as
+ * the empty string, which is no number either. Throws `Miss`.
  */
-export function checkLength(context: Context, length: number): void {
-  if (length > context.maxBulkBytes) throw new CommandError(TOO_LONG);
-  if (length > MAX_STATE_BYTES && context.isShared) throw new CommandError(TOO_LARGE);
+export function numberText(view: View, row: Row): Bytes {
+  return row.isInPieces && view.stringLength(row) > MAX_NUMBER_BYTES ? EMPTY : view.string(row);
 }
 
 /** Sets a string; if its deadline has already passed, it expires at once. */

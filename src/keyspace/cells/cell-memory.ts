@@ -14,6 +14,7 @@ import { type DroppedRange, ELEMENT, keyAfter, type StagedElement } from './elem
 import type { TagRange } from './element-steps.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { ListBlocks } from './list-blocks.ts';
+import type { LoadedPieces } from './piece-loader.ts';
 import { RangeSizes } from './range-sizes.ts';
 import { readStamp } from '../rows/row-key.ts';
 
@@ -49,6 +50,8 @@ export class CellNote {
   bag: ElementBag | undefined = undefined;
   /** The newer keys with tag ELEMENT of a stream that is trimmed. */
   queue: KeyQueue | undefined = undefined;
+  /** Copies of a string's pieces. `PieceLoader` limits their size and lifetime. */
+  pieces: LoadedPieces | undefined = undefined;
   /** The number of random elements drawn so far. */
   draws = 0;
   /** Sizes of ranges that a command is about to drop. */
@@ -127,6 +130,7 @@ export class CellNote {
     const runs = this.runsByTag.get(tag);
     if (runs !== undefined) for (let i = 0; i < 2; i++) runs[i]?.changed(key, value !== undefined);
     if (tag !== ELEMENT) return;
+    this.pieces?.changed(key, value);
     this.queue?.changed(key, value !== undefined);
     if (value === undefined && !stored) return;
     this.blocks?.changed(readStamp(key, 0), value, stored);

@@ -214,6 +214,11 @@ export class CellElements implements ElementBase {
     );
   }
 
+  /** For a read from a cache: its result may depend on any commit so far. */
+  sawAll(): void {
+    this.saw(this.store.lastSequence);
+  }
+
   /** Returns this collection's caches, or undefined if it was opened without a `memory`. */
   note(): CellNote | undefined {
     return this.memory?.open(this.head, this.headLength, this.generation);

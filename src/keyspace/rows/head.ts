@@ -3,7 +3,7 @@
  *
  * ```
  * u8   format: 1, or 2 for the types after stream
- * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 8 JSON
+ * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON
  * u8   flags
  * u64  version: stamp      u32  version: actor
  * [u64 deadline in ms]                          flag EXPIRES
@@ -12,7 +12,8 @@
  * [24 bytes: lock of a transaction]             flag LOCKED, see row-lock.ts
  * string:     the value (with flag SIBLINGS several, see sibling-codec.ts)
  * JSON:       the document as compact text, stored like a string
- * collection: element-pack.ts; with flag CELLS only its count and meta bytes
+ * collection: element-pack.ts; with flag CELLS only its count and meta bytes. A string in pieces is stored as a
+ *             collection (string-pieces.ts)
  * either, with flag APART: u32 length of the value, which is stored in element STRING_ELEMENT
  * ```
  *
@@ -30,8 +31,23 @@ import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { readStamp, writeStamp } from './row-key.ts';
 import { LOCK_BYTES } from '../state/row-lock.ts';
 
-export const rowType = { DELETED: 0, STRING: 1, HASH: 2, LIST: 3, SET: 4, SORTED_SET: 5, STREAM: 6, JSON: 8 } as const;
+export const rowType = {
+  DELETED: 0,
+  STRING: 1,
+  HASH: 2,
+  LIST: 3,
+  SET: 4,
+  SORTED_SET: 5,
+  STREAM: 6,
+  PIECED_STRING: 7,
+  JSON: 8,
+} as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
+
+/** The type that commands see. To them a string in pieces is a string. */
+export function shownType(stored: RowType): RowType {
+  return stored === rowType.PIECED_STRING ? rowType.STRING : stored;
+}
 
 /** Bit n is set if n is a type. */
 const KNOWN_TYPES = Object.values(rowType).reduce<number>((bits, type) => bits | (1 << type), 0);

@@ -9,7 +9,7 @@
 import type { Bytes } from '../../util/bytes.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import type { Elements } from '../cells/elements.ts';
-import { type Head, headFlag, rowType, type RowType } from './head.ts';
+import { type Head, headFlag, rowType, type RowType, shownType } from './head.ts';
 import { HEAD_OVERHEAD } from './row-key.ts';
 import type { Row } from './row.ts';
 
@@ -64,7 +64,8 @@ export class KeptRow {
     this.row = undefined;
     if (writeCount !== this.writeCount || !isHeadOf(row, database, bytes, start, end)) return undefined;
     const { before } = row;
-    before.type = row.type = this.type;
+    before.type = this.type;
+    row.type = shownType(this.type);
     before.flags = headFlag.CELLS;
     before.stamp = this.stamp;
     before.actor = this.actor;

@@ -13,6 +13,8 @@ import { CellsAhead } from '../cells/cells-ahead.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { collectionHeadLength, packCollection, writeCollectionHead } from '../cells/element-pack.ts';
 import type { Elements } from '../cells/elements.ts';
+import { PieceLoader } from '../cells/piece-loader.ts';
+import { DEFAULT_PIECE_SIZES } from '../cells/string-pieces.ts';
 import { ExpectedRows } from './expected-rows.ts';
 import { Features } from './features.ts';
 import { Head, headFlag, MAX_INLINE_BYTES } from './head.ts';
@@ -34,6 +36,9 @@ export const DATABASE_LIMIT = 255;
 export class Keyspace {
   readonly store: Store;
   readonly features: Features;
+  /** Strings that are in pieces already keep their piece size. */
+  pieceSizes = DEFAULT_PIECE_SIZES;
+  readonly pieceLoader = new PieceLoader();
   private readonly state: KeyspaceState;
   private readonly hlc: Hlc;
   private readonly actor: number;
@@ -241,7 +246,7 @@ export class Keyspace {
     const { base, count, meta } = elements;
     if (base instanceof CellElements) writer.putCells(base.generation, elements);
     else {
-      if (elements.staged.length <= MAX_INLINE_BYTES) {
+      if (mayFitInHead(elements)) {
         const length = elements.writePacked(inline);
         if (length <= MAX_INLINE_BYTES) {
           writer.putInHead(inline, length);
@@ -308,10 +313,15 @@ export class Keyspace {
   }
 }
 
+/** A cheap test that saves packing a collection which is far too large, such as a string in pieces. */
+function mayFitInHead({ staged }: Elements): boolean {
+  return staged.length <= MAX_INLINE_BYTES && (staged[0]?.value?.length ?? 0) < MAX_INLINE_BYTES;
+}
+
 /** Copies a row's staged type, deadline and modification version to `after`. Requires: `after` has its version. */
 function describe(after: Head, row: Row): void {
   const { before, isSeen } = row;
-  after.type = row.type;
+  after.type = row.storedType;
   after.expiresAtMs = row.expiresAtMs;
   after.modifiedStamp = isSeen ? after.stamp : before.modifiedStamp;
   after.modifiedActor = isSeen ? after.actor : before.modifiedActor;

@@ -16,6 +16,8 @@ export interface RowSource {
   fill(head: Uint8Array, headLength: number, before: Head): void;
   /** Scans the live rows of the view's database. Present only if the source covers the whole database. */
   scan?(options: ScanOptions): RowScan;
+  /** Whether the row head[0, headLength) keeps concurrent values (siblings), which are never stored in pieces. */
+  keepsSiblings?(head: Uint8Array, headLength: number): boolean;
   /** Prefetches rows by name, if reading them concurrently is faster. */
   bring?(rows: readonly string[]): Promise<void>;
 }

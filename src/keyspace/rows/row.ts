@@ -38,11 +38,12 @@ export class Row {
   hasLostFields = false;
   /** The stored head is under a flush marker, so readers never see it. */
   flushed = false;
+  /** Never PIECED_STRING; see `storedType`. */
   type: RowType = rowType.DELETED;
   expiresAtMs = LARGE;
-  /** The string that this view has set, if any. */
+  /** The string that this view has set, unless it is in pieces. */
   value: Uint8Array | undefined = undefined;
-  /** The elements of a collection, once this view has looked at them. */
+  /** The elements of a collection or the pieces of a string, once this view has looked at them. */
   elements: Elements | undefined = undefined;
   /** The elements of the first collection that this view has emptied under this key. Their deletion is staged. */
   emptied: Elements | undefined = undefined;
@@ -80,6 +81,17 @@ export class Row {
     this.replaced = false;
     this.isSeen = false;
     this.isWrittenAhead = false;
+  }
+
+  /** Whether the row is a string whose bytes are in its `elements` (string-pieces.ts). */
+  get isInPieces(): boolean {
+    if (this.value !== undefined || this.type !== rowType.STRING) return false;
+    return this.elements !== undefined || this.before.type === rowType.PIECED_STRING;
+  }
+
+  /** The type for the row's head or state. */
+  get storedType(): RowType {
+    return this.isInPieces ? rowType.PIECED_STRING : this.type;
   }
 
   hasHeadOf({ head, headLength }: Row): boolean {

@@ -18,9 +18,11 @@ import type { CellMemory } from '../cells/cell-memory.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { Elements } from '../cells/elements.ts';
+import type { PieceLoader } from '../cells/piece-loader.ts';
+import { cutIntoPieces, type PieceSizes, StringPieces } from '../cells/string-pieces.ts';
 import type { ExpectedRows, Ranges } from './expected-rows.ts';
 import type { Features } from './features.ts';
-import { ELEMENT_HEADER, hasElements, Head, headFlag, readHead, rowType, type RowType } from './head.ts';
+import { ELEMENT_HEADER, Head, headFlag, readHead, rowType, type RowType, shownType } from './head.ts';
 import { heapGuard } from './heap-guard.ts';
 import { isHeadOf, KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
@@ -28,7 +30,16 @@ import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '.
 import { Miss } from './miss.ts';
 import type { PausedView } from './paused-view.ts';
 import { readDelta } from '../state/row-delta.ts';
-import { databaseOfHead, elementKey, headKey, maxHeadLength, slotOfHead, writeHeadKeyOf } from './row-key.ts';
+import { MAX_STATE_BYTES } from '../state/row-state.ts';
+import {
+  databaseOfHead,
+  elementKey,
+  headKey,
+  maxHeadLength,
+  slotOfHead,
+  SYSTEM_DATABASE,
+  writeHeadKeyOf,
+} from './row-key.ts';
 import { Row } from './row.ts';
 import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
 import { type RowSource, WholeDatabase } from './row-source.ts';
@@ -39,6 +50,8 @@ import { EMPTY_ROW, type Sibling, type SiblingRow } from '../versions/siblings.t
 interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
   readonly features: Features;
+  readonly pieceSizes: PieceSizes;
+  readonly pieceLoader: PieceLoader;
   /** The rows that long changes hold, by the text of their head keys. */
   readonly held: ReadonlyMap<string, LongRun>;
   readonly paused: PausedView | undefined;
@@ -228,6 +241,7 @@ export class View {
   /** Length of a string row in bytes. Requires: row.live, type STRING. */
   stringLength(row: Row): number {
     if (row.value !== undefined) return row.value.length;
+    if (row.isInPieces) return this.pieces(row).length;
     const before = row.before;
     if ((before.flags & headFlag.SIBLINGS) !== 0) return this.string(row).length;
     return (before.flags & headFlag.APART) !== 0 ? before.apartLength : before.valueEnd - before.valueStart;
@@ -236,8 +250,38 @@ export class View {
   /** Returns the bytes of a string row, valid until the tick ends. Requires: row.live, type STRING. Throws `Miss`. */
   string(row: Row): Bytes {
     if (row.value !== undefined) return row.value;
+    if (row.isInPieces) return this.stringPart(row, 0, this.stringLength(row));
     const bytes = this.stored(row);
     return (row.before.flags & headFlag.SIBLINGS) === 0 ? bytes : visibleSibling(bytes);
+  }
+
+  /** Like `string`, for the bytes [start, end). Requires: start ≤ end ≤ the string's length. */
+  stringPart(row: Row, start: number, end: number): Bytes {
+    return row.isInPieces ? this.pieces(row).read(start, end) : this.string(row).subarray(start, end);
+  }
+
+  /** Requires: row.isInPieces. */
+  pieces(row: Row): StringPieces {
+    return new StringPieces(this.elements(row), this.keyspace.pieceLoader);
+  }
+
+  /** Like `pieces`, for a scan that takes more than one tick; see `lastingElements`. */
+  lastingPieces(row: Row): StringPieces {
+    return new StringPieces(this.lastingElements(row), this.keyspace.pieceLoader);
+  }
+
+  /**
+   * Whether a string may be written to this row in pieces. While that feature is being switched on, it throws `Miss` if
+   * the caller `mayWait`, and otherwise returns false.
+   */
+  mayHavePieces({ head, headLength }: Row, mayWait = true): boolean {
+    const { features } = this.keyspace;
+    if (databaseOfHead(head) === SYSTEM_DATABASE || this.source?.keepsSiblings?.(head, headLength) === true)
+      return false;
+    if (features.isOn('string-pieces')) return true;
+    if (mayWait) return features.refusal('string-pieces') === undefined;
+    void features.enable('string-pieces');
+    return false;
   }
 
   /** Returns the siblings of a string row. A plain string counts as one sibling. Throws `Miss`. */
@@ -252,11 +296,11 @@ export class View {
 
   /** Sets the siblings of a row, of which there must be at least one. The row keeps its deadline. */
   setSiblings(row: Row, siblings: SiblingRow): void {
-    this.setString(row, (siblings.values.at(-1) as Sibling).value, row.expiresAtMs);
+    this.setWhole(row, (siblings.values.at(-1) as Sibling).value, row.expiresAtMs);
     row.siblings = siblings;
   }
 
-  /** The elements of a collection. Requires: row.live, not a string. Throws `Miss`. */
+  /** The elements of a collection. Requires: row.live, not a string in one record. Throws `Miss`. */
   elements(row: Row): Elements {
     if (row.elements !== undefined) return row.elements;
     const { before } = row;
@@ -308,7 +352,7 @@ export class View {
 
   /** Makes the row an empty collection without a deadline, whatever it was. */
   create(row: Row, type: RowType): Elements {
-    this.setString(row, EMPTY, 0);
+    this.setWhole(row, EMPTY, 0);
     row.type = type;
     row.value = undefined;
     row.elements = new Elements(row, PackedElements.NONE, 0, EMPTY);
@@ -329,8 +373,33 @@ export class View {
     return found.bytes.subarray(found.start + ELEMENT_HEADER, found.end);
   }
 
-  /** Makes the row a string with this value and deadline (0: none), whatever it was. `value` is copied at commit. */
+  /**
+   * Makes the row a string with this value and deadline (0: none), whatever it was. `value` is copied at commit. For a
+   * long value it throws like `mayHavePieces`, before it stages anything.
+   */
   setString(row: Row, value: Uint8Array, expiresAtMs: number): void {
+    const { length } = value;
+    // Switching the feature on takes a majority. An overwrite at a level below quorum must not wait for that, so in a
+    // cluster only a value that cannot be stored otherwise waits.
+    const isCut =
+      length > this.keyspace.pieceSizes.wholeBytes &&
+      this.mayHavePieces(row, !this.isGiven || length > MAX_STATE_BYTES);
+    if (isCut) this.setInPieces(row, value, expiresAtMs);
+    else this.setWhole(row, value, expiresAtMs);
+  }
+
+  /** Like `setString`, but stores the value in pieces, whatever its length. Requires: `mayHavePieces`. */
+  setInPieces(row: Row, value: Bytes, expiresAtMs: number): void {
+    this.setPieces(row, cutIntoPieces(row, value, this.keyspace.pieceSizes.pieceBytes), expiresAtMs);
+  }
+
+  private setPieces(row: Row, pieces: Elements, expiresAtMs: number): void {
+    this.setWhole(row, EMPTY, expiresAtMs);
+    row.value = undefined;
+    row.elements = pieces;
+  }
+
+  private setWhole(row: Row, value: Uint8Array, expiresAtMs: number): void {
     row.live = true;
     row.expired = false;
     row.type = rowType.STRING;
@@ -346,7 +415,7 @@ export class View {
 
   /** Like `setString`, for the text of a JSON document. `string` and `stringLength` read it. */
   setJson(row: Row, text: Uint8Array, expiresAtMs: number): void {
-    this.setString(row, text, expiresAtMs);
+    this.setWhole(row, text, expiresAtMs);
     row.type = rowType.JSON;
   }
 
@@ -384,20 +453,27 @@ export class View {
 
   /** Makes `to` a copy of `from`, deadline included. Requires: from.live. Throws `Miss`, `LongChange`. */
   copyRow(from: Row, to: Row): void {
-    if (!hasElements(from.type)) {
+    if (from.type === rowType.JSON) {
+      this.setJson(to, this.string(from), from.expiresAtMs);
+      return;
+    }
+    if (from.type === rowType.STRING && !(from.isInPieces && this.mayHavePieces(to))) {
       this.setString(to, this.string(from), from.expiresAtMs);
-      to.type = from.type;
       return;
     }
     const source = this.elements(from);
     const made = this.made(to);
     if (made !== undefined) {
-      this.setWritten(to, from.type, made.cells, from.expiresAtMs);
+      this.setWritten(to, from.storedType, made.cells, from.expiresAtMs);
       return;
     }
     const { base } = source;
     if (this.mayTakeTurns && source.count > LONG_ELEMENTS && base instanceof CellElements) {
       throw new LongChange(to, (cells) => copyCells(base, source.meta, cells));
+    }
+    if (from.isInPieces) {
+      this.setPieces(to, this.pieces(from).copyFor(to), from.expiresAtMs);
+      return;
     }
     const elements = source.merged();
     const target = this.create(to, from.type);
@@ -414,14 +490,17 @@ export class View {
     return this.long?.madeFor(this, row);
   }
 
-  /** Replaces the row with a collection whose cells were written ahead. If there are no cells, the row is removed. */
+  /**
+   * Replaces the row with a collection or a string in pieces, whose cells were written ahead. A collection without
+   * cells removes the row.
+   */
   setWritten(row: Row, type: RowType, cells: CellsAhead, expiresAtMs: number): void {
-    if (cells.count === 0) {
+    if (cells.count === 0 && type !== rowType.PIECED_STRING) {
       this.remove(row);
       return;
     }
-    this.setString(row, EMPTY, expiresAtMs);
-    row.type = type;
+    this.setWhole(row, EMPTY, expiresAtMs);
+    row.type = shownType(type);
     row.value = undefined;
     row.isWrittenAhead = true;
     const base = new CellElements(
@@ -611,7 +690,7 @@ export class View {
     row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.expiryMs;
     if (row.expired) return;
     row.live = true;
-    row.type = before.type;
+    row.type = shownType(before.type);
     row.expiresAtMs = before.expiresAtMs;
   }
 

@@ -44,6 +44,8 @@ export class GivenRows implements RowSource {
   guess: ((row: RowName) => { readonly value: Uint8Array | undefined } | undefined) | undefined = undefined;
   /** Whether any guess was used since `clear`. */
   hasGuessed = false;
+  /** Whether a row's policy keeps siblings. Undefined if no policy does. */
+  hasSiblingPolicy: ((row: RowName) => boolean) | undefined = undefined;
 
   clear(): void {
     // An emptied array loses its memory, and most commands need just one entry.
@@ -71,6 +73,10 @@ export class GivenRows implements RowSource {
     const state = at < 0 ? this.guessed(recurringText(head, 0, headLength)) : this.states[at];
     if (state === undefined) return;
     readRowState(state, before);
+  }
+
+  keepsSiblings(head: Uint8Array, headLength: number): boolean {
+    return this.hasSiblingPolicy?.(recurringText(head, 0, headLength)) === true;
   }
 
   /** Throws `Miss` if there is no guess for the row. */
@@ -122,7 +128,7 @@ export function stateAfter(
 ): Uint8Array | undefined {
   if (!row.dirty) return before;
   if (!row.live) return before === undefined ? undefined : deletedRowState(ballot);
-  const { type, expiresAtMs } = row;
+  const { storedType: type, expiresAtMs } = row;
   const modified = row.isSeen || before === undefined ? ballot : modifiedOfState(before);
   const parts = { type, expiresAtMs, modified };
   const { elements } = row;

@@ -144,6 +144,7 @@ export class ClusterLevels {
     const hasTtl = policies.some((policy) => policy.ttlMs !== undefined);
     const hasSiblings = policies.some((policy) => policy.conflict === 'siblings');
     handler.dotOf = hasSiblings ? (row) => (this.keepsSiblings(row) ? this.runs.newVersion() : undefined) : undefined;
+    handler.given.hasSiblingPolicy = hasSiblings ? (row) => this.keepsSiblings(row) : undefined;
     handler.ttlMsOf = hasTtl ? (row) => policyOf(policies, keyTextOf(row))?.ttlMs ?? 0 : undefined;
   }
 

@@ -1,0 +1,148 @@
+/**
+ * Loads the pieces of a large string (string-pieces.ts) for a handler that must read them in one tick, such as GETDEL
+ * or a GET in a script.
+ *
+ * After a `Miss` a handler starts over, and expects its blocks in the block cache. But a string may be larger than that
+ * cache. So its pieces are copied into memory in slices, and the handler's next run reads the copies.
+ *
+ * Invariants: every commit updates the copies (cell-memory.ts), so a string that is changed all the time can still be
+ * read. While one string is loading, the copies that were read in the same tick stay, so a handler that needs several
+ * strings makes progress.
+ */
+
+import { type Bytes, bytesText, pooledCopy } from '../../util/bytes.ts';
+import { readU32 } from '../../cluster/big-endian.ts';
+import { type Env, turnEnd } from '../../env/env.ts';
+import { heapGuard, OutOfMemory } from '../rows/heap-guard.ts';
+import { Miss } from '../rows/miss.ts';
+import type { CellNote } from './cell-memory.ts';
+import type { CellElements } from './element-cells.ts';
+import type { ElementSteps, TagRange } from './element-steps.ts';
+import { ELEMENT } from './elements.ts';
+
+/** How long copies stay after loading. The handler may have to wait for other blocks before it runs to its end. */
+const KEPT_MS = 1000;
+
+/** Pieces copied in one tick, which takes about a millisecond. */
+const SLICE_PIECES = 256;
+
+/** The pieces [first, past), and the scan that copies them. */
+interface LoadedRange {
+  readonly first: number;
+  readonly past: number;
+  readonly done: Promise<void>;
+  isDone: boolean;
+}
+
+/** Copies of the committed pieces of one string. */
+export class LoadedPieces {
+  readonly ranges = new Set<LoadedRange>();
+  /** The bytes that scans have copied. */
+  bytes = 0;
+  /** The number of loads that need these copies. */
+  holds = 0;
+  private readonly pieces = new Map<number, Bytes | undefined>();
+
+  get(index: number): Bytes | undefined {
+    return this.pieces.get(index);
+  }
+
+  /** Called for each piece that a commit has written. */
+  changed(key: Bytes, value: Bytes | undefined): void {
+    this.pieces.set(readU32(key, 0), value === undefined ? undefined : pooledCopy(value));
+  }
+
+  /** Called for each piece that a scan has found. A piece that is known already may be newer than the scan. */
+  found(key: Bytes, value: Bytes): void {
+    const index = readU32(key, 0);
+    if (this.pieces.has(index)) return;
+    this.pieces.set(index, pooledCopy(value));
+    this.bytes += value.length;
+  }
+
+  rangeAround(first: number, past: number): LoadedRange | undefined {
+    for (const range of this.ranges) if (range.first <= first && past <= range.past) return range;
+    return undefined;
+  }
+}
+
+export class PieceLoader {
+  /** Without timers, as in tests of one layer, loading does not yield and copies stay. */
+  timers: Env['timers'] | undefined = undefined;
+  /** The notes of all strings that have copies. */
+  private readonly notes = new Map<LoadedPieces, CellNote>();
+  private readonly readInTick = new Set<LoadedPieces>();
+
+  /** Returns the copies of a string, if they include the pieces [first, past). */
+  loaded(cells: CellElements, first: number, past: number): LoadedPieces | undefined {
+    const loaded = this.notes.size === 0 ? undefined : cells.note()?.pieces;
+    if (loaded?.rangeAround(first, past)?.isDone !== true) return undefined;
+    if (this.readInTick.size === 0) this.timers?.atTurnEnd(() => this.readInTick.clear());
+    this.readInTick.add(loaded);
+    cells.sawAll();
+    return loaded;
+  }
+
+  /** Starts to load the pieces [first, past), which have these `keys`. Returns the `Miss` that waits for them. */
+  load(cells: CellElements, first: number, past: number, keys: TagRange): Miss {
+    const note = cells.note() as CellNote;
+    const loaded = (note.pieces ??= new LoadedPieces());
+    this.notes.set(loaded, note);
+    const { done } = loaded.rangeAround(first, past) ?? this.begin(loaded, first, past, cells.steps(ELEMENT, keys));
+    for (const needed of [loaded, ...this.readInTick]) this.hold(needed, done);
+    return new Miss(() => done);
+  }
+
+  private begin(loaded: LoadedPieces, first: number, past: number, steps: ElementSteps): LoadedRange {
+    const done = this.copy(steps, loaded).then(
+      () => {
+        range.isDone = true;
+      },
+      (thrown: unknown) => {
+        loaded.ranges.delete(range);
+        throw thrown;
+      },
+    );
+    const range: LoadedRange = { first, past, done, isDone: false };
+    loaded.ranges.add(range);
+    return range;
+  }
+
+  /** Rejects if a read fails, or with `OutOfMemory`. */
+  private async copy(steps: ElementSteps, loaded: LoadedPieces): Promise<void> {
+    try {
+      for (let count = 0; ; count++) {
+        if (count % SLICE_PIECES === 0) await this.rest();
+        try {
+          if (!steps.next()) return;
+          loaded.found(steps.key, steps.value);
+        } catch (thrown) {
+          if (!(thrown instanceof Miss)) throw thrown;
+          await thrown.load();
+        }
+      }
+    } finally {
+      steps.close();
+    }
+  }
+
+  /** Lets other commands run. All copies together may be as large as the longest reply. */
+  private async rest(): Promise<void> {
+    if (this.timers !== undefined) await turnEnd(this.timers);
+    let bytes = 0;
+    for (const loaded of this.notes.keys()) bytes += loaded.bytes;
+    const limit = heapGuard.maxReplyBytes;
+    if (bytes > limit) throw new OutOfMemory(`commands need more than ${bytesText(limit)} of large strings at once`);
+  }
+
+  private hold(loaded: LoadedPieces, until: Promise<void>): void {
+    loaded.holds++;
+    const letGo = (): void => {
+      if (--loaded.holds > 0) return;
+      const note = this.notes.get(loaded);
+      if (note?.pieces === loaded) note.pieces = undefined;
+      this.notes.delete(loaded);
+    };
+    until.then(() => void this.timers?.after(KEPT_MS, letGo), letGo);
+  }
+}
