@@ -14,7 +14,7 @@ import { type DroppedRange, ELEMENT, keyAfter, type StagedElement } from './elem
 import type { TagRange } from './element-steps.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { ListBlocks } from './list-blocks.ts';
-import type { LoadedPieces } from './piece-loader.ts';
+import type { LoadedPieces } from './loaded-pieces.ts';
 import { RangeSizes } from './range-sizes.ts';
 import { readStamp } from '../rows/row-key.ts';
 

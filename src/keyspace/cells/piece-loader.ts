@@ -10,8 +10,7 @@
  * strings makes progress.
  */
 
-import { type Bytes, bytesText, pooledCopy } from '../../util/bytes.ts';
-import { readU32 } from '../../cluster/big-endian.ts';
+import { bytesText } from '../../util/bytes.ts';
 import { type Env, turnEnd } from '../../env/env.ts';
 import { heapGuard, OutOfMemory } from '../rows/heap-guard.ts';
 import { Miss } from '../rows/miss.ts';
@@ -19,52 +18,13 @@ import type { CellNote } from './cell-memory.ts';
 import type { CellElements } from './element-cells.ts';
 import type { ElementSteps, TagRange } from './element-steps.ts';
 import { ELEMENT } from './elements.ts';
+import { LoadedPieces, type LoadedRange } from './loaded-pieces.ts';
 
 /** How long copies stay after loading. The handler may have to wait for other blocks before it runs to its end. */
 const KEPT_MS = 1000;
 
 /** Pieces copied in one tick, which takes about a millisecond. */
 const SLICE_PIECES = 256;
-
-/** The pieces [first, past), and the scan that copies them. */
-interface LoadedRange {
-  readonly first: number;
-  readonly past: number;
-  readonly done: Promise<void>;
-  isDone: boolean;
-}
-
-/** Copies of the committed pieces of one string. */
-export class LoadedPieces {
-  readonly ranges = new Set<LoadedRange>();
-  /** The bytes that scans have copied. */
-  bytes = 0;
-  /** The number of loads that need these copies. */
-  holds = 0;
-  private readonly pieces = new Map<number, Bytes | undefined>();
-
-  get(index: number): Bytes | undefined {
-    return this.pieces.get(index);
-  }
-
-  /** Called for each piece that a commit has written. */
-  changed(key: Bytes, value: Bytes | undefined): void {
-    this.pieces.set(readU32(key, 0), value === undefined ? undefined : pooledCopy(value));
-  }
-
-  /** Called for each piece that a scan has found. A piece that is known already may be newer than the scan. */
-  found(key: Bytes, value: Bytes): void {
-    const index = readU32(key, 0);
-    if (this.pieces.has(index)) return;
-    this.pieces.set(index, pooledCopy(value));
-    this.bytes += value.length;
-  }
-
-  rangeAround(first: number, past: number): LoadedRange | undefined {
-    for (const range of this.ranges) if (range.first <= first && past <= range.past) return range;
-    return undefined;
-  }
-}
 
 export class PieceLoader {
   /** Without timers, as in tests of one layer, loading does not yield and copies stay. */

@@ -25,7 +25,8 @@ import { CellElements } from './element-cells.ts';
 import { PackedElements, readCollectionHead } from './element-pack.ts';
 import type { ElementSteps, TagRange } from './element-steps.ts';
 import { ELEMENT, Elements, type StagedElement } from './elements.ts';
-import type { LoadedPieces, PieceLoader } from './piece-loader.ts';
+import type { LoadedPieces } from './loaded-pieces.ts';
+import type { PieceLoader } from './piece-loader.ts';
 
 /** When strings are stored in pieces. docs/design/storage.md explains the defaults. */
 export interface PieceSizes {
