@@ -10,12 +10,13 @@
  */
 
 import { assert, must } from '../util/assert.ts';
-import { turnEnd } from '../env/env.ts';
 import { DiskError } from '../env/env.ts';
 import { GROUP_HEADER_BYTES } from './log/arena.ts';
 import type { ArenaPool } from './memtable/arena-pool.ts';
 import { writeCheckpoint } from './checkpoint.ts';
-import { MergeCursor } from './cursor/cursor.ts';
+import { CursorState } from './cursor/cursor-state.ts';
+import { StoreCursor } from './cursor/cursor.ts';
+import { SparseRanges } from './cursor/sparse-ranges.ts';
 import { DiskSpace } from './disk-space.ts';
 import { EngineError } from './engine-error.ts';
 import { engineMetrics } from './metrics.ts';
@@ -33,11 +34,8 @@ import type { ManifestStore } from './manifest/manifest.ts';
 import { MemoryAhead } from './memtable/memory-ahead.ts';
 import { answer } from './memtable/memtable.ts';
 import type { Memtable } from './memtable/memtable.ts';
-import { MemtableSource } from './memtable/source.ts';
-import { NO_RECORDS } from './cursor/merge-iterator.ts';
 import { Pins } from './pins.ts';
 import { retain } from './retained-tables.ts';
-import type { Source } from './cursor/source.ts';
 import type {
   Batch,
   Cursor,
@@ -96,6 +94,10 @@ export class Engine implements Store {
   readonly #turnEnd = (): void => this.flushGroup();
   readonly #listeners = new Set<() => void>();
   readonly #pins = new Pins();
+  readonly #pinned = (): number[] => this.#pins.sequences();
+  /** The sparse ranges of ordinary cursors, and of those that skip the caller's tombstones too. */
+  readonly #sparse: SparseRanges;
+  readonly #sparseOfCaller: SparseRanges;
   /** Sequences at which a `getAt` has missed, for the `fetch` that follows. */
   readonly #missedAt = new Set<number>();
   readonly #space: DiskSpace;
@@ -119,6 +121,13 @@ export class Engine implements Store {
     this.#flushed = new FlushedMemtables(opened.pool, env.timers);
     this.#dropFlushedBytes = options.memtableBytes * DROP_FLUSHED_PART;
     this.#manifest = manifest;
+    const sparse = {
+      limits: options.sparse,
+      arena: () => this.#memtable.arena,
+      hasReaders: () => this.#pins.count > 0,
+    };
+    this.#sparse = new SparseRanges(sparse);
+    this.#sparseOfCaller = new SparseRanges({ ...sparse, isTombstone: env.hooks?.isTombstone });
     this.#wal = this.log = wal;
     wal.onDurable = () => this.#announce();
     wal.onLate = () => this.#weigh();
@@ -148,7 +157,7 @@ export class Engine implements Store {
       threadModule: env.rules?.moduleUrl ?? DEFAULT_THREAD_MODULE,
       filterState: () => env.rules?.filterState?.(),
       prefix: env.rules?.prefix,
-      pinned: () => this.#pins.sequences(),
+      pinned: this.#pinned,
       onChange,
       onFull,
       onFatal: (error) => this.#fail(error),
@@ -273,6 +282,7 @@ export class Engine implements Store {
     if (end > this.#walFile.secured) this.#secure(end);
     if (end > this.#ahead.due) this.#ahead.goOn(end);
     this.lastSequence += memtable.append(batch, this.#pins.newest);
+    this.#updateSparse(batch);
     this.writeCount++;
     this.#userBytes += batch.byteLength;
     if (!this.#turnEndAsked) {
@@ -280,6 +290,11 @@ export class Engine implements Store {
       this.#env.timers.atTurnEnd(this.#turnEnd);
     }
     return this.lastSequence;
+  }
+
+  #updateSparse(batch: WriteBatch): void {
+    if (this.#sparse.count > 0) this.#sparse.wrote(batch, this.lastSequence);
+    if (this.#sparseOfCaller.count > 0) this.#sparseOfCaller.wrote(batch, this.lastSequence);
   }
 
   /** Whether this many bytes may be written although the disk is full, since they free space. */
@@ -331,6 +346,7 @@ export class Engine implements Store {
     this.#secure(this.#memtable.arena.end + GROUP_HEADER_BYTES + batch.byteLength);
     this.#memtable.append(batch);
     this.lastSequence += batch.count;
+    this.#updateSparse(batch);
   }
 
   #secure(end: number): void {
@@ -375,38 +391,29 @@ export class Engine implements Store {
 
   cursor(options: CursorOptions): Cursor {
     const limit = options.snapshot?.sequence ?? this.lastSequence;
-    const reverse = options.reverse === true;
-    const { lower, upper } = options;
-    const { timers } = this.#env;
-    const sources: Source[] = [];
     const memtables = this.#memtablesUpTo(limit);
-    for (const memtable of memtables) {
-      if (memtable.keyCount > 0) sources.push(new MemtableSource({ memtable, timers, limit, reverse, lower, upper }));
-    }
     const { versions } = this.#tree;
-    const reader = versions.retain();
-    const tables = reader.source({ sequence: limit, reverse, lower, upper });
-    if (tables !== NO_RECORDS) sources.push(tables);
+    const tables = versions.retain();
     this.#pins.add(limit);
     for (const memtable of memtables) memtable.readers++;
-    return new MergeCursor({
-      sources,
-      // Range deletes in tables are handled by their source; nothing older is merged with it.
-      covering: memtables.filter((memtable) => memtable.rangeDeletes.length > 0),
+    const state = new CursorState({
+      memtables,
+      tables,
       limit,
-      lower,
-      upper,
-      reverse,
-      mostPassed: options.mostPassed ?? Infinity,
-      rest: () => turnEnd(timers),
-      onClose: () => {
+      pinned: this.#pinned,
+      timers: this.#env.timers,
+      onRelease: () => {
         this.#pins.remove(limit);
-        versions.release(reader);
+        versions.release(tables);
         for (const memtable of memtables) {
           memtable.readers--;
           this.#flushed.reclaim(memtable);
         }
       },
+    });
+    return new StoreCursor(state, options, {
+      ranges: options.skipsTombstones === true ? this.#sparseOfCaller : this.#sparse,
+      opened: limit === this.lastSequence ? this.#memtable.arena.place() : undefined,
     });
   }
 
@@ -479,6 +486,9 @@ export class Engine implements Store {
     else await this.#tree.replace(saved);
     // It may still have what is lost.
     this.#flushed.dropNewest();
+    // A lost tombstone may have uncovered an older value.
+    this.#sparse.clear();
+    this.#sparseOfCaller.clear();
   }
 
   async compact(): Promise<void> {
@@ -587,6 +597,7 @@ export class Engine implements Store {
       wal: this.#wal,
       frozen: this.#frozen,
       memtable: this.#memtable,
+      sparse: [this.#sparse, this.#sparseOfCaller],
       userBytes: this.#userBytes,
       stallUs: this.#stallUs + since,
       writeDelayMs: this.writeDelayMs,

@@ -1,6 +1,7 @@
 /** Numbers of the engine for INFO and metrics, by stable name: bytes, counts and microseconds. */
 
 import { maxOf } from '../util/arrays.ts';
+import type { SparseRanges } from './cursor/sparse-ranges.ts';
 import type { Generation } from './memtable/flusher.ts';
 import type { Memtable } from './memtable/memtable.ts';
 import type { Tree } from './compaction/tree.ts';
@@ -12,6 +13,7 @@ export type MetricParts = {
   readonly wal: Wal;
   readonly frozen: readonly Generation[];
   readonly memtable: Memtable;
+  readonly sparse: readonly SparseRanges[];
   /** Bytes of batches since the open. */
   readonly userBytes: number;
   readonly stallUs: number;
@@ -82,6 +84,9 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     tail_bytes: tree.cache.tailBytes,
     tail_loads: tree.cache.tailLoads,
     open_files: tree.cache.openFiles,
+    tombstones_passed: parts.sparse.reduce((sum, each) => sum + each.passedCount, 0),
+    sparse_ranges: parts.sparse.reduce((sum, each) => sum + each.count, 0),
+    sparse_ranges_bytes: parts.sparse.reduce((sum, each) => sum + each.bytes, 0),
     snapshots: parts.pins,
     last_sequence: parts.lastSequence,
     durable_sequence: wal.durableSequence,

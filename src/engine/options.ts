@@ -3,6 +3,7 @@
 import type { Clock, Disk, Log, Random, Threads, Timers } from '../env/env.ts';
 import { defaultPickerOptions } from './compaction/picker.ts';
 import type { PickerOptions } from './compaction/picker.ts';
+import { defaultSparseLimits, type SparseLimits } from './cursor/sparse-ranges.ts';
 import type { EngineError } from './engine-error.ts';
 import type { ManifestStore } from './manifest/manifest.ts';
 import { defaultTableFormat } from './table/writer.ts';
@@ -19,6 +20,7 @@ export type EngineOptions = {
   readonly format: TableFormat;
   readonly picker: PickerOptions;
   readonly stall: StallLimits;
+  readonly sparse: SparseLimits;
   /** Bytes a second that compaction writes at most; 0: no limit. */
   readonly compactionBytesPerSecond: number;
   readonly blockCacheBytes: number;
@@ -45,6 +47,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
     // Level 1 takes about what level 0 has when it is due.
     picker: { ...defaultPickerOptions, level1Bytes: defaultPickerOptions.level0Tables * memtableBytes },
     stall: defaultStallLimits,
+    sparse: defaultSparseLimits,
     compactionBytesPerSecond: 0,
     ...defaultTableCacheOptions,
     diskReserveBytes: 3 * memtableBytes,

@@ -94,7 +94,12 @@ export interface CursorOptions {
    * A step that passes so many deleted keys returns MISS, and its `load` waits for the next tick. Default: no limit.
    */
   readonly mostPassed?: number;
+  /** The cursor may leave out puts for which `StoreHooks.isTombstone` holds. It does so where an earlier one met many. */
+  readonly skipsTombstones?: boolean;
 }
+
+/** Whether a put of key[keyStart, keyEnd), whose value begins at value[valueStart], marks something as deleted. */
+export type TombstoneRule = (key: Bytes, keyStart: number, keyEnd: number, value: Bytes, valueStart: number) => boolean;
 
 /**
  * Why writes are refused at present; `undefined` if they are accepted. `overloaded`: flush or compaction is so far
@@ -196,6 +201,8 @@ export interface StoreHooks {
   onReplay?(key: Uint8Array, value: Uint8Array | undefined): void;
   /** Called before a memtable is frozen; what it adds to the batch becomes the last records of that memtable. */
   onFreeze?(batch: Batch): void;
+  /** Recognises the caller's own tombstones, which are values to the engine. See `CursorOptions.skipsTombstones`. */
+  readonly isTombstone?: TombstoneRule;
 }
 
 /** Waits until the sequence is durable. */

@@ -1,9 +1,8 @@
 /** A store that is only read: the tables of a backup, wherever they are. Nothing is written, nor compacted. */
 
 import type { Clock, Disk, Timers } from '../env/env.ts';
-import { turnEnd } from '../env/env.ts';
-import { MergeCursor } from './cursor/cursor.ts';
-import { NO_RECORDS } from './cursor/merge-iterator.ts';
+import { CursorState } from './cursor/cursor-state.ts';
+import { StoreCursor } from './cursor/cursor.ts';
 import { EngineError } from './engine-error.ts';
 import { VersionReader } from './manifest/version-reader.ts';
 import { type Placed, Version } from './manifest/version.ts';
@@ -65,19 +64,16 @@ export class TableStore implements Store {
     return this.#reader.fetch(key, PRESENT);
   }
 
-  cursor({ lower, upper, reverse = false, mostPassed = Infinity }: CursorOptions): Cursor {
-    const tables = this.#reader.source({ sequence: PRESENT, reverse, lower, upper });
-    return new MergeCursor({
-      sources: tables === NO_RECORDS ? [] : [tables],
-      covering: [],
+  cursor(options: CursorOptions): Cursor {
+    const state = new CursorState({
+      memtables: [],
+      tables: this.#reader,
       limit: PRESENT,
-      lower,
-      upper,
-      reverse,
-      mostPassed,
-      rest: () => turnEnd(this.#timers),
-      onClose: () => undefined,
+      pinned: () => [],
+      timers: this.#timers,
+      onRelease: () => undefined,
     });
+    return new StoreCursor(state, options);
   }
 
   close(): Promise<void> {

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes, concatBytes, utf8 } from '../../src/util/bytes.ts';
 import { Arena } from '../../src/engine/log/arena.ts';
-import { MergeCursor } from '../../src/engine/cursor/cursor.ts';
+import { CursorState } from '../../src/engine/cursor/cursor-state.ts';
+import { StoreCursor } from '../../src/engine/cursor/cursor.ts';
 import { ExpectedHashes } from '../../src/engine/memtable/expected-hashes.ts';
 import { answer, MAX_RANGE_DELETES, Memtable, prefixOf } from '../../src/engine/memtable/memtable.ts';
-import { MemtableSource } from '../../src/engine/memtable/source.ts';
 import { Found, lookup } from '../../src/engine/store.ts';
 import { WriteBatch } from '../../src/engine/log/write-batch.ts';
 
@@ -70,18 +70,17 @@ function addTo(batch: WriteBatch, each: Change): void {
 }
 
 async function walk(memtable: Memtable, limit: number, reverse: boolean): Promise<[string, string][]> {
-  const bounds = { lower: undefined, upper: undefined };
-  const source = new MemtableSource({ memtable, timers, limit, reverse, ...bounds });
-  const cursor = new MergeCursor({
-    sources: [source],
-    covering: [memtable],
+  // The tests read every earlier state.
+  const pinned = (): number[] => Array.from({ length: memtable.arena.recordCount }, (_, i) => FIRST_SEQUENCE + i);
+  const state = new CursorState({
+    memtables: [memtable],
+    tables: undefined,
     limit,
-    reverse,
-    ...bounds,
-    mostPassed: Infinity,
-    rest: () => Promise.resolve(),
-    onClose: () => {},
+    pinned,
+    timers,
+    onRelease: () => {},
   });
+  const cursor = new StoreCursor(state, { reverse });
   const pairs: [string, string][] = [];
   for (let said = cursor.next(); said !== lookup.ABSENT; said = cursor.next()) {
     if (said === lookup.MISS) await cursor.load();

@@ -95,6 +95,12 @@ function drawOptions(random: Prng): Partial<EngineOptions> {
       tableBytes: random.pick([2, 16]) * 1024,
       maxAgeMs: random.pick([0, 0, 500]),
     },
+    sparse: {
+      minTombstones: random.pick([1, 3, 16]),
+      maxKeys: random.pick([1, 4, 512]),
+      aheadKeys: random.pick([0, 2, 32]),
+      maxBytes: random.pick([8, 4096]) * 1024,
+    },
   };
 }
 
@@ -115,7 +121,7 @@ export function drawProfile(random: Prng): EngineProfile {
       [0, 50, 5000],
       [100, 100, 100, 100, 100, 100, 100, 100, 100, 70_000],
     ]),
-    deleteChance: random.pick([0, 0.1, 0.5]),
+    deleteChance: random.pick([0, 0.1, 0.5, 0.8]),
     rangeDeleteChance: random.pick([0, 0, 0.02, 0.2]),
     pauseUs: random.pick([0, 200, 2_000]),
     longPauseChance: random.pick([0, 0.02]),

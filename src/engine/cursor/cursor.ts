@@ -1,95 +1,98 @@
 /**
- * Cursors: several sources merged into one walk over live keys.
+ * Cursors: a walk over the live keys of a range.
  *
- * Sources are ordered by age, newest first. For equal keys the newest source's record counts, and a deletion hides
- * older ones. Invariants: between calls every source is on a key, at its end, or still has a seek or step to do; the
- * sources on the current key step only when the cursor does, so that the slices shown stay valid.
+ * A cursor divides its range into legs. In a sparse range (sparse-range.ts) it looks up the listed keys, and never meets
+ * the tombstones between them. Elsewhere it merges the memtables and tables, and reports the runs of tombstones that it
+ * passes (survey.ts). So only the first cursor that comes to a tombstone pays for it.
+ *
+ * Invariant: the cursor has shown every live key between its last seek and `#position`, and none beyond it, except for
+ * those of the present leg.
  */
 
+import { DiskError, turnEnd } from '../../env/env.ts';
 import { assert } from '../../util/assert.ts';
-import { compareRanges, EMPTY, equalBytes } from '../../util/bytes.ts';
-import { kind } from '../log/record.ts';
-import type { Source } from './source.ts';
-import { lookup } from '../store.ts';
-import type { Cursor, Lookup } from '../store.ts';
+import { type Bytes, EMPTY, equalBytes, pooledCopy, Viewer } from '../../util/bytes.ts';
+import { EngineError } from '../engine-error.ts';
+import type { ArenaPlace } from '../log/arena.ts';
+import { type Cursor, type CursorOptions, Found, lookup, type Lookup } from '../store.ts';
+import type { CursorState } from './cursor-state.ts';
+import type { MergedKeys } from './merged-keys.ts';
+import { positionAfter, positionBefore, precedes } from './position.ts';
+import type { SparseRange } from './sparse-range.ts';
+import { type SparseRanges, TOMBSTONES_PER_KEY } from './sparse-ranges.ts';
+import { Survey } from './survey.ts';
 
-const state = { OWES_SEEK: 0, OWES_STEP: 1, FOUND: 2, ENDED: 3 } as const;
-type State = (typeof state)[keyof typeof state];
+const leg = { NONE: 0, MERGE: 1, SPARSE: 2, ENDED: 3 } as const;
+type Leg = (typeof leg)[keyof typeof leg];
 
-/** Something that holds range deletes: a memtable or the tables of a version. */
-export interface Covering {
-  /** Sequence of the newest range delete up to `limit` that covers bytes[start, end); -1: none. */
-  coveringSequence(bytes: Uint8Array, start: number, end: number, limit: number): number;
+export interface Sparse {
+  readonly ranges: SparseRanges;
+  /** Where the log ended when the cursor was opened. Without it the cursor uses sparse ranges, but reports none. */
+  readonly opened: ArenaPlace | undefined;
 }
 
-export type MergeCursorOptions = {
-  readonly sources: readonly Source[];
-  readonly covering: readonly Covering[];
-  readonly limit: number;
-  readonly lower: Uint8Array | undefined;
-  readonly upper: Uint8Array | undefined;
-  readonly reverse: boolean;
-  /** Deleted keys that one step may skip. */
-  readonly mostPassed: number;
-  /** Resolves in the next tick. */
-  readonly rest: () => Promise<void>;
-  readonly onClose: () => void;
-};
+const keys = new Viewer();
+const values = new Viewer();
 
-export class MergeCursor implements Cursor {
-  readonly #sources: readonly Source[];
-  readonly #states: State[];
-  readonly #covering: readonly Covering[];
-  readonly #limit: number;
-  readonly #lower: Uint8Array | undefined;
-  readonly #upper: Uint8Array | undefined;
+export class StoreCursor implements Cursor {
+  readonly #state: CursorState;
+  readonly #sparse: Sparse | undefined;
+  readonly #lower: Bytes | undefined;
+  readonly #upper: Bytes | undefined;
   readonly #reverse: boolean;
   readonly #mostPassed: number;
-  readonly #rest: () => Promise<void>;
-  readonly #onClose: () => void;
-  /** Where sources with a pending seek go. */
-  #target: Uint8Array | undefined;
-  #current: Source | undefined;
+  #leg: Leg = leg.NONE;
+  /** Where the present or next leg begins (position.ts). Undefined: at the end of all keys. */
+  #position: Bytes | undefined;
+  /** Where the present leg ends, and whether the walk ends there too. */
+  #stop: Bytes | undefined;
+  #isLastLeg = false;
+  #merged: MergedKeys | undefined;
+  #survey: Survey | undefined;
+  /** The sparse range of the present leg, or the one in front of the present merge. */
+  #range: SparseRange | undefined;
+  /** In a sparse range: its `changes` when the leg began, and the indexes of the next key and of the end of the leg. */
+  #changes = 0;
+  #index = 0;
+  #endIndex = 0;
+  /** In a sparse range: the last key shown and its value, and the key whose lookup has missed. */
+  #listedKey: Bytes | undefined;
+  readonly #found = new Found();
+  #missedKey: Bytes | undefined;
   /** Key of the last seek, if it missed. */
   #missedSeek: Uint8Array | undefined;
-  /** Backwards: the walk has passed its first bound. */
-  #isBelowUpper = false;
+  #isOnKey = false;
   #closed = false;
   /** The last step has passed as many keys as it may. */
   #rests = false;
 
-  constructor(options: MergeCursorOptions) {
-    this.#sources = options.sources;
-    this.#states = options.sources.map(() => state.OWES_SEEK);
-    this.#covering = options.covering;
-    this.#limit = options.limit;
+  constructor(state: CursorState, options: CursorOptions, sparse?: Sparse) {
+    this.#state = state;
+    this.#sparse = sparse;
     this.#lower = options.lower;
     this.#upper = options.upper;
-    this.#reverse = options.reverse;
-    this.#mostPassed = options.mostPassed;
-    this.#rest = options.rest;
-    this.#onClose = options.onClose;
-    this.#target = options.reverse ? options.upper : options.lower;
+    this.#reverse = options.reverse === true;
+    this.#mostPassed = options.mostPassed ?? Infinity;
+    this.#position = this.#reverse ? options.upper : options.lower;
   }
 
-  get key(): Uint8Array {
-    const source = this.#current;
-    return source === undefined ? EMPTY : source.keyBytes.subarray(source.keyStart, source.keyEnd);
+  get key(): Bytes {
+    if (!this.#isOnKey) return EMPTY;
+    if (this.#leg === leg.SPARSE) return this.#listedKey as Bytes;
+    const source = (this.#merged as MergedKeys).current;
+    return keys.view(source.keyBytes, source.keyStart, source.keyEnd);
   }
 
-  get value(): Uint8Array {
-    const source = this.#current;
-    return source === undefined ? EMPTY : source.valueBytes.subarray(source.valueStart, source.valueEnd);
+  get value(): Bytes {
+    if (!this.#isOnKey) return EMPTY;
+    if (this.#leg === leg.SPARSE) return values.view(this.#found.bytes, this.#found.start, this.#found.end);
+    const source = (this.#merged as MergedKeys).current;
+    return values.view(source.valueBytes, source.valueStart, source.valueEnd);
   }
 
   next(): Lookup {
     assert(!this.#closed, 'the cursor must be open');
     this.#missedSeek = undefined;
-    const current = this.#current;
-    if (current !== undefined) {
-      this.#leave(current);
-      this.#current = undefined;
-    }
     return this.#find();
   }
 
@@ -98,131 +101,174 @@ export class MergeCursor implements Cursor {
     // After a miss the sources that are in position stay there; otherwise everything would have to be in memory at
     // once.
     if (this.#missedSeek === undefined || !equalBytes(this.#missedSeek, key)) {
-      this.#current = undefined;
-      this.#target = this.#clamp(key);
-      this.#states.fill(state.OWES_SEEK);
-      this.#isBelowUpper = false;
+      const reverse = this.#reverse;
+      const position = positionBefore(pooledCopy(key), reverse);
+      const first = reverse ? this.#upper : this.#lower;
+      this.#endLeg(first !== undefined && precedes(position, first, reverse) ? first : position);
+      this.#merged?.rewind();
+      this.#range = undefined;
     }
     const found = this.#find();
     this.#missedSeek = found === lookup.MISS ? key.slice() : undefined;
     return found;
   }
 
-  /** Limits a seek to the bound at which the walk begins. */
-  #clamp(key: Uint8Array): Uint8Array {
-    const bound = this.#reverse ? this.#upper : this.#lower;
-    if (bound === undefined) return key;
-    const order = compareRanges(key, 0, key.length, bound, 0, bound.length);
-    return (this.#reverse ? order > 0 : order < 0) ? bound : key;
-  }
-
-  #find(): Lookup {
-    for (let passed = 0; ; passed++) {
-      if (!this.#settle()) return lookup.MISS;
-      const first = this.#first();
-      if (first === undefined) return lookup.ABSENT;
-      const where = this.#bounds(first);
-      if (where > 0) return lookup.ABSENT;
-      if (where === 0 && first.kind === kind.PUT && !this.#isCovered(first)) {
-        this.#current = first;
-        return lookup.FOUND;
-      }
-      this.#leave(first);
-      if (passed >= this.#mostPassed) {
-        this.#rests = true;
-        return lookup.MISS;
-      }
-    }
-  }
-
-  /** Does the pending seek or step of every source. Returns false if at least one missed. */
-  #settle(): boolean {
-    let settled = true;
-    for (let i = 0; i < this.#sources.length; i++) {
-      const owed = this.#states[i] as State;
-      if (owed === state.FOUND || owed === state.ENDED) continue;
-      const source = this.#sources[i] as Source;
-      const found = owed === state.OWES_SEEK ? source.seek(this.#target) : source.step();
-      if (found === lookup.MISS) settled = false;
-      else this.#states[i] = found === lookup.FOUND ? state.FOUND : state.ENDED;
-    }
-    return settled;
-  }
-
-  /** The newest of the sources at the first key. */
-  #first(): Source | undefined {
-    let first: Source | undefined;
-    for (let i = 0; i < this.#sources.length; i++) {
-      if (this.#states[i] !== state.FOUND) continue;
-      const source = this.#sources[i] as Source;
-      if (first === undefined) {
-        first = source;
-        continue;
-      }
-      const order = compareKeys(source, first);
-      if (this.#reverse ? order > 0 : order < 0) first = source;
-    }
-    return first;
-  }
-
-  /** Every source at the current key now has a step to do. */
-  #leave(current: Source): void {
-    for (let i = 0; i < this.#sources.length; i++) {
-      if (this.#states[i] !== state.FOUND) continue;
-      const source = this.#sources[i] as Source;
-      if (source === current || compareKeys(source, current) === 0) this.#states[i] = state.OWES_STEP;
-    }
-  }
-
-  /**
-   * 0: within the bounds; negative: before the walk's first bound; positive: past its last one. Only a backward walk
-   * can be before its first bound, which is exclusive.
-   */
-  #bounds(source: Source): number {
-    const { keyBytes, keyStart, keyEnd } = source;
-    const lower = this.#lower;
-    const upper = this.#upper;
-    if (!this.#reverse) {
-      return upper !== undefined && compareRanges(keyBytes, keyStart, keyEnd, upper, 0, upper.length) >= 0 ? 1 : 0;
-    }
-    if (!this.#isBelowUpper && upper !== undefined) {
-      if (compareRanges(keyBytes, keyStart, keyEnd, upper, 0, upper.length) >= 0) return -1;
-      this.#isBelowUpper = true;
-    }
-    return lower !== undefined && compareRanges(keyBytes, keyStart, keyEnd, lower, 0, lower.length) < 0 ? 1 : 0;
-  }
-
-  #isCovered(source: Source): boolean {
-    for (const holder of this.#covering) {
-      const { keyBytes, keyStart, keyEnd } = source;
-      if (holder.coveringSequence(keyBytes, keyStart, keyEnd, this.#limit) > source.sequence) return true;
-    }
-    return false;
-  }
-
   async load(): Promise<void> {
     if (this.#rests) {
       this.#rests = false;
-      await this.#rest();
-      return;
-    }
-    const loads: Promise<void>[] = [];
-    for (let i = 0; i < this.#sources.length; i++) {
-      const owed = this.#states[i] as State;
-      if (owed === state.OWES_SEEK || owed === state.OWES_STEP) loads.push((this.#sources[i] as Source).load());
-    }
-    await Promise.all(loads);
+      await turnEnd(this.#state.timers);
+    } else if (this.#leg === leg.MERGE) await this.#merged?.load();
+    else if (this.#missedKey !== undefined) await this.#state.fetch(this.#missedKey);
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#current = undefined;
-    for (const source of this.#sources) source.close();
-    this.#onClose();
+    try {
+      if (this.#isOnKey && this.#leg === leg.MERGE) this.#readAhead();
+      this.#finishSurvey();
+    } finally {
+      this.#isOnKey = false;
+      this.#leg = leg.ENDED;
+      this.#missedKey = undefined;
+      this.#merged?.close();
+      this.#state.release();
+    }
   }
-}
 
-function compareKeys(a: Source, b: Source): number {
-  return compareRanges(a.keyBytes, a.keyStart, a.keyEnd, b.keyBytes, b.keyStart, b.keyEnd);
+  #find(): Lookup {
+    this.#isOnKey = false;
+    if (this.#leg === leg.SPARSE && this.#changes !== (this.#range as SparseRange).changes) {
+      const shown = this.#listedKey;
+      this.#endLeg(shown === undefined ? this.#position : positionAfter(shown, this.#reverse));
+    }
+    for (;;) {
+      if (this.#leg === leg.NONE) this.#beginLeg();
+      if (this.#leg === leg.ENDED) return lookup.ABSENT;
+      const found = this.#leg === leg.SPARSE ? this.#nextListed() : this.#nextMerged(this.#mostPassed);
+      this.#isOnKey = found === lookup.FOUND;
+      if (found !== lookup.ABSENT) return found;
+      this.#survey?.finish(this.#stop);
+      this.#endLeg(this.#stop);
+      if (this.#isLastLeg) this.#leg = leg.ENDED;
+    }
+  }
+
+  #endLeg(next: Bytes | undefined): void {
+    this.#finishSurvey();
+    if (this.#leg === leg.MERGE) this.#range = undefined;
+    this.#leg = leg.NONE;
+    this.#position = next;
+    this.#listedKey = undefined;
+    this.#missedKey = undefined;
+  }
+
+  #finishSurvey(): void {
+    if (this.#survey?.isOpen === true)
+      this.#survey.finish(this.#isOnKey ? positionAfter(pooledCopy(this.key), this.#reverse) : undefined);
+    this.#survey = undefined;
+  }
+
+  /** Begins the leg that leads through the sparse range at the position, or up to the next one, or to the end. */
+  #beginLeg(): void {
+    const reverse = this.#reverse;
+    const position = this.#position;
+    const sparse = this.#sparse;
+    const last = reverse ? this.#lower : this.#upper;
+    const range = sparse?.ranges.next(position, reverse);
+    let isInside = false;
+    let stop: Bytes | undefined;
+    if (range !== undefined) {
+      const near = reverse ? range.upper : range.lower;
+      isInside = position !== undefined && !precedes(position, near, reverse);
+      stop = !isInside ? near : reverse ? range.lower : range.upper;
+    }
+    this.#isLastLeg = stop === undefined || (last !== undefined && !precedes(stop, last, reverse));
+    this.#stop = this.#isLastLeg ? last : stop;
+    if (isInside && range !== undefined && range.since <= this.#state.limit) {
+      this.#enter(range, position as Bytes, this.#stop as Bytes);
+      return;
+    }
+    this.#leg = leg.MERGE;
+    this.#merged ??= this.#state.merge(this.#lower, this.#upper, reverse);
+    this.#merged.walk(position, this.#stop);
+    if (!isInside && sparse?.opened !== undefined) {
+      this.#survey = new Survey(sparse.ranges, sparse.opened, reverse, position);
+    }
+  }
+
+  #enter(range: SparseRange, position: Bytes, stop: Bytes): void {
+    this.#sparse?.ranges.use(range);
+    this.#leg = leg.SPARSE;
+    this.#range = range;
+    this.#changes = range.changes;
+    const back = Number(this.#reverse);
+    this.#index = range.indexOf(position, 0, position.length) - back;
+    this.#endIndex = range.indexOf(stop, 0, stop.length) - back;
+  }
+
+  #nextListed(): Lookup {
+    const range = this.#range as SparseRange;
+    const { ranges } = this.#sparse as Sparse;
+    const found = this.#found;
+    const step = this.#reverse ? -1 : 1;
+    for (; (this.#endIndex - this.#index) * step > 0; this.#index += step) {
+      if (!range.mayBeLive(this.#index, this.#state.limit)) continue;
+      const key = range.keyAt(this.#index);
+      const said = this.#state.get(key, found);
+      this.#missedKey = said === lookup.MISS ? key : undefined;
+      if (said === lookup.MISS) return said;
+      if (said === lookup.FOUND) {
+        this.#listedKey = key;
+        this.#index += step;
+        return said;
+      }
+      ranges.passedCount++;
+    }
+    return lookup.ABSENT;
+  }
+
+  #nextMerged(mostPassed: number): Lookup {
+    const merged = this.#merged as MergedKeys;
+    const ranges = this.#sparse?.ranges;
+    for (let passed = 0; passed <= mostPassed; passed++) {
+      const said = merged.step();
+      if (said !== lookup.FOUND) return said;
+      const { current } = merged;
+      const { isLive } = merged;
+      if (isLive && ranges?.isCallersTombstone(current) !== true) {
+        this.#survey?.found(current);
+        return said;
+      }
+      this.#survey?.passed(current, merged.records);
+      if (ranges !== undefined) ranges.passedCount++;
+      // The caller decides how far to walk over tombstones of its own.
+      if (isLive) return said;
+    }
+    this.#rests = true;
+    return lookup.MISS;
+  }
+
+  /**
+   * Surveys a few more keys if the cursor is closed just after a sparse range. A queue that is consumed at its head would
+   * otherwise need a merge for every element.
+   */
+  #readAhead(): void {
+    const range = this.#range;
+    const survey = this.#survey;
+    if (range === undefined || survey === undefined) return;
+    const { aheadKeys } = (this.#sparse as Sparse).ranges.limits;
+    const most = Math.min(aheadKeys, range.tombstones / TOMBSTONES_PER_KEY - range.liveCount);
+    try {
+      for (let steps = survey.keyCount; survey.isOpen && this.#isOnKey && steps + 1 <= most; steps++) {
+        this.#isOnKey = false;
+        const said = this.#nextMerged(aheadKeys);
+        this.#isOnKey = said === lookup.FOUND;
+        if (said === lookup.ABSENT) survey.finish(this.#stop);
+      }
+    } catch (error) {
+      // The reader that needs the unreadable block gets the error.
+      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+    }
+  }
 }

@@ -4,7 +4,7 @@
  * Sources are ordered by age, newest first; every record of a key in one source is newer than all its records in the
  * sources after it. So a tombstone or range tombstone only affects its own source and those after it, and a source
  * that reaches a newer source's range tombstone may seek to the end of that range: a deleted range costs a seek, not
- * a walk. Nothing is older than these sources, so deleted keys need not be shown.
+ * a walk. Nothing is older than these sources, so deleted keys are shown only to a cursor that wants to count them.
  *
  * Invariants: `#heap[0, #size)` is a binary heap, by key and then by age, of the sources that are at a record; the
  * source in `#owing` has missed and is asked again before anything else.
@@ -33,6 +33,8 @@ export interface MergeOptions {
    * what follows may be a long row of deleted ones.
    */
   readonly end?: Uint8Array | undefined;
+  /** Whether the dead keys that it steps over are shown, as deletions. */
+  readonly showsDead?: boolean | undefined;
 }
 
 export class MergeIterator implements Source {
@@ -42,6 +44,7 @@ export class MergeIterator implements Source {
   readonly #sequence: number;
   readonly #reverse: boolean;
   readonly #end: Uint8Array | undefined;
+  readonly #showsDead: boolean;
   /** Ages of sources. */
   readonly #heap: Int32Array;
   #size = 0;
@@ -61,6 +64,7 @@ export class MergeIterator implements Source {
   #passing = false;
   #missed: readonly Source[] = [];
   #current: Source;
+  #kind: Kind = kind.DELETE;
 
   constructor(options: MergeOptions) {
     this.#sources = options.inputs.map((input) => input.source);
@@ -70,6 +74,7 @@ export class MergeIterator implements Source {
     this.#sequence = options.sequence;
     this.#reverse = options.reverse;
     this.#end = options.end;
+    this.#showsDead = options.showsDead === true;
     this.#heap = new Int32Array(this.#sources.length);
     this.#current = this.#sources[0] ?? NO_RECORDS;
   }
@@ -84,7 +89,7 @@ export class MergeIterator implements Source {
     return this.#current.keyEnd;
   }
   get kind(): Kind {
-    return this.#current.kind;
+    return this.#kind;
   }
   get sequence(): number {
     return this.#current.sequence;
@@ -165,15 +170,11 @@ export class MergeIterator implements Source {
           if (!this.#skip(source, fragment)) return lookup.MISS;
           continue;
         }
-        if (this.#isDead(source, age)) {
-          if (this.#isPastEnd(source)) return lookup.ABSENT;
-          this.#rememberKey();
-          if (!this.#stepFirst()) return lookup.MISS;
-          continue;
-        }
       }
-      if (source.kind === kind.PUT) {
+      const isLive = source.kind === kind.PUT && (this.#covering.length === 0 || !this.#isDead(source, age));
+      if (isLive || this.#showsDead) {
         this.#current = source;
+        this.#kind = isLive ? kind.PUT : kind.DELETE;
         return lookup.FOUND;
       }
       if (this.#isPastEnd(source)) return lookup.ABSENT;
@@ -316,7 +317,6 @@ function isSameKey(a: Uint8Array | undefined, b: Uint8Array | undefined): boolea
   return a === b || (a !== undefined && b !== undefined && equalBytes(a, b));
 }
 
-/** What is shown where there are no sources. */
 /** A source without records. */
 export const NO_RECORDS: Source = {
   keyBytes: new Uint8Array(0),

@@ -50,6 +50,15 @@ const MAX_ARENA_BYTES = 0x7fff_fff0;
 
 const TWO_32 = 0x1_0000_0000;
 
+/** Where an arena ended at some moment. */
+export interface ArenaPlace {
+  readonly arena: Arena;
+  /** Start of the group that was open, or else of the next one. */
+  readonly group: number;
+  readonly end: number;
+  readonly sequence: number;
+}
+
 export class Arena {
   buffer: SharedArrayBuffer;
   bytes: Uint8Array;
@@ -80,6 +89,22 @@ export class Arena {
   /** Sequence of the last record; one less than `firstSequence` when there is none. */
   get lastSequence(): number {
     return this.firstSequence + this.recordCount - 1;
+  }
+
+  /** Where it ends now. */
+  place(): ArenaPlace {
+    const { groupStart, end } = this;
+    return { arena: this, group: groupStart === 0 ? end : groupStart, end, sequence: this.lastSequence };
+  }
+
+  /** The records that have been added since `place`: their start and end in each group. */
+  *recordsAfter(place: ArenaPlace): Generator<readonly [number, number], void> {
+    for (let group = place.group; group < this.end;) {
+      const start = group + GROUP_HEADER_BYTES;
+      const end = group === this.groupStart ? this.end : start + (this.words[(group >> 2) + 1] as number);
+      yield [Math.max(start, place.end), end];
+      group = end;
+    }
   }
 
   /** Writes the header of the file; a replayed file has it already. */

@@ -40,6 +40,8 @@ export interface WalkOptions {
   /** The walk will stay within [lower, upper); tables outside are skipped. */
   readonly lower: Uint8Array | undefined;
   readonly upper: Uint8Array | undefined;
+  /** Whether dead keys are shown too, as deletions. */
+  readonly showsDead?: boolean;
 }
 
 const hit = new BlockHit();
@@ -154,7 +156,7 @@ export class VersionReader {
    * reader is retained until the source is closed.
    */
   source(options: WalkOptions): Source {
-    const { sequence, reverse, lower, upper } = options;
+    const { sequence, reverse, lower, upper, showsDead } = options;
     const inputs: MergeInput[] = [];
     let prefixHash: number | undefined;
     for (const level of this.#levels) {
@@ -172,7 +174,7 @@ export class VersionReader {
       inputs.push({ source, tombstones });
     }
     const end = reverse ? lower : upper;
-    return inputs.length === 0 ? NO_RECORDS : new MergeIterator({ inputs, sequence, reverse, end });
+    return inputs.length === 0 ? NO_RECORDS : new MergeIterator({ inputs, sequence, reverse, end, showsDead });
   }
 
   /** Hash of the prefix shared by all keys in [lower, upper). Returns undefined if they have none in common. */

@@ -5,6 +5,7 @@
  * key's newest record; older versions are linked through the record headers. Keys are sorted only on demand: a new
  * key joins the pending list of its first two bytes (Kvorum's slot), and the first ordered read of such a prefix
  * moves its pending keys into `SortedKeys`. A server that never scans never sorts; the flush thread sorts for itself.
+ * A pending key that has been deleted by then is *omitted* instead, so scans neither sort it nor step over it.
  *
  * Invariants:
  * - `sequence` of a record = `arena.firstSequence` + the number of records before it in the arena.
@@ -12,16 +13,20 @@
  * - `#lastOffset` is 0 or what slot `#lastSlot` holds.
  * - A record is overwritten only while its group is open, if it is the newest of its key, and if every reader that sees
  *   it would also see its replacement: so the new record may have the old one's sequence.
- * - Every key is either pending or in `SortedKeys`, never both.
+ * - Every key is either pending, omitted or in `SortedKeys`. The newest record of an omitted key is a deletion, and no
+ *   reader sees one of its puts.
  * - The hash table is at most seven eighths full.
  */
 
 import { assert } from '../../util/assert.ts';
 import { compareRanges, copyInto } from '../../util/bytes.ts';
 import { Arena, FILE_HEADER_BYTES, GROUP_HEADER_BYTES } from '../log/arena.ts';
+import { stripeOf } from '../compaction/record-sieve.ts';
 import type { ExpectedHashes } from './expected-hashes.ts';
 import { type HashSecret, KeyHash } from './key-hash.ts';
 import { kind, KEY_LENGTH_MASK, KIND_SHIFT, RECORD_HEADER_BYTES, recordBytes } from '../log/record.ts';
+import type { StoredRecord } from '../log/record.ts';
+import { OmittedKeys } from './omitted-keys.ts';
 import { sortByKey } from './record-order.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import type { Found } from '../store.ts';
@@ -54,7 +59,10 @@ const HARD_LOAD = 0.875;
 /** Room above the soft limit for the records that the caller adds when the memtable is frozen. */
 const FREEZE_RESERVE = 1.25;
 
-const PREFIXES = 0x1_0000;
+export const PREFIXES = 0x1_0000;
+
+/** The share of a sort's budget that an omitted key takes. */
+const OMITTED_COST = 1 / 8;
 
 /** Buffer of `sortPending`, as long as it is large enough: a walk after each write would otherwise allocate one. */
 const pendingOffsets = new Uint32Array(1024);
@@ -98,7 +106,7 @@ export type RangeDelete = {
 export class Memtable {
   readonly arena: Arena;
   readonly firstSequence: number;
-  /** Number of distinct keys. */
+  /** Number of distinct keys. An omitted key counts again when it is written again. */
   keyCount = 0;
   /** Number of open cursors that use it. */
   readers = 0;
@@ -122,6 +130,7 @@ export class Memtable {
   /** By prefix: the pending key added last (ordinal + 1; 0: none). */
   readonly #pendingHeads = new Uint32Array(PREFIXES);
   #pendingCount = 0;
+  #omitted: OmittedKeys | undefined;
 
   /**
    * `softBytes`: see `hasRoom`. `expectedKeys`: initial size of the hash table. It should be no larger than needed,
@@ -284,6 +293,7 @@ export class Memtable {
       words[word + 3] = last;
       this.#slots[this.#lastSlot + 1] = at;
       this.#lastOffset = at;
+      if (this.#omitted?.has(words[(last >> 2) + 2] as number) === true) this.#addPending(at, keyStart, keyLength);
       return end;
     }
     const hash = this.#hashes.ofWords(words, keyStart >> 2, keyLength);
@@ -295,6 +305,7 @@ export class Memtable {
       if (slots[slot] === hash && this.#sameKeyWords(offset, words, word)) {
         words[word + 3] = offset;
         slots[slot + 1] = at;
+        if (this.#omitted?.has(words[(offset >> 2) + 2] as number) === true) this.#addPending(at, keyStart, keyLength);
         return end;
       }
       slot = (slot + 2) & ((this.#slotMask << 1) | 1);
@@ -403,6 +414,20 @@ export class Memtable {
     return -1;
   }
 
+  /** Whether a range delete or the deletion of an omitted key, up to `limit`, hides this record of any source. */
+  hides({ keyBytes, keyStart, keyEnd, sequence }: StoredRecord, limit: number): boolean {
+    if (this.rangeDeletes.length > 0 && this.coveringSequence(keyBytes, keyStart, keyEnd, limit, sequence) >= 0)
+      return true;
+    const length = keyEnd - keyStart;
+    if (sequence >= this.firstSequence || this.#omitted?.hasPrefix(prefixOf(keyBytes, keyStart, length)) !== true)
+      return false;
+    const offset = this.#visible(
+      this.#newest(this.hash(keyBytes, keyStart, length), keyBytes, keyStart, length),
+      limit,
+    );
+    return offset !== 0 && (this.arena.words[offset >> 2] as number) >>> KIND_SHIFT === kind.DELETE;
+  }
+
   /** Offset of the newest record, up to `limit`, of the key of the record at `offset`; 0: none. */
   visibleOf(offset: number, limit: number): number {
     const { bytes, words } = this.arena;
@@ -473,9 +498,10 @@ export class Memtable {
 
   /**
    * Sorts up to `budget` pending keys with prefixes in [from, to]. Returns true if all are sorted. Cursors opened
-   * earlier are not affected, since newer keys are beyond their sequence.
+   * earlier are not affected, since newer keys are beyond their sequence. `pinned` returns the sequences of all open
+   * snapshots and cursors, ascending.
    */
-  sortPending(from: number, to: number, budget: number): boolean {
+  sortPending(from: number, to: number, budget: number, pinned: () => readonly number[] = () => []): boolean {
     if (this.#pendingCount === 0) return true;
     const first = this.#firstPending(from, to);
     if (first > to) return true;
@@ -483,11 +509,17 @@ export class Memtable {
     const most = Math.min(budget, this.#pendingCount);
     if (most > offsets.length) offsets = new Uint32Array(most);
     let count = 0;
+    let omitted = 0;
     let done = true;
+    let snapshots: readonly number[] | undefined;
     for (let prefix = first; prefix <= to; prefix++) {
       let head = this.#pendingHeads[prefix] as number;
-      while (head !== 0 && count < most) {
-        offsets[count++] = this.#keyOffsets[head - 1] as number;
+      while (head !== 0 && count + omitted * OMITTED_COST < budget) {
+        const offset = this.#keyOffsets[head - 1] as number;
+        const newest = this.visibleOf(offset, Infinity);
+        const isDeleted = (this.arena.words[newest >> 2] as number) >>> KIND_SHIFT === kind.DELETE;
+        if (isDeleted && this.#omit(prefix, offset, newest, (snapshots ??= pinned()))) omitted++;
+        else offsets[count++] = offset;
         head = this.#pendingNext[head - 1] as number;
       }
       this.#pendingHeads[prefix] = head;
@@ -495,13 +527,23 @@ export class Memtable {
         done = false;
         break;
       }
-      if (count === this.#pendingCount) break;
+      if (count + omitted === this.#pendingCount) break;
     }
-    this.#pendingCount -= count;
+    this.#pendingCount -= count + omitted;
     const found = offsets.subarray(0, count);
     sortByKey(this.arena.bytes, this.arena.words, found);
     this.sorted.insertSorted(found);
     return done;
+  }
+
+  /** Omits the key whose records reach from `first` to the deletion `newest`, unless a snapshot lies between them. */
+  #omit(prefix: number, first: number, newest: number, snapshots: readonly number[]): boolean {
+    const { words } = this.arena;
+    const number = words[(newest >> 2) + 2] as number;
+    const firstStripe = stripeOf(snapshots, this.firstSequence + (words[(first >> 2) + 2] as number));
+    if (firstStripe !== stripeOf(snapshots, this.firstSequence + number)) return false;
+    (this.#omitted ??= new OmittedKeys(PREFIXES)).add(prefix, number);
+    return true;
   }
 
   /** The first prefix in [from, to] with pending keys; to + 1: there is none. */

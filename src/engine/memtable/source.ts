@@ -1,4 +1,7 @@
-/** A walk over the keys of a memtable in order, as a source for cursors. */
+/**
+ * A walk over the keys of a memtable in order, as a source for cursors. It does not show the deleted keys that were left
+ * out of the order, so a cursor must ask `Memtable.hides` about the keys of older sources.
+ */
 
 import type { Timers } from '../../env/env.ts';
 import type { Memtable } from './memtable.ts';
@@ -17,6 +20,8 @@ export type MemtableSourceOptions = {
   readonly timers: Timers;
   /** Newest sequence that may be seen. */
   readonly limit: number;
+  /** Returns the sequences of all open snapshots and cursors, ascending. */
+  readonly pinned: () => readonly number[];
   readonly reverse: boolean;
   /** Bounds within which the walk stays (the cursor checks them; here they say what must be sorted). */
   readonly lower: Uint8Array | undefined;
@@ -36,6 +41,7 @@ export class MemtableSource implements Source {
   readonly #memtable: Memtable;
   readonly #timers: Timers;
   readonly #limit: number;
+  readonly #pinned: () => readonly number[];
   readonly #reverse: boolean;
   readonly #fromPrefix: number;
   readonly #toPrefix: number;
@@ -48,6 +54,7 @@ export class MemtableSource implements Source {
     this.#memtable = options.memtable;
     this.#timers = options.timers;
     this.#limit = options.limit;
+    this.#pinned = options.pinned;
     this.#reverse = options.reverse;
     const { lower, upper } = options;
     this.#fromPrefix = lower === undefined ? 0 : prefixOf(lower, 0, lower.length);
@@ -136,7 +143,7 @@ export class MemtableSource implements Source {
 
   #sort(): boolean {
     if (this.#ready) return true;
-    this.#ready = this.#memtable.sortPending(this.#fromPrefix, this.#toPrefix, SORT_SLICE_KEYS);
+    this.#ready = this.#memtable.sortPending(this.#fromPrefix, this.#toPrefix, SORT_SLICE_KEYS, this.#pinned);
     return this.#ready;
   }
 
