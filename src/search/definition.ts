@@ -23,9 +23,16 @@ export interface IndexDefinition {
   readonly payloadField?: ByteText;
   /** Absent if the index uses the default stop words. */
   readonly stopWords?: readonly ByteText[];
+  /** FT.SYNUPDATE. Queries are expanded with them, so they do not affect the terms. */
+  readonly synonyms?: readonly SynonymGroup[];
   /** The version of the tokenizer and stemmers that derives the terms. Entries of one version are useless to another. */
   readonly analyzer: number;
   readonly options: readonly IndexOption[];
+}
+
+export interface SynonymGroup {
+  readonly id: ByteText;
+  readonly words: readonly ByteText[];
 }
 
 /** Options with which Redis saves memory. FT.INFO reports them, and they change nothing else. */

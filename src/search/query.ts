@@ -75,6 +75,8 @@ export interface TextNode {
   readonly kind: 'text';
   /** The TEXT attributes in which it is looked for. */
   readonly attributes: readonly number[];
+  /** The query names these attributes. */
+  readonly isScoped: boolean;
   readonly pattern: Pattern;
   /** If present, words with this stem match too, in attributes that are stemmed. */
   readonly stem?: ByteText;
@@ -85,6 +87,8 @@ export interface TextNode {
 export interface VectorQuery {
   readonly attribute: number;
   readonly vector: Vector;
+  /** The parameter that holds the vector. */
+  readonly parameter: ByteText;
   /** The name under which replies show the distance. */
   readonly distanceName: ByteText | undefined;
 }

@@ -48,6 +48,8 @@ export interface Search extends Query {
   readonly order: Order;
   /** INKEYS: no other key matches. */
   readonly keys: ReadonlySet<ByteText> | undefined;
+  /** Whether scores are computed. If not, the score of a match is that of its document. */
+  readonly isRanked: boolean;
   /** The words whose frequencies the scorer needs. If there are none, the search needs no statistics. */
   readonly scoredWords: readonly TextNode[];
 }

@@ -1,0 +1,27 @@
+/** The limits on definitions and queries. A document is matched within one tick, so they bound the time of that. */
+
+/** Attributes in an index, as in Redis. */
+export const MAX_ATTRIBUTES = 1024;
+
+/** Prefixes of an index. Every write compares its key with them. */
+export const MAX_PREFIXES = 1024;
+
+export const MAX_STOP_WORDS = 1024;
+
+/** Elements of a vector. */
+export const MAX_DIMENSIONS = 32_768;
+
+/** Levels of parentheses, negations and attribute names in a query. It bounds the recursion over the query tree. */
+export const MAX_QUERY_DEPTH = 128;
+
+/** Words, tags and ranges in a query. */
+export const MAX_QUERY_CLAUSES = 32_768;
+
+/** The length of a wildcard pattern or a fuzzy word. The time to compare it with a word is proportional to it. */
+export const MAX_PATTERN_BYTES = 1024;
+
+/** The sort value of a text is its beginning, because a search holds the sort values of all results in memory. */
+export const MAX_SORT_BYTES = 1024;
+
+/** A tag of HIGHLIGHT or a separator of SUMMARIZE, which a reply may repeat for every word. */
+export const MAX_MARK_BYTES = 256;

@@ -1,0 +1,70 @@
+/** Where the words of a query occur in a document, and whether they are close enough to each other. */
+
+import type { ByteText } from './byte-text.ts';
+import type { IndexDefinition, TextAttribute } from './definition.ts';
+import type { Document } from './document.ts';
+import { soundOf, stemOf } from './languages.ts';
+import { matchesPattern } from './patterns.ts';
+import type { Proximity, TextNode } from './query.ts';
+import { wordsOf } from './words.ts';
+
+/** Whether a word of a document matches a word of the query, directly or by its stem or sound. */
+export function matchesWord(node: TextNode, attribute: TextAttribute, word: ByteText, language: string): boolean {
+  const { pattern, stem, sound } = node;
+  if (matchesPattern(pattern, word)) return true;
+  if (stem !== undefined && attribute.isStemmed && (word === stem || stemOf(word, language) === stem)) return true;
+  return sound !== undefined && attribute.phonetic !== undefined && soundOf(word) === sound;
+}
+
+/** The positions in each attribute begin at a multiple of this, so that words of different attributes are never close. */
+const ATTRIBUTE_SPAN = 2 ** 32;
+
+/**
+ * Returns how often the word occurs, weighted by attribute, or undefined if it does not. If `positions` is given, it
+ * appends those of the occurrences, in no particular order.
+ */
+export function frequencyOf(
+  definition: IndexDefinition,
+  document: Document,
+  node: TextNode,
+  positions?: number[],
+): number | undefined {
+  let frequency: number | undefined;
+  for (const i of node.attributes) {
+    const attribute = definition.attributes[i];
+    const value = document.values[i];
+    if (attribute?.type !== 'TEXT' || value?.type !== 'TEXT') continue;
+    const words = wordsOf(definition, value).positions;
+    const isVerbatim = node.pattern.kind === 'exact' && node.stem === undefined && node.sound === undefined;
+    for (const word of isVerbatim ? [node.pattern.text] : words.keys()) {
+      const found = matchesWord(node, attribute, word, document.language) ? words.get(word) : undefined;
+      if (found === undefined) continue;
+      frequency = (frequency ?? 0) + found.length * attribute.weight;
+      if (positions !== undefined) for (const position of found) positions.push(i * ATTRIBUTE_SPAN + position);
+    }
+  }
+  return frequency;
+}
+
+/** Whether one position can be chosen from each list so that they are close enough. Sorts the lists, which are not empty. */
+export function areClose(lists: readonly number[][], { slop, isInOrder }: Proximity): boolean {
+  if (lists.length < 2) return true;
+  for (const list of lists) list.sort((a, b) => a - b);
+  const width = slop + lists.length - 1;
+  const next = lists.map(() => 0);
+  const current = (i: number): number => lists[i]?.[next[i] as number] ?? Infinity;
+  const advance = (i: number): number => (next[i] = (next[i] as number) + 1);
+  // Each round looks at the narrowest window that begins at the earliest remaining position, and then drops that position.
+  for (;;) {
+    let first = 0;
+    let end = current(0);
+    for (let i = 1; i < lists.length && end < Infinity; i++) {
+      if (isInOrder) while (current(i) <= end) advance(i);
+      else if (current(i) < current(first)) first = i;
+      end = Math.max(end, current(i));
+    }
+    if (end === Infinity) return false;
+    if (end - current(first) <= width) return true;
+    advance(first);
+  }
+}

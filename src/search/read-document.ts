@@ -1,0 +1,190 @@
+/** Reads the values of an index's attributes from a hash or a JSON document. */
+
+import { compilePath, type JsonPath } from '../json/path.ts';
+import { select } from '../json/select.ts';
+import { isArray, isNumber, type Json, JsonError, typeOf } from '../json/value.ts';
+import { latin1 } from '../util/bytes.ts';
+import { parseNumber } from './argument-reader.ts';
+import { type ByteText, decodeText, encodeText, foldCase } from './byte-text.ts';
+import type { Attribute, IndexDefinition, TagAttribute, VectorAttribute } from './definition.ts';
+import { type AttributeValue, type Document, IndexingFailure } from './document.ts';
+import { parsePoint } from './geo.ts';
+import { isLanguage } from './languages.ts';
+import { notSupported, SearchError } from './search-error.ts';
+import { decodeVector, vectorBytes, vectorOf } from './vectors.ts';
+
+export type DocumentSource =
+  | { readonly on: 'hash'; field(name: ByteText): Uint8Array | undefined }
+  | { readonly on: 'json'; readonly root: Json };
+
+/** Why a value does not fit its attribute. */
+type Problem = string;
+
+/**
+ * Returns undefined if the index's FILTER excludes the key. Whatever the key contains, this throws only what
+ * `source.field` throws. Requires: the source is of the type that the index is on.
+ */
+export function readDocument(
+  definition: IndexDefinition,
+  source: DocumentSource,
+): Document | IndexingFailure | undefined {
+  const values: (AttributeValue | undefined)[] = [];
+  for (const attribute of definition.attributes) {
+    const value =
+      source.on === 'hash'
+        ? hashValue(attribute, source.field(attribute.identifier))
+        : jsonValue(attribute, selectAt(definition, source.root, attribute.identifier));
+    if (typeof value === 'string') return new IndexingFailure(values.length, value);
+    values.push(value);
+  }
+  const language = scalarAt(definition, source, definition.languageField)?.toLowerCase();
+  const score = parseNumber(scalarAt(definition, source, definition.scoreField) ?? '');
+  return {
+    values,
+    language: language !== undefined && isLanguage(language) ? language : definition.language,
+    score: score !== undefined && Number.isFinite(score) && score >= 0 ? score : definition.score,
+  };
+}
+
+/** The hash fields, or JSON paths, on which a document depends. */
+export function fieldsRead({ attributes, languageField, scoreField }: IndexDefinition): ByteText[] {
+  const fields = [...attributes.map(({ identifier }) => identifier), languageField, scoreField];
+  return [...new Set(fields.filter((field) => field !== undefined))];
+}
+
+/** Throws `SearchError` unless documents can be read by this definition. */
+export function checkDefinition(definition: IndexDefinition): void {
+  if (definition.filter !== undefined) throw notSupported('FILTER');
+  if (definition.on === 'hash') return;
+  for (const identifier of fieldsRead(definition)) {
+    try {
+      pathOf(definition, identifier);
+    } catch (error) {
+      if (!(error instanceof JsonError)) throw error;
+      const problem = encodeText(error.message);
+      throw new SearchError(`Invalid JSONPath '${identifier}' in index '${definition.name}': ${problem}`);
+    }
+  }
+}
+
+const compiledPaths = new WeakMap<IndexDefinition, Map<ByteText, JsonPath>>();
+
+function pathOf(definition: IndexDefinition, identifier: ByteText): JsonPath {
+  let paths = compiledPaths.get(definition);
+  if (paths === undefined) compiledPaths.set(definition, (paths = new Map<ByteText, JsonPath>()));
+  let path = paths.get(identifier);
+  if (path === undefined) paths.set(identifier, (path = compilePath(decodeText(identifier))));
+  return path;
+}
+
+function selectAt(definition: IndexDefinition, root: Json, identifier: ByteText): Json[] | Problem {
+  try {
+    return select(root, pathOf(definition, identifier));
+  } catch (error) {
+    if (error instanceof JsonError) return error.message;
+    throw error;
+  }
+}
+
+/** The field of a hash, or the first string or number at a path. */
+function scalarAt(
+  definition: IndexDefinition,
+  source: DocumentSource,
+  identifier: ByteText | undefined,
+): ByteText | undefined {
+  if (identifier === undefined) return undefined;
+  if (source.on === 'hash') {
+    const bytes = source.field(identifier);
+    return bytes && latin1(bytes);
+  }
+  const selected = selectAt(definition, source.root, identifier);
+  const first = typeof selected === 'string' ? undefined : selected[0];
+  return typeof first === 'string' || isNumber(first) ? encodeText(String(first)) : undefined;
+}
+
+/** A value in an error message is cut to this length. */
+const QUOTED_BYTES = 64;
+
+function hashValue(attribute: Attribute, bytes: Uint8Array | undefined): AttributeValue | Problem | undefined {
+  if (bytes === undefined) return undefined;
+  if (attribute.type === 'VECTOR') {
+    const expected = vectorBytes(attribute);
+    if (bytes.length === expected) return { type: 'VECTOR', vectors: [decodeVector(attribute, bytes)] };
+    return `Could not add vector with blob size ${bytes.length} (expected size ${expected})`;
+  }
+  const text = latin1(bytes);
+  if (attribute.type !== 'NUMERIC') return valueOfTexts(attribute, [text]);
+  const number = parseNumber(text);
+  if (number === undefined) return `Invalid numeric value: '${text.slice(0, QUOTED_BYTES)}'`;
+  return { type: 'NUMERIC', numbers: [number] };
+}
+
+/** An array among the selected values stands for its elements, and null for nothing. */
+function jsonValue(attribute: Attribute, selected: Json[] | Problem): AttributeValue | Problem | undefined {
+  if (typeof selected === 'string') return selected;
+  if (selected.length === 0) return undefined;
+  if (attribute.type === 'VECTOR') return jsonVectors(attribute, selected);
+  const texts: ByteText[] = [];
+  const numbers: number[] = [];
+  for (const value of selected) {
+    for (const item of isArray(value) ? value : [value]) {
+      if (item === null) continue;
+      if (attribute.type === 'NUMERIC' && isNumber(item)) numbers.push(Number(item));
+      else if (attribute.type !== 'NUMERIC' && typeof item === 'string') texts.push(encodeText(item));
+      else if (attribute.type === 'TAG' && typeof item === 'boolean') texts.push(String(item));
+      else return `Invalid JSON type: a ${attribute.type} field cannot hold a value of type ${typeOf(item)}`;
+    }
+  }
+  return attribute.type === 'NUMERIC' ? { type: 'NUMERIC', numbers } : valueOfTexts(attribute, texts);
+}
+
+function jsonVectors(attribute: VectorAttribute, selected: readonly Json[]): AttributeValue | Problem {
+  const vectors = [];
+  for (const value of selected) {
+    for (const item of isArray(value) && !isNumber(value[0]) ? value : [value]) {
+      if (item === null) continue;
+      if (!isArray(item) || item.length !== attribute.dimensions || !item.every(isNumber)) {
+        return `Invalid vector: expected an array of ${attribute.dimensions} numbers`;
+      }
+      vectors.push(vectorOf(attribute, item.map(Number)));
+    }
+  }
+  return { type: 'VECTOR', vectors };
+}
+
+function valueOfTexts(
+  attribute: Extract<Attribute, { type: 'TAG' | 'TEXT' | 'GEO' }>,
+  texts: readonly ByteText[],
+): AttributeValue | Problem {
+  switch (attribute.type) {
+    case 'TAG':
+      return { type: 'TAG', tags: tagsOf(attribute, texts), first: texts[0] };
+    case 'TEXT':
+      return { type: 'TEXT', texts: texts.filter((text) => text !== '' || attribute.indexesEmpty), words: undefined };
+    case 'GEO': {
+      const points = texts.map(parsePoint);
+      return points.every((point) => point !== undefined) ? { type: 'GEO', points } : 'Invalid geo string';
+    }
+  }
+}
+
+function tagsOf({ separator, isCaseSensitive, indexesEmpty }: TagAttribute, texts: readonly ByteText[]): ByteText[] {
+  const tags: ByteText[] = [];
+  for (const text of texts) {
+    for (const part of separator !== '' && text.includes(separator) ? text.split(separator) : [text]) {
+      const tag = trimSpaces(part);
+      if (tag !== '' || indexesEmpty) tags.push(isCaseSensitive ? tag : foldCase(tag));
+    }
+  }
+  return tags;
+}
+
+/** `String.trim` would also remove the byte 0xa0, which is a part of many UTF-8 characters. */
+function trimSpaces(text: ByteText): ByteText {
+  const isSpace = (at: number): boolean => ' \t\n\v\f\r'.includes(text.charAt(at));
+  let start = 0;
+  let end = text.length;
+  while (start < end && isSpace(start)) start++;
+  while (start < end && isSpace(end - 1)) end--;
+  return text.slice(start, end);
+}

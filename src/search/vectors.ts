@@ -1,0 +1,91 @@
+/** Vectors: their binary form in hashes and parameters, and their distances. */
+
+import type { VectorAttribute, VectorElement } from './definition.ts';
+import type { Vector } from './query.ts';
+
+const ELEMENT_BYTES: Readonly<Record<VectorElement, number>> = {
+  FLOAT64: 8,
+  FLOAT32: 4,
+  FLOAT16: 2,
+  BFLOAT16: 2,
+  INT8: 1,
+  UINT8: 1,
+};
+
+export function vectorBytes({ element, dimensions }: VectorAttribute): number {
+  return ELEMENT_BYTES[element] * dimensions;
+}
+
+/** Copies little-endian elements. Requires: `bytes` has the length `vectorBytes(attribute)`. */
+export function decodeVector({ element }: VectorAttribute, bytes: Uint8Array): Vector {
+  // The copy is aligned, and every supported platform is little-endian.
+  const { buffer } = new Uint8Array(bytes);
+  switch (element) {
+    case 'FLOAT64':
+      return new Float64Array(buffer);
+    case 'FLOAT32':
+      return new Float32Array(buffer);
+    case 'FLOAT16':
+      return Float32Array.from(new Uint16Array(buffer), halfToNumber);
+    case 'BFLOAT16':
+      return new Float32Array(Uint32Array.from(new Uint16Array(buffer), (bits) => bits << 16).buffer);
+    case 'INT8':
+      return new Float32Array(new Int8Array(buffer));
+    case 'UINT8':
+      return new Float32Array(bytes);
+  }
+}
+
+/** IEEE 754 binary16: a sign, 5 bits of exponent and 10 of fraction. */
+function halfToNumber(bits: number): number {
+  const sign = bits >> 15 === 0 ? 1 : -1;
+  const exponent = (bits >> 10) & 0x1f;
+  const fraction = (bits & 0x3ff) / 1024;
+  if (exponent === 0x1f) return fraction === 0 ? sign * Infinity : NaN;
+  return exponent === 0 ? sign * fraction * 2 ** -14 : sign * (1 + fraction) * 2 ** (exponent - 15);
+}
+
+export function vectorOf({ element }: VectorAttribute, numbers: readonly number[]): Vector {
+  return element === 'FLOAT64' ? new Float64Array(numbers) : new Float32Array(numbers);
+}
+
+/**
+ * As in Redis, L2 is the squared Euclidean distance, IP is 1 minus the inner product, and COSINE is 1 minus the cosine.
+ * The result has the precision of the elements. A vector that contains NaN is infinitely far from all others.
+ */
+export function distanceBetween({ metric, element }: VectorAttribute, a: Vector, b: Vector): number {
+  const round = element === 'FLOAT64' ? Number : Math.fround;
+  const similarity = metric === 'IP' ? innerProduct : cosine;
+  const distance = round(metric === 'L2' ? squaredDistance(a, b) : 1 - round(similarity(a, b)));
+  return Number.isNaN(distance) ? Infinity : distance;
+}
+
+function squaredDistance(a: Vector, b: Vector): number {
+  let sum = 0;
+  for (let i = 0; i < a.length; i++) {
+    const difference = (a[i] as number) - (b[i] as number);
+    sum += difference * difference;
+  }
+  return sum;
+}
+
+function innerProduct(a: Vector, b: Vector): number {
+  let sum = 0;
+  for (let i = 0; i < a.length; i++) sum += (a[i] as number) * (b[i] as number);
+  return sum;
+}
+
+/** A zero vector counts as orthogonal to all others. */
+function cosine(a: Vector, b: Vector): number {
+  let product = 0;
+  let aSquared = 0;
+  let bSquared = 0;
+  for (let i = 0; i < a.length; i++) {
+    const x = a[i] as number;
+    const y = b[i] as number;
+    product += x * y;
+    aSquared += x * x;
+    bSquared += y * y;
+  }
+  return product === 0 ? 0 : product / Math.sqrt(aSquared * bSquared);
+}

@@ -1,0 +1,99 @@
+/** Splits text into words, by the rules of Redis. */
+
+import { type ByteText, foldCase } from './byte-text.ts';
+import type { IndexDefinition } from './definition.ts';
+import type { Document, TextValue, Words } from './document.ts';
+
+const DEFAULT_STOP_WORDS: ReadonlySet<ByteText> = new Set(
+  (
+    'a is the an and are as at be but by for if in into it no not of on or such that their then there these they ' +
+    'this to was will with'
+  ).split(' '),
+);
+
+/** The distance between the values of a JSON array, so that a phrase does not span two. */
+const POSITION_GAP = 100;
+
+const BACKSLASH = 0x5c;
+
+/** Whether the byte belongs to a word: an ASCII letter or digit, an underscore, or a part of any other character. */
+export function isWordByte(code: number): boolean {
+  const letter = code | 0x20;
+  return (letter >= 0x61 && letter <= 0x7a) || (code >= 0x30 && code <= 0x39) || code === 0x5f || code >= 0x80;
+}
+
+/** The end of the word that begins at `start`. A backslash makes the next byte a part of the word. */
+export function wordEnd(text: ByteText, start: number): number {
+  let at = start;
+  while (at < text.length) {
+    const code = text.charCodeAt(at);
+    if (code === BACKSLASH && at + 1 < text.length) at += 2;
+    else if (isWordByte(code)) at++;
+    else break;
+  }
+  return at;
+}
+
+export function unescape(text: ByteText): ByteText {
+  return text.includes('\\') ? text.replaceAll(/\\(.)/gs, '$1') : text;
+}
+
+/** Calls `visit` with each word, in lower case, and with its place in the text. Stop words are included. */
+export function forEachWord(text: ByteText, visit: (word: ByteText, start: number, end: number) => void): void {
+  for (let start = 0; start < text.length; start++) {
+    const end = wordEnd(text, start);
+    if (end > start) visit(foldCase(unescape(text.slice(start, end))), start, end);
+    start = end;
+  }
+}
+
+const customStopWords = new WeakMap<readonly ByteText[], ReadonlySet<ByteText>>();
+
+export function stopWordsOf({ stopWords }: IndexDefinition): ReadonlySet<ByteText> {
+  if (stopWords === undefined) return DEFAULT_STOP_WORDS;
+  let set = customStopWords.get(stopWords);
+  if (set === undefined) customStopWords.set(stopWords, (set = new Set(stopWords)));
+  return set;
+}
+
+/** An empty text, which a value has only with INDEXEMPTY, consists of the empty word. */
+export function wordsOf(definition: IndexDefinition, value: TextValue): Words {
+  if (value.words !== undefined) return value.words;
+  const stopWords = stopWordsOf(definition);
+  const positions = new Map<ByteText, number[]>();
+  let count = 0;
+  let gaps = 0;
+  const add = (word: ByteText): void => {
+    if (stopWords.has(word)) return;
+    const known = positions.get(word);
+    if (known === undefined) positions.set(word, [gaps + count]);
+    else known.push(gaps + count);
+    count++;
+  };
+  for (const text of value.texts) {
+    if (text === '') add(text);
+    else forEachWord(text, add);
+    gaps += POSITION_GAP;
+  }
+  return (value.words = { positions, count });
+}
+
+/** Calls `visit` for each indexed TEXT attribute that the document has. */
+export function forEachText(
+  definition: IndexDefinition,
+  document: Document,
+  visit: (words: Words, weight: number) => void,
+): void {
+  definition.attributes.forEach((attribute, i) => {
+    const value = document.values[i];
+    if (attribute.type !== 'TEXT' || !attribute.isIndexed || value?.type !== 'TEXT') return;
+    visit(wordsOf(definition, value), attribute.weight);
+  });
+}
+
+/** The number of words in the document, each multiplied by the weight of its attribute. */
+export function lengthOf(definition: IndexDefinition, document: Document): number {
+  let length = 0;
+  forEachText(definition, document, ({ count }, weight) => (length += count * weight));
+  return length;
+}
