@@ -6,6 +6,7 @@ import { after, before, test } from 'node:test';
 import { hashCommands } from '../../src/commands/collections/hash.ts';
 import { listCommands } from '../../src/commands/collections/list.ts';
 import { setCommands } from '../../src/commands/collections/set.ts';
+import { jsonCommands } from '../../src/commands/json/json.ts';
 import { sortedSetCommands } from '../../src/commands/sorted-sets/sorted-set.ts';
 import { streamCommands } from '../../src/commands/streams/stream.ts';
 import { CommandRunner } from '../support/command-runner.ts';
@@ -16,9 +17,16 @@ import { startRedis } from '../support/redis-process.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
 /** What redis-server 7.0 does not have, or is written with its source in the file instead of recorded. */
-const NOT_RECORDED = new Set(['newer', 'range-keys', 'time']);
+const NOT_RECORDED = new Set(['json', 'newer', 'range-keys', 'time']);
 
-const COLLECTIONS = [...hashCommands, ...listCommands, ...setCommands, ...sortedSetCommands, ...streamCommands];
+const COLLECTIONS = [
+  ...hashCommands,
+  ...listCommands,
+  ...setCommands,
+  ...sortedSetCommands,
+  ...streamCommands,
+  ...jsonCommands,
+];
 
 const names = readdirSync(new URL('../../../test/commands/scripts', import.meta.url)).map((file) =>
   file.replace(/\.txt$/, ''),

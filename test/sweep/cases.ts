@@ -147,6 +147,12 @@ const sortedSets = [
   'ZADD new 1 a ; ZDIFFSTORE new % {new}',
 ];
 
+const json = [
+  'JSON.MSET {k# . #} ; JSON.MGET {k#} .',
+  'JSON.SET new . [] ; JSON.ARRAPPEND new . {#} ; JSON.ARRINSERT new . 1 {#} ; JSON.GET new {[#]} ; JSON.RESP new',
+  'JSON.SET new . [0] ; JSON.MSET {new [0] #}',
+];
+
 const geo = [
   'GEOADD new {13.# 52.# #}',
   ...each('GEOPOS GEOHASH', '$ geo {#}'),
@@ -252,6 +258,7 @@ export const CASES: readonly string[] = [
   sets,
   sortedSets,
   geo,
+  json,
   streams,
   keys,
   scripts,
