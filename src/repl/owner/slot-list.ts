@@ -22,7 +22,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { MemberId } from '../../cluster/member.ts';
 import type { Log } from '../../env/env.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { RowType } from '../../keyspace/rows/head.ts';
+import { isRowType, type RowType } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
@@ -120,10 +120,10 @@ export function decodeList(payload: Uint8Array): RowList {
   while (reader.left > 0) {
     const name = latin1(reader.block());
     const type = reader.u8();
-    if (type > 6) throw new DamagedError('LIST answer contains a row of an unknown type');
+    if (!isRowType(type)) throw new DamagedError('LIST answer contains a row of an unknown type');
     const version = readVersion(reader.raw(VERSION_BYTES), 0);
     if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('version timestamp exceeds 2^53');
-    rows.push({ name, type: type as RowType, version, expiresAtMs: reader.u64() });
+    rows.push({ name, type, version, expiresAtMs: reader.u64() });
   }
   return { rows, complete };
 }
