@@ -34,13 +34,20 @@ function angleOf({ radius, unit }: GeoNode): number {
   return (radius * UNIT_METRES[unit]) / EARTH_METRES;
 }
 
-/** Uses the haversine formula. */
+/** The distance as an angle at the center of the Earth, by the haversine formula. */
+function angleBetween(a: GeoPoint, b: GeoPoint): number {
+  const north = Math.sin(((b.latitude - a.latitude) * RADIANS) / 2);
+  const east = Math.sin(((b.longitude - a.longitude) * RADIANS) / 2);
+  const haversine = north ** 2 + Math.cos(a.latitude * RADIANS) * Math.cos(b.latitude * RADIANS) * east ** 2;
+  return 2 * Math.asin(Math.sqrt(Math.min(haversine, 1)));
+}
+
+export function metresBetween(a: GeoPoint, b: GeoPoint): number {
+  return angleBetween(a, b) * EARTH_METRES;
+}
+
 export function isInCircle(circle: GeoNode, point: GeoPoint): boolean {
-  const { center } = circle;
-  const north = Math.sin(((point.latitude - center.latitude) * RADIANS) / 2);
-  const east = Math.sin(((point.longitude - center.longitude) * RADIANS) / 2);
-  const haversine = north ** 2 + Math.cos(center.latitude * RADIANS) * Math.cos(point.latitude * RADIANS) * east ** 2;
-  return 2 * Math.asin(Math.sqrt(Math.min(haversine, 1))) <= angleOf(circle);
+  return angleBetween(circle.center, point) <= angleOf(circle);
 }
 
 /** More than any rounding error of `isInCircle`, in degrees. */

@@ -1,0 +1,174 @@
+/** The functions of expressions. An argument of the wrong type makes the result null. Lengths and offsets count bytes. */
+
+import { bytesText } from '../../util/bytes.ts';
+import { type ByteText, decodeText, encodeText, foldCase } from '../byte-text.ts';
+import { metresBetween, parsePoint } from '../geo.ts';
+import type { GeoPoint } from '../query.ts';
+import { SearchError } from '../search-error.ts';
+import { MAX_TEXT_BYTES } from './limits.ts';
+import { dateOf, dayOfYear, DEFAULT_TIME_FORMAT, formatTime, parseTime } from './time.ts';
+import { isTrue, numberOf, scalarText, type Value } from './value.ts';
+
+interface BuiltIn {
+  readonly arity: readonly [least: number, most: number];
+  readonly apply: (args: readonly Value[]) => Value;
+}
+
+export const FUNCTIONS: ReadonlyMap<string, BuiltIn> = new Map(
+  Object.entries<BuiltIn>({
+    exists: { arity: [1, 1], apply: ([value]) => Number(value !== null) },
+    case: { arity: [3, 3], apply: ([condition, then, otherwise]) => (isTrue(condition) ? then : otherwise) ?? null },
+    to_number: ofNumber((number) => number),
+    to_str: ofText((text) => text),
+
+    abs: ofNumber(Math.abs),
+    ceil: ofNumber(Math.ceil),
+    exp: ofNumber(Math.exp),
+    floor: ofNumber(Math.floor),
+    log: ofNumber(Math.log),
+    log2: ofNumber(Math.log2),
+    sqrt: ofNumber(Math.sqrt),
+
+    lower: ofText(foldCase),
+    upper: ofText(upperCase),
+    strlen: ofText((text) => text.length),
+    startswith: ofTwoTexts((text, prefix) => Number(text.startsWith(prefix))),
+    contains: ofTwoTexts(occurrences),
+    substr: { arity: [3, 3], apply: substring },
+    format: { arity: [1, Infinity], apply: format },
+    split: { arity: [1, 3], apply: split },
+
+    timefmt: { arity: [1, 2], apply: timeText },
+    parsetime: { arity: [1, 2], apply: timeOfText },
+    minute: ofDate((date) => date.setUTCSeconds(0) / 1000),
+    hour: ofDate((date) => date.setUTCMinutes(0, 0) / 1000),
+    day: ofDate((date) => date.setUTCHours(0, 0, 0) / 1000),
+    month: ofDate((date) => new Date(date.setUTCDate(1)).setUTCHours(0, 0, 0) / 1000),
+    dayofweek: ofDate((date) => date.getUTCDay()),
+    dayofmonth: ofDate((date) => date.getUTCDate()),
+    dayofyear: ofDate(dayOfYear),
+    monthofyear: ofDate((date) => date.getUTCMonth()),
+    year: ofDate((date) => date.getUTCFullYear()),
+
+    geodistance: { arity: [2, 4], apply: geoDistance },
+  }),
+);
+
+/** A function of one argument, which `convert` gives its type. */
+function ofOne<T>(convert: (value: Value | undefined) => T | undefined, apply: (argument: T) => Value): BuiltIn {
+  return {
+    arity: [1, 1],
+    apply: ([value]) => {
+      const argument = convert(value);
+      return argument === undefined ? null : apply(argument);
+    },
+  };
+}
+
+function ofNumber(apply: (number: number) => Value): BuiltIn {
+  return ofOne(numberOf, apply);
+}
+
+function ofText(apply: (text: ByteText) => Value): BuiltIn {
+  return ofOne(scalarText, apply);
+}
+
+function ofDate(apply: (date: Date) => Value): BuiltIn {
+  return ofOne((value) => dateOf(numberOf(value)), apply);
+}
+
+function ofTwoTexts(apply: (a: ByteText, b: ByteText) => Value): BuiltIn {
+  return {
+    arity: [2, 2],
+    apply: (args) => {
+      const [a, b] = args.map(scalarText);
+      return a === undefined || b === undefined ? null : apply(a, b);
+    },
+  };
+}
+
+/** If the bytes are not UTF-8, only ASCII letters change. */
+function upperCase(text: ByteText): ByteText {
+  const decoded = decodeText(text);
+  if (encodeText(decoded) === text) return encodeText(decoded.toUpperCase());
+  return text.replaceAll(/[a-z]/g, (letter) => letter.toUpperCase());
+}
+
+/** Occurrences may overlap. */
+function occurrences(text: ByteText, part: ByteText): number {
+  if (part === '') return text.length + 1;
+  let count = 0;
+  for (let at = text.indexOf(part); at >= 0; at = text.indexOf(part, at + 1)) count++;
+  return count;
+}
+
+/** A negative offset counts from the end. A count of -1 takes the rest, -2 all of it but one byte, and so on. */
+function substring([value, ...numbers]: readonly Value[]): Value {
+  const text = scalarText(value);
+  const [offset, count] = numbers.map(numberOf);
+  if (text === undefined || offset === undefined || count === undefined) return null;
+  const rest = text.slice(offset);
+  return rest.slice(0, count < 0 ? Math.max(rest.length + count + 1, 0) : count);
+}
+
+/** `%s` stands for the next argument and `%%` for a percent sign. */
+function format([template, ...args]: readonly Value[]): Value {
+  if (typeof template !== 'string') return null;
+  let next = 0;
+  let text = '';
+  for (const [piece] of template.matchAll(/%.?|[^%]+/gs)) {
+    if (piece === '%s' && next < args.length) text += scalarText(args[next++]) ?? '(null)';
+    else if (piece === '%%') text += '%';
+    else if (piece.startsWith('%')) return null;
+    else text += piece;
+    checkLength(text);
+  }
+  return text;
+}
+
+function checkLength(text: ByteText): ByteText {
+  if (text.length <= MAX_TEXT_BYTES) return text;
+  throw new SearchError(`ERR a string in an expression may be at most ${bytesText(MAX_TEXT_BYTES)} long`);
+}
+
+/** Splits at any of the separators, strips any of the given characters from each part, and drops empty parts. */
+function split([text, separators = ',', stripped = ' ']: readonly Value[]): Value {
+  if (typeof text !== 'string' || typeof separators !== 'string' || typeof stripped !== 'string') return null;
+  checkLength(text);
+  const parts: ByteText[] = [];
+  for (let at = 0, start = 0; at <= text.length; at++) {
+    if (at < text.length && !separators.includes(text.charAt(at))) continue;
+    let end = at;
+    while (start < end && stripped.includes(text.charAt(start))) start++;
+    while (start < end && stripped.includes(text.charAt(end - 1))) end--;
+    if (start < end) parts.push(text.slice(start, end));
+    start = at + 1;
+  }
+  return parts;
+}
+
+function timeText([seconds, template = DEFAULT_TIME_FORMAT]: readonly Value[]): Value {
+  const date = dateOf(numberOf(seconds));
+  if (date === undefined || typeof template !== 'string') return null;
+  return checkLength(formatTime(date, checkLength(template)));
+}
+
+function timeOfText([value, template = DEFAULT_TIME_FORMAT]: readonly Value[]): Value {
+  const text = scalarText(value);
+  if (text === undefined || typeof template !== 'string') return null;
+  return parseTime(text, checkLength(template)) ?? null;
+}
+
+/** Each of the two points is a string `longitude,latitude` or two numbers. The result is in metres, to a centimetre. */
+function geoDistance(args: readonly Value[]): Value {
+  const points: GeoPoint[] = [];
+  for (let i = 0; i < args.length; i++) {
+    const text = numberOf(args[i]) === undefined ? args[i] : `${numberOf(args[i])},${numberOf(args[++i])}`;
+    const point = typeof text === 'string' ? parsePoint(text) : undefined;
+    if (point === undefined) return null;
+    points.push(point);
+  }
+  const [from, to] = points;
+  if (from === undefined || to === undefined || points.length > 2) return null;
+  return Math.round(metresBetween(from, to) * 100) / 100;
+}

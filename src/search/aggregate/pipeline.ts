@@ -1,0 +1,93 @@
+/** A running aggregation. It does no I/O: its driver supplies pages of matches when it asks for them. */
+
+import { assert } from '../../util/assert.ts';
+import { MAX_AGGREGATION_BYTES } from './limits.ts';
+import { MemoryBudget, sizeOfRow } from './memory-budget.ts';
+import type { Aggregation } from './plan.ts';
+import { type Flow, inSlices, keepRows, runStep, type Signal } from './steps.ts';
+import type { ResultRow } from './value.ts';
+
+export interface Results {
+  /** The rows that were counted for these results, before SORTBY's MAX and LIMIT. It is at least their number. */
+  readonly total: number;
+  readonly rows: readonly ResultRow[];
+  /** Whether the pipeline has ended. As in Redis, results that have the size that was asked for never say so. */
+  readonly isLast: boolean;
+}
+
+export class Pipeline {
+  private readonly budget: MemoryBudget;
+  private readonly output: Flow;
+  private page: readonly ResultRow[] | undefined = undefined;
+  private hasAllMatches = false;
+  private hasEnded = false;
+  private readonly ready: ResultRow[] = [];
+  private counted = 0;
+
+  /** `random` returns an integer from 0 up to, but not including, its argument. */
+  constructor(
+    { steps, countsAll }: Pick<Aggregation, 'steps' | 'countsAll'>,
+    random: (bound: number) => number,
+    limitBytes = MAX_AGGREGATION_BYTES,
+  ) {
+    this.budget = new MemoryBudget(limitBytes);
+    const context = { budget: this.budget, random, countsAll };
+    const countedAt = steps.findLastIndex(({ kind }) => kind === 'group' || kind === 'filter') + 1;
+    let flow = this.matches();
+    for (const step of steps.slice(0, countedAt)) flow = runStep(step, flow, context);
+    flow = keepRows(flow, () => ++this.counted > 0);
+    for (const step of steps.slice(countedAt)) flow = runStep(step, flow, context);
+    this.output = flow;
+  }
+
+  /** The estimated memory that it holds. */
+  get usedBytes(): number {
+    return this.budget.usedBytes;
+  }
+
+  /**
+   * Works until `count` rows are ready or the pipeline has ended, and then returns `ready`. If it returns a signal, the
+   * driver obeys that and calls again. Throws `SearchError`, after which the pipeline is unusable.
+   */
+  advance(count: number): Signal | 'ready' {
+    while (this.ready.length < count && !this.hasEnded) {
+      const { done, value } = this.output.next();
+      if (done === true) this.hasEnded = true;
+      else if (typeof value === 'string') return value;
+      else {
+        this.budget.take(sizeOfRow(value));
+        this.ready.push(value);
+      }
+    }
+    return 'ready';
+  }
+
+  /** Answers `needs-matches` with further rows, or with undefined if there are no more. */
+  supply(page: readonly ResultRow[] | undefined): void {
+    assert(this.page === undefined && !this.hasAllMatches, 'a pipeline must be given only the pages that it asks for');
+    this.page = page;
+    this.hasAllMatches = page === undefined;
+  }
+
+  /** Removes up to `count` rows that are ready. */
+  take(count: number): Results {
+    const rows = this.ready.splice(0, count);
+    for (const row of rows) this.budget.release(sizeOfRow(row));
+    const total = Math.max(this.counted, rows.length);
+    this.counted = 0;
+    return { total, rows, isLast: this.hasEnded && this.ready.length === 0 };
+  }
+
+  private *matches(): Flow {
+    for (;;) {
+      while (this.page === undefined && !this.hasAllMatches) yield 'needs-matches';
+      const { page } = this;
+      if (page === undefined) return;
+      const bytes = page.reduce((sum, row) => sum + sizeOfRow(row), 0);
+      this.budget.take(bytes);
+      yield* inSlices(page);
+      this.budget.release(bytes);
+      this.page = undefined;
+    }
+  }
+}
