@@ -25,6 +25,7 @@ export interface Field {
 
 /** A part of a word in a tag: an escaped character, or some that need no escape. Most punctuation does not. */
 const TAG_PART = /\\.|[^\\|{}* \t\r\n]+/sy;
+const DOTTED_NAME = /\w+[.-][\w.-]+(?=:)/y;
 const SPACES = /[ \t\r\n]*/y;
 const SEPARATORS = /[ \t\r\n,]*/y;
 
@@ -48,10 +49,15 @@ export class FilterParser {
     this.scanner = scanner;
   }
 
-  /** Reads `@name`. */
+  /** Reads `@name`. The dots and hyphens in the name of an attribute need no escape, since LangChain writes none. */
   field(): Field {
-    this.scanner.expect('@');
-    return { at: this.scanner.at - 1, name: this.scanner.name() };
+    const { scanner } = this;
+    scanner.expect('@');
+    const start = scanner.at;
+    const dotted = scanner.match(DOTTED_NAME);
+    if (dotted !== undefined && attributeNamed(this.definition, dotted) >= 0) return { at: start - 1, name: dotted };
+    scanner.at = start;
+    return { at: start - 1, name: scanner.name() };
   }
 
   /**
@@ -98,6 +104,17 @@ export class FilterParser {
     if (!attribute.indexesEmpty && patterns.some(({ text }) => text === '')) throw new SearchError(NEEDS_INDEXEMPTY);
     const fold = (pattern: Pattern): Pattern => ({ ...pattern, text: foldCase(pattern.text) });
     return { kind: 'tag', attribute: position, patterns: attribute.isCaseSensitive ? patterns : patterns.map(fold) };
+  }
+
+  /** Reads what follows `@name:({` in `@name:({a}|{b})`, which is how LangChain writes `@name:{a|b}`. */
+  tagAlternatives(field: Field): QueryNode {
+    const children = [this.tags(field)];
+    while (!this.scanner.take(')')) {
+      this.scanner.expect('|');
+      this.scanner.expect('{');
+      children.push(this.tags(field));
+    }
+    return { kind: 'or', children };
   }
 
   private tag(): Pattern {

@@ -185,6 +185,7 @@ class QueryParser {
     }
     scanner.expect(':');
     if (fields.length === 1 && scanner.take('{')) return filters.tags(field);
+    if (fields.length === 1 && scanner.match(/\(\s*\{/y) !== undefined) return filters.tagAlternatives(field);
     if (fields.length === 1 && scanner.take('[')) return filters.brackets(field);
 
     const named = new Set(fields.map((each) => filters.resolve(each, 'TEXT')));

@@ -9,8 +9,9 @@ import { type ByteText, decodeText, encodeText, foldCase } from './byte-text.ts'
 import type { Attribute, IndexDefinition, TagAttribute, VectorAttribute } from './definition.ts';
 import { type AttributeValue, type Document, IndexingFailure } from './document.ts';
 import { parsePoint } from './geo.ts';
+import { filterOf } from './index-filter.ts';
 import { isLanguage } from './languages.ts';
-import { notSupported, SearchError } from './search-error.ts';
+import { SearchError } from './search-error.ts';
 import { decodeVector, vectorBytes, vectorOf } from './vectors.ts';
 
 export type DocumentSource =
@@ -26,8 +27,11 @@ type Problem = string;
  */
 export function readDocument(
   definition: IndexDefinition,
-  source: DocumentSource,
+  source: DocumentSource & { key(): ByteText },
 ): Document | IndexingFailure | undefined {
+  const filter = filterOf(definition);
+  if (filter?.accepts(source.key(), (identifier) => scalarAt(definition, source, identifier)) === false)
+    return undefined;
   const values: (AttributeValue | undefined)[] = [];
   for (const attribute of definition.attributes) {
     const value =
@@ -47,16 +51,18 @@ export function readDocument(
 }
 
 /** The hash fields, or JSON paths, on which a document depends. */
-export function fieldsRead({ attributes, languageField, scoreField }: IndexDefinition): ByteText[] {
-  const fields = [...attributes.map(({ identifier }) => identifier), languageField, scoreField];
+export function fieldsRead(definition: IndexDefinition): ByteText[] {
+  const { attributes, languageField, scoreField } = definition;
+  const filtered = filterOf(definition)?.identifiers ?? [];
+  const fields = [...attributes.map(({ identifier }) => identifier), ...filtered, languageField, scoreField];
   return [...new Set(fields.filter((field) => field !== undefined))];
 }
 
 /** Throws `SearchError` unless documents can be read by this definition. */
 export function checkDefinition(definition: IndexDefinition): void {
-  if (definition.filter !== undefined) throw notSupported('FILTER');
+  const identifiers = fieldsRead(definition);
   if (definition.on === 'hash') return;
-  for (const identifier of fieldsRead(definition)) {
+  for (const identifier of identifiers) {
     try {
       pathOf(definition, identifier);
     } catch (error) {
@@ -86,7 +92,7 @@ function selectAt(definition: IndexDefinition, root: Json, identifier: ByteText)
   }
 }
 
-/** The field of a hash, or the first string or number at a path. */
+/** The field of a hash, or the first scalar at a path. A boolean is 1 or 0, as in replies. */
 function scalarAt(
   definition: IndexDefinition,
   source: DocumentSource,
@@ -99,6 +105,7 @@ function scalarAt(
   }
   const selected = selectAt(definition, source.root, identifier);
   const first = typeof selected === 'string' ? undefined : selected[0];
+  if (typeof first === 'boolean') return first ? '1' : '0';
   return typeof first === 'string' || isNumber(first) ? encodeText(String(first)) : undefined;
 }
 

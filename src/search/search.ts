@@ -83,9 +83,14 @@ export interface Match extends Ranked {
   readonly distances: readonly (readonly [name: ByteText, distance: number])[];
 }
 
-/** A total order: by sort value, with null last in both directions, and then by ascending key. */
+/**
+ * A total order: by sort value, with null last in both directions, and then by key. SORTBY with DESC also reverses the
+ * keys, as Redis reverses the order of insertion. Keys often end in a counter or a time, so the newest comes first.
+ */
 export function compareRanked(order: Order, a: Ranked, b: Ranked): number {
-  if (a.sortValue === b.sortValue) return compareText(a.key, b.key);
+  if (a.sortValue === b.sortValue) {
+    return order.isDescending && order.by !== 'score' ? compareText(b.key, a.key) : compareText(a.key, b.key);
+  }
   if (a.sortValue === null) return 1;
   if (b.sortValue === null) return -1;
   return a.sortValue < b.sortValue === order.isDescending ? 1 : -1;

@@ -19,9 +19,14 @@ export function define(schema: string): IndexDefinition {
   return parseCreate(['index', ...encodeText(schema).split(' ')]);
 }
 
-export function sourceOf(contents: Contents): DocumentSource {
-  if (typeof contents === 'string') return { on: 'json', root: parseJson(contents) };
-  return { on: 'hash', field: (name) => (contents[name] === undefined ? undefined : Buffer.from(contents[name])) };
+export function sourceOf(contents: Contents, name = 'key'): DocumentSource & { key(): string } {
+  const key = (): string => name;
+  if (typeof contents === 'string') return { on: 'json', key, root: parseJson(contents) };
+  return {
+    on: 'hash',
+    key,
+    field: (field) => (contents[field] === undefined ? undefined : Buffer.from(contents[field])),
+  };
 }
 
 export function floats(...numbers: readonly number[]): Buffer {
@@ -35,7 +40,7 @@ export class Corpus {
   constructor(schema: string, keys: Readonly<Record<string, Contents>>) {
     this.definition = define(schema);
     for (const [key, contents] of Object.entries(keys)) {
-      const document = readDocument(this.definition, sourceOf(contents));
+      const document = readDocument(this.definition, sourceOf(contents, key));
       if (document !== undefined && !(document instanceof IndexingFailure)) this.documents.set(key, document);
     }
   }

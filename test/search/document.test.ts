@@ -59,6 +59,20 @@ test('a JSON path may select several values', () => {
   assert.deepEqual(distances, [0, 1]);
 });
 
+test('FILTER sees the key, the attributes and other fields', () => {
+  const keys = {
+    a1: { years: '20', kind: 'x' },
+    a2: { years: '9', kind: 'x' },
+    a3: { years: '20' },
+    b: { years: '20' },
+  };
+  const indexed = (filter: string): string =>
+    new Corpus(`FILTER ${filter} SCHEMA years AS age NUMERIC`, keys).keys('*');
+  assert.equal(indexed('@age>16&&startswith(@__key,"a")'), 'a1 a3');
+  assert.equal(indexed('@kind=="x"'), 'a1 a2');
+  assert.throws(() => indexed('@age>'), /offset/);
+});
+
 test('every type of vector element is decoded', () => {
   const blobs = { FLOAT16: '003e00c0', BFLOAT16: 'c03f00c0', FLOAT32: floats(1.5, -2).toString('hex') };
   const vectorIn = (type: string, hex: string): number[] => {

@@ -105,6 +105,7 @@ test('tags, numbers, circles and missing fields', () => {
     '@tags:{ new  york | sale }': 'a b',
     '@tags:{new\\ york}': 'a',
     '@tags:{$tag}': 'a',
+    '@tags:({$tag}|{sale})': 'a b',
     '@tags:{s*}': 'a b',
     '@tags:{*ork}': 'a',
     '@tags:{""}': 'c',
@@ -154,6 +155,7 @@ test('matches are ordered by score, attribute or distance, and then by key', () 
   assert.equal(shop.ranked('@tags:{sport} ~@tags:{sale}'), 'b a');
   assert.equal(shop.ranked('(track)=>{$weight: 0.01} | hand'), 'c a');
   assert.equal(shop.ranked('*', { sortBy: { name: 'price', isDescending: true } }), 'c a b d');
+  assert.equal(shop.ranked('*', { sortBy: { name: 'code', isDescending: true } }), 'b d c a');
   assert.equal(shop.ranked('*', { sortBy: { name: 'title', isDescending: false } }), 'b a c d');
   const nearest = shop.matches('(@price:[-10 100])=>[KNN 5 @v $point EF_RUNTIME 10 AS far]', { params });
   assert.deepEqual(
