@@ -13,7 +13,7 @@ export interface UserLine {
   readonly rules: readonly string[];
 }
 
-const NO_MODULES = 'Redis modules are not supported: their commands are unavailable';
+const NO_MODULES = 'Redis modules are not supported; JSON and search are built in';
 
 /** Options of the modules that come with Redis 8, and those of others, `module.option`. */
 const MODULE_OPTION = /^(?:bf|cf|search|ts)-[a-z0-9_-]+$|^[a-z0-9_-]+\.[a-z0-9._-]+$/;

@@ -14,6 +14,7 @@ import { MapReply, type Reply, SetReply, SimpleString } from '../commands/reply.
 import { container, plainRow, type PlainRow, syntaxError } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
 import { keyIndexes } from '../commands/table.ts';
+import { isOfModule } from './modules.ts';
 
 const FLAGS = ['loading', 'stale'] as const;
 
@@ -55,7 +56,7 @@ function list(_view: View, args: Args, { server }: ServerContext): Reply {
   const value = args.text(4).toLowerCase();
   switch (args.upper(3)) {
     case 'MODULE':
-      return [];
+      return all.filter(([name]) => isOfModule(name, value)).map(([name]) => name);
     case 'ACLCAT':
       return all.filter(([, command]) => categoriesOf(command).includes(value)).map(([name]) => name);
     case 'PATTERN': {

@@ -27,6 +27,7 @@ import {
 import { type Reply, VerbatimReply } from '../commands/reply.ts';
 import { plainRow } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
+import { moduleFields } from './modules.ts';
 
 interface Section {
   readonly title: string;
@@ -61,7 +62,7 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['stats', { title: 'Stats', isDefault: true, fields: statFields }],
   ['replication', { title: 'Replication', isDefault: true, fields: replicationFields }],
   ['cpu', { title: 'CPU', isDefault: true, fields: cpuFields }],
-  ['modules', { title: 'Modules', isDefault: true, fields: () => [] }],
+  ['modules', { title: 'Modules', isDefault: true, fields: moduleFields }],
   ['commandstats', { title: 'Commandstats', isDefault: false, fields: commandStatFields }],
   ['errorstats', { title: 'Errorstats', isDefault: true, fields: errorStatFields }],
   ['latencystats', { title: 'Latencystats', isDefault: false, fields: latencyStatFields }],

@@ -13,8 +13,9 @@ import { waitaofRow } from './waitaof.ts';
 import { replicationRows } from './replication.ts';
 import { sentinelCommand } from './sentinel.ts';
 import type { Server } from '../run/server-state.ts';
+import { moduleList } from './modules.ts';
 
-const NO_MODULES = 'ERR Kvorum does not support Redis modules';
+const NO_MODULES = 'ERR Kvorum does not support Redis modules; JSON and search are built in';
 
 function time(_view: View, _args: Args, { server }: ServerContext): Reply {
   const us = Math.floor(server.wallClockUs.now());
@@ -199,7 +200,7 @@ export const serverCommands: readonly ServerCommand[] = [
     name: 'module',
     group: 'server',
     since: '4.0.0',
-    summary: 'Redis modules are not supported.',
+    summary: 'Lists the built-in modules. No other module can be loaded.',
     subcommands: [
       plainRow('server', {
         name: 'list',
@@ -207,8 +208,8 @@ export const serverCommands: readonly ServerCommand[] = [
         tips: ['nondeterministic_output_order'],
         flags: ['admin', 'noscript'],
         since: '4.0.0',
-        summary: 'Always empty.',
-        run: () => [],
+        summary: 'Returns the modules of Redis whose commands are built in.',
+        run: moduleList,
       }),
       plainRow('server', {
         name: 'load',
@@ -238,6 +239,6 @@ export const serverCommands: readonly ServerCommand[] = [
         run: refusing(NO_MODULES),
       }),
     ],
-    help: ['LIST', '    Return the loaded modules: none.', 'LOAD | LOADEX | UNLOAD', '    Refused.'],
+    help: ['LIST', '    Return the built-in modules.', 'LOAD | LOADEX | UNLOAD', '    Refused.'],
   }),
 ];
