@@ -422,6 +422,11 @@ export const options = {
     change: 'start',
     summary: 'bytes of the longest string that SET stores in one record instead of in pieces',
   }),
+  'index-backfill-rate': integer({
+    initial: 50_000,
+    min: 1,
+    summary: 'maximum keys per second that are added to a new search index in the background',
+  }),
   'compaction-rate-limit': memory({
     initial: 0,
     change: 'start',
@@ -479,6 +484,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'block-cache-size',
     'string-piece-size',
     'string-max-whole-size',
+    'index-backfill-rate',
     'compaction-rate-limit',
     'compression',
     'maxmemory',

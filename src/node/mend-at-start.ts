@@ -10,6 +10,7 @@ import { lookup } from '../engine/store.ts';
 import { isCorruption } from '../engine/engine-error.ts';
 import type { Log } from '../env/env.ts';
 import { HEALING } from '../repl/recovery/damaged-tables.ts';
+import { indexStart } from '../keyspace/indexes/index-keys.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { localKey } from '../keyspace/rows/row-key.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
@@ -28,7 +29,7 @@ export async function mending<T>(engine: Engine, log: Log, run: () => Promise<T>
 /** Reads all node-local rows, so that damage in them is found here instead of in a later step of the startup. */
 export async function readOwnRows(engine: Engine): Promise<void> {
   if (!hasOtherOwners(engine)) return;
-  const cursor = engine.cursor({ lower: localKey('') });
+  const cursor = engine.cursor({ lower: localKey(''), upper: indexStart(0) });
   try {
     for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
       if (step === lookup.MISS) await cursor.load();

@@ -100,6 +100,7 @@ export class Node {
       state.countsAll = engine.getValue(TOPOLOGY_KNOWN) === undefined;
       identity = await identify(env, engine, sequenceBefore);
       const opened = (node = new Node(options, engine, state, identity));
+      await mending(engine, env.log, () => opened.server.keyspace.indexes.load(mustRecount()));
       if (mustRecount()) await mending(engine, env.log, () => opened.recount(env.log, state));
     } catch (error) {
       await engine.close();
@@ -111,6 +112,7 @@ export class Node {
       await node.openCluster(options, state, identity);
       purge.isAllowed = () => node.cluster?.isShared !== true;
       node.background.beginSweeps();
+      node.server.keyspace.indexes.start({ env, keysPerSecond: () => config.get('index-backfill-rate') });
       await node.server.saves.tidy();
       await node.cluster?.start((reason) =>
         node.giveUp(options, { what: 'this node cannot join its cluster', reason }),
@@ -255,6 +257,7 @@ export class Node {
     await this.front.close(graceMs);
     await this.transfer.stop();
     await this.background.stop();
+    await this.server.keyspace.indexes.stop();
     await this.cluster?.close(graceMs === 0);
     await this.server.saves.stop();
     this.server.backups.close();

@@ -1,8 +1,8 @@
 /** The terms under which an index lists a document. */
 
 import type { ByteText } from './byte-text.ts';
-import type { Attribute, IndexDefinition } from './definition.ts';
-import type { AttributeValue, Document } from './document.ts';
+import type { Attribute, IndexDefinition, TextAttribute } from './definition.ts';
+import type { AttributeValue, Document, TextValue, Words } from './document.ts';
 import { soundOf, stemOf } from './languages.ts';
 import { MISSING, numberTerm, pointTerm, SOUND, STEM, textTerm, VALUE } from './term-format.ts';
 import type { Term } from './term.ts';
@@ -11,20 +11,25 @@ import { wordsOf } from './words.ts';
 /** The terms are distinct, and ordered by attribute. */
 export function termsOf(definition: IndexDefinition, document: Document): Term[] {
   const terms: Term[] = [];
-  definition.attributes.forEach((attribute, i) => {
-    if (!attribute.isIndexed) return;
-    const values = termValues(definition, attribute, document.values[i], document.language);
-    for (const value of values.length > 1 ? new Set(values) : values) terms.push({ attribute: i, value });
-  });
+  const { attributes } = definition;
+  for (let i = 0; i < attributes.length; i++) {
+    const attribute = attributes[i] as Attribute;
+    const value = document.values[i];
+    if (!attribute.isIndexed) continue;
+    if (value?.type === 'TEXT') {
+      const counts = countTerms(attribute as TextAttribute, wordsOf(definition, value), document.language);
+      for (const [term, occurrences] of counts) terms.push({ attribute: i, value: term, occurrences });
+      continue;
+    }
+    const values = termValues(attribute, value);
+    for (const term of values.length > 1 ? new Set(values) : values) {
+      terms.push({ attribute: i, value: term, occurrences: undefined });
+    }
+  }
   return terms;
 }
 
-function termValues(
-  definition: IndexDefinition,
-  attribute: Attribute,
-  value: AttributeValue | undefined,
-  language: string,
-): ByteText[] {
+function termValues(attribute: Attribute, value: Exclude<AttributeValue, TextValue> | undefined): ByteText[] {
   if (value === undefined) return attribute.indexesMissing ? [MISSING] : [];
   switch (value.type) {
     case 'TAG':
@@ -35,17 +40,19 @@ function termValues(
       return value.points.map(pointTerm);
     case 'VECTOR':
       return value.vectors.length > 0 ? [VALUE] : [];
-    case 'TEXT': {
-      const values: ByteText[] = [];
-      if (attribute.type !== 'TEXT') return values;
-      for (const word of wordsOf(definition, value).positions.keys()) {
-        values.push(textTerm(VALUE, word));
-        const stem = attribute.isStemmed ? stemOf(word, language) : word;
-        if (stem !== word) values.push(textTerm(STEM, stem));
-        const sound = attribute.phonetic === undefined ? undefined : soundOf(word);
-        if (sound !== undefined) values.push(textTerm(SOUND, sound));
-      }
-      return values;
-    }
   }
+}
+
+/** The terms of a text's words, stems and sounds, with the number of words that have each. */
+function countTerms(attribute: TextAttribute, { positions }: Words, language: string): Map<ByteText, number> {
+  const counts = new Map<ByteText, number>();
+  const add = (term: ByteText, occurrences: number): unknown => counts.set(term, (counts.get(term) ?? 0) + occurrences);
+  for (const [word, { length }] of positions) {
+    add(textTerm(VALUE, word), length);
+    const stem = attribute.isStemmed ? stemOf(word, language) : word;
+    if (stem !== word) add(textTerm(STEM, stem), length);
+    const sound = attribute.phonetic === undefined ? undefined : soundOf(word);
+    if (sound !== undefined) add(textTerm(SOUND, sound), length);
+  }
+  return counts;
 }

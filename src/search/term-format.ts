@@ -54,6 +54,10 @@ export function numberTerm(value: number): ByteText {
   return VALUE + sortableNumber(value);
 }
 
+export function numberOfTerm(term: ByteText): number {
+  return numberAt(term, VALUE.length);
+}
+
 export function bandOf(latitude: number): number {
   return Math.floor((Math.min(Math.max(latitude, -90), 90) + 90) * 10);
 }

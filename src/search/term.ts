@@ -7,6 +7,8 @@ export interface Term {
   readonly attribute: number;
   /** Any bytes, at least 1 and at most `MAX_TERM_BYTES`. Their order is the order of the values. */
   readonly value: ByteText;
+  /** For a word or a stem of a document: how often it occurs in the attribute. */
+  readonly occurrences?: number | undefined;
 }
 
 /** Longer tags and words are cut, so that index entries stay small. */

@@ -12,7 +12,8 @@ import { eachStepSliced } from './collection-steps.ts';
 import type { Command } from '../command.ts';
 import { fieldsAt, HashFields, lastingFieldsAt } from './hash-fields.ts';
 import { hashCommand, hashDoc } from './hash-plain.ts';
-import { memberCopy, memberOf, SCATTER_BYTES } from './member-key.ts';
+import { SCATTER_BYTES } from '../../keyspace/cells/scattered-key.ts';
+import { memberCopy, memberOf } from './member-key.ts';
 import { MapReply, type Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 

@@ -1,27 +1,20 @@
 /**
  * The element keys of fields and members in hashes and sets: scattered by a hash, so that every part of the key space
- * has its share of the elements, whatever their names.
- *
- * ```
- * u24 BE  scatter: the upper bits of a hash of the member      the member
- * ```
+ * has its share of the elements, whatever their names. keyspace/cells/scattered-key.ts has the format.
  *
  * That makes two things cheap without extra state: random elements (collection-random.ts), and cursors of HSCAN and
- * SSCAN that are valid across restarts and at every node (collection-scan.ts). The hash is part of the stored format
- * and must never change: FNV-1a over the bytes, then the finalizer of MurmurHash3.
+ * SSCAN that are valid across restarts and at every node (collection-scan.ts).
  */
 
 import { type Bytes, compareRanges, copyInto } from '../../util/bytes.ts';
-
-/** Bytes before the member. */
-export const SCATTER_BYTES = 3;
+import { SCATTER_BYTES, scatteredKey, scatterHash } from '../../keyspace/cells/scattered-key.ts';
 
 /** Number of scatter values. */
 export const SCATTER_RANGE = 2 ** (8 * SCATTER_BYTES);
 
 /** The key of the member bytes[start, end), in a new array. */
 export function memberKey(bytes: Uint8Array, start = 0, end: number = bytes.length): Uint8Array {
-  return keyWith(hashOf(bytes, start, end), bytes, start, end);
+  return scatteredKey(scatterHash(bytes, start, end), bytes, start, end);
 }
 
 /** Keys of short names that came twice lately, and the hashes of those that came last. */
@@ -35,32 +28,15 @@ const lastHashes = new Int32Array(RECURRING);
  * look-up that it is for.
  */
 export function recurringKey(bytes: Uint8Array, start: number, end: number): Bytes {
-  const hash = hashOf(bytes, start, end);
+  const hash = scatterHash(bytes, start, end);
   const place = hash & (RECURRING - 1);
   if (lastHashes[place] !== hash || end - start > RECURRING_BYTES) {
     lastHashes[place] = hash;
-    return keyWith(hash, bytes, start, end);
+    return scatteredKey(hash, bytes, start, end);
   }
   const known = recurring[place];
   if (known !== undefined && compareRanges(known, SCATTER_BYTES, known.length, bytes, start, end) === 0) return known;
-  return (recurring[place] = keyWith(hash, bytes, start, end));
-}
-
-function hashOf(bytes: Uint8Array, start: number, end: number): number {
-  let hash = 0x811c9dc5;
-  for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return hash ^ (hash >>> 16);
-}
-
-function keyWith(hash: number, bytes: Uint8Array, start: number, end: number): Uint8Array {
-  const key = new Uint8Array(SCATTER_BYTES + end - start);
-  key[0] = hash >>> 24;
-  key[1] = hash >>> 16;
-  key[2] = hash >>> 8;
-  copyInto(key, SCATTER_BYTES, bytes, start, end);
-  return key;
+  return (recurring[place] = scatteredKey(hash, bytes, start, end));
 }
 
 /** The member of a key, as a view of it. */

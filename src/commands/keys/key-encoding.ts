@@ -9,7 +9,8 @@ import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
-import { memberOf, SCATTER_BYTES } from '../collections/member-key.ts';
+import { SCATTER_BYTES } from '../../keyspace/cells/scattered-key.ts';
+import { memberOf } from '../collections/member-key.ts';
 import { parseInt64 } from '../number.ts';
 import { memberOfOrder, ORDER } from '../sorted-sets/sorted-set-row.ts';
 

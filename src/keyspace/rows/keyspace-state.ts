@@ -35,6 +35,7 @@ import {
   writeStamp,
 } from './row-key.ts';
 import { RowCounts } from './row-counts.ts';
+import type { IndexHook } from './row-writer.ts';
 import {
   decodeMarkRecord,
   encodeMarkRecord,
@@ -85,6 +86,8 @@ export class KeyspaceState {
   readonly lateMarks = new Set<number>();
   readonly databases = Uint8Array.from({ length: 256 }, (_, i) => i);
   readonly firstDue: FirstDue = { rows: 0, fields: 0 };
+  /** Undefined while the node has no secondary index. */
+  indexes: IndexHook | undefined = undefined;
   private readonly listeners: RowListener[] = [];
   /**
    * The purge watermark of each slot. All replicas have the tombstones up to this stamp, and no older write can come

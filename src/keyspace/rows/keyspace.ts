@@ -15,6 +15,7 @@ import { collectionHeadLength, packCollection, writeCollectionHead } from '../ce
 import type { Elements } from '../cells/elements.ts';
 import { PieceLoader } from '../cells/piece-loader.ts';
 import { DEFAULT_PIECE_SIZES } from '../cells/string-pieces.ts';
+import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
 import { ExpectedRows } from './expected-rows.ts';
 import { Features } from './features.ts';
 import { Head, headFlag, MAX_INLINE_BYTES } from './head.ts';
@@ -42,7 +43,7 @@ export class Keyspace {
   private readonly state: KeyspaceState;
   private readonly hlc: Hlc;
   private readonly actor: number;
-  private readonly batch: Batch;
+  readonly indexes: LocalIndexes;
   readonly expected: ExpectedRows;
   private readonly garbage: CellGarbage;
   private readonly expiry: LocalExpiry;
@@ -75,8 +76,8 @@ export class Keyspace {
     this.state = options.state;
     this.hlc = options.hlc;
     this.actor = options.actor;
-    this.batch = options.store.newBatch();
-    this.writer = new RowWriter(this.batch, options.state.firstDue);
+    this.writer = new RowWriter(options.store, options.state);
+    this.indexes = new LocalIndexes(options.store, options.state, () => this.features.isOn('search'));
     this.garbage = new CellGarbage(options.store);
     this.expiry = new LocalExpiry(this, options.state);
   }
@@ -145,8 +146,10 @@ export class Keyspace {
    * the end of the frozen memtable must not include this batch.
    */
   commit(view: View): number {
-    const batch = this.batch;
-    batch.clear();
+    const { writer } = this;
+    const { batch } = writer;
+    if (this.state.indexes !== undefined && this.replacesIndexedDatabase(view)) this.indexes.rebuild();
+    writer.clear();
     const flushStamp = view.flushes.size > 0 ? this.putFlush(batch, view.flushes) : 0;
     if (view.databases !== undefined) batch.put(DATABASES_KEY, view.databases);
     const { rows, rowCount } = view;
@@ -161,10 +164,10 @@ export class Keyspace {
       this.putRow(row, stamp, view.showsBytes);
     }
     if (batch.count === 0) return 0;
-    const sequence = this.store.write(batch, frees);
+    const sequence = writer.write(frees);
     if (flushStamp !== 0) this.flushed(view.flushes, flushStamp);
     if (view.databases !== undefined) this.state.databases.set(view.databases);
-    view.keep(this.writer.after, sequence);
+    view.keep(writer.after, sequence);
     for (let i = 0; i < rowCount; i++) this.wrote(rows[i] as Row, view);
     return sequence;
   }
@@ -184,8 +187,8 @@ export class Keyspace {
 
   /** Writes the tombstone of an expired row. Throws `EngineError`. */
   expire(key: Uint8Array, before: Head): void {
-    const { writer, batch } = this;
-    batch.clear();
+    const { writer } = this;
+    writer.clear();
     const after = writer.begin(key, key.length, before, true);
     after.stamp = this.hlc.next();
     after.actor = this.actor;
@@ -193,7 +196,7 @@ export class Keyspace {
     after.modifiedStamp = before.modifiedStamp;
     after.modifiedActor = before.modifiedActor;
     writer.end();
-    this.store.write(batch);
+    writer.write();
     this.state.wrote(key, 0, key.length, before, after);
     this.expiredRows++;
     this.onExpired?.(key);
@@ -219,6 +222,11 @@ export class Keyspace {
   /** Called once a head refers to the cells, or never will. */
   endCellsAhead({ generation }: CellsAhead): void {
     this.garbage.spareNoLonger(generation);
+  }
+
+  private replacesIndexedDatabase(view: View): boolean {
+    const { database } = this.indexes;
+    return view.flushes.has(database) || view.physicalDatabase(INDEXED_DATABASE) !== database;
   }
 
   private putRow(row: Row, stamp: number, showsBytes: boolean): void {

@@ -8,38 +8,110 @@
  *              longer collection are cells of a generation
  * old value    its element is deleted, and the cells become garbage, unless the row still has them
  * head         BORN or DIED records the change in the number of rows
- * indexes      the expiry index entries are updated (deadline-index.ts)
+ * indexes      the expiry index entries are updated (deadline-index.ts), and so are the secondary indexes (`IndexHook`)
  * ```
  *
- * Usage: call `begin`, set the fields of `after`, call at most one method for the value, then call `end`.
+ * Usage: call `clear`. For each row call `begin`, set the fields of `after`, call at most one method for the value, and
+ * call `end`. Then call `write`.
  */
 
 import { type Bytes, copyInto, EMPTY } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
-import type { Batch } from '../../engine/store.ts';
+import type { Batch, Store } from '../../engine/store.ts';
 import { endCells, garbageKey } from '../cells/cell-garbage.ts';
 import { type CellChanges, putCellChanges } from '../cells/element-cells.ts';
 import type { Elements } from '../cells/elements.ts';
 import { type FirstDue, indexRow } from './deadline-index.ts';
-import { ELEMENT_HEADER, Head, headFlag, headLength, MAX_INLINE_BYTES, rowType, writeHead } from './head.ts';
+import {
+  ELEMENT_HEADER,
+  Head,
+  headFlag,
+  headLength,
+  MAX_INLINE_BYTES,
+  rowType,
+  type RowType,
+  writeHead,
+} from './head.ts';
 import { elementKey, writeStamp } from './row-key.ts';
 
 /** Flags of a head that describe its value. */
 const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 
-export class RowWriter {
+/** Whether a row of this type may have entries in secondary indexes. */
+export function isIndexable(type: RowType): boolean {
+  return type === rowType.HASH || type === rowType.JSON;
+}
+
+/** The parts of a row's new value that are outside its head, and that the store does not have yet. */
+export interface UnwrittenValue {
+  readonly string: Bytes | undefined;
+  /** In the order in which they are applied. */
+  readonly changes: readonly CellChanges[];
+}
+
+/** The row with the head key key[0, keyLength), as it is being written. */
+export interface WrittenRow extends UnwrittenValue {
+  readonly key: Bytes;
+  readonly keyLength: number;
+  readonly before: Head;
+  readonly wasLive: boolean;
+  readonly after: Head;
+}
+
+/** Keeps the secondary indexes in step with the rows (indexes/local-indexes.ts). No method throws `Miss`. */
+export interface IndexHook {
+  /** Forgets the rows of a batch that was never written. */
+  beginBatch(): void;
+  /** Adds the changes of the row's index entries to the batch. */
+  putRow(batch: Batch, row: WrittenRow): void;
+  /** Writes the batch, like `Store.write`. */
+  write(batch: Batch, frees: boolean): number;
+  /** Must be called before rows of these slots change or vanish without the row writer. Throws `EngineError`. */
+  markStale(slots: readonly number[]): void;
+  /** Like `markStale` for all slots, but it also discards all entries. Throws `EngineError`. */
+  rebuild(): void;
+}
+
+/** The part of the keyspace's state that the writer uses. */
+export interface WriterState {
+  readonly firstDue: FirstDue;
+  /** Undefined while the node has no secondary index. */
+  readonly indexes: IndexHook | undefined;
+}
+
+export class RowWriter implements WrittenRow {
   readonly batch: Batch;
   /** The new head. Between `begin` and `end`, its value is the part that is stored in the head. */
   readonly after = new Head();
-  private key: Bytes = EMPTY;
-  private keyLength = 0;
-  private before = this.after;
-  private wasLive = false;
-  private readonly firstDue: FirstDue;
+  key: Bytes = EMPTY;
+  keyLength = 0;
+  before = this.after;
+  wasLive = false;
+  /** These two are set only for the secondary indexes. */
+  string: Bytes | undefined = undefined;
+  changes: CellChanges[] = [];
+  private readonly store: Store;
+  private readonly state: WriterState;
 
-  constructor(batch: Batch, firstDue: FirstDue) {
-    this.batch = batch;
-    this.firstDue = firstDue;
+  constructor(store: Store, state: WriterState) {
+    this.batch = store.newBatch();
+    this.store = store;
+    this.state = state;
+  }
+
+  /** Starts a new batch. */
+  clear(): void {
+    this.batch.clear();
+    const { indexes } = this.state;
+    if (indexes === undefined) return;
+    indexes.beginBatch();
+    this.forgetValue();
+  }
+
+  /** Writes the batch, like `Store.write`. */
+  write(frees = false): number {
+    const { indexes } = this.state;
+    return indexes === undefined ? this.store.write(this.batch, frees) : indexes.write(this.batch, frees);
   }
 
   /**
@@ -76,6 +148,7 @@ export class RowWriter {
     }
     after.flags |= headFlag.APART;
     after.apartLength = value.length;
+    if (this.state.indexes !== undefined) this.string = value;
     const key = elementKey(this.key, this.keyLength);
     const offset = batch.reservePut(key.length, ELEMENT_HEADER + value.length);
     const { bytes } = batch;
@@ -103,6 +176,7 @@ export class RowWriter {
     after.flags |= headFlag.CELLS;
     after.generation = generation;
     const { stamp, actor } = after;
+    if (this.state.indexes !== undefined) this.changes.push(changes);
     putCellChanges(this.batch, { head, headLength: keyLength, generation, stamp, actor }, changes);
   }
 
@@ -133,7 +207,16 @@ export class RowWriter {
     // WAL replay must see every head that changes the counts.
     const isCounted = ((flags | before.flags) & (headFlag.BORN | headFlag.DIED)) !== 0;
     if (mayReplace && !isCounted) batch.replaceLast();
-    indexRow(batch, this.firstDue, key, keyLength, before, after);
+    const { firstDue, indexes } = this.state;
+    indexRow(batch, firstDue, key, keyLength, before, after);
+    if (indexes === undefined) return;
+    indexes.putRow(batch, this);
+    this.forgetValue();
+  }
+
+  private forgetValue(): void {
+    this.string = undefined;
+    if (this.changes.length > 0) this.changes = [];
   }
 
   private putHead(): void {

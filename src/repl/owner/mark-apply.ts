@@ -106,6 +106,8 @@ export class MarkApply {
     assert(this.loading === undefined, 'the rows above a flush marker must be counted before it is written');
     const { slot, marks, left } = this;
     const key = slotMarkKey(slot);
+    // `left` lists every database that may lose rows.
+    if (left.length > 0) this.state.indexes?.markStale([slot]);
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
     this.state.slotMarks.raise(slot, marks);
     this.state.freshMarks.add(slot);

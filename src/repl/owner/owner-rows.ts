@@ -41,7 +41,7 @@ import {
 import type { HeldRows } from './held-rows.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import { RowWriter } from '../../keyspace/rows/row-writer.ts';
+import { isIndexable, RowWriter } from '../../keyspace/rows/row-writer.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { elementKey, readStamp, SYSTEM_DATABASE, writeStamp } from '../../keyspace/rows/row-key.ts';
@@ -149,7 +149,7 @@ export class OwnerRows {
     this.store = options.store;
     this.state = options.state;
     this.remembered = options.remembered;
-    this.writer = new RowWriter(options.store.newBatch(), options.state.firstDue);
+    this.writer = new RowWriter(options.store, options.state);
   }
 
   /**
@@ -159,9 +159,9 @@ export class OwnerRows {
   isLookedUp(row: RowName): boolean {
     const { before, isRemembered } = this;
     if (row !== this.lookedUp || this.store.writeCount !== this.lookedUpAt) return false;
-    // To overwrite a hash or a collection in cells, the row writer reads the old collection's header. The buffer that
-    // held the header may have been reused, so such a row needs a new lookup.
-    if (!isRemembered && (before.type === rowType.HASH || (before.flags & headFlag.CELLS) !== 0)) return false;
+    // To overwrite a hash, a JSON document or a collection in cells, the row writer reads the value in the old head. The
+    // buffer that held it may have been reused, so such a row needs a new lookup.
+    if (!isRemembered && (isIndexable(before.type) || (before.flags & headFlag.CELLS) !== 0)) return false;
     // A flush marker may have been loaded from disk since the lookup.
     return this.state.slotMarks.of(this.slot, this.key[2] as number) === this.slotMark;
   }
@@ -419,7 +419,7 @@ export class OwnerRows {
     assert(this.lookedUp !== '', 'a row must be looked up before it is written');
     const { writer, before, key, keyLength, memory } = this;
     const { batch } = writer;
-    batch.clear();
+    writer.clear();
     const { type, modified, expiresAtMs, lock, siblings } = state ?? NEVER_WRITTEN;
     const isLive = type !== rowType.DELETED;
     const isCounted = key[2] !== SYSTEM_DATABASE;
@@ -437,7 +437,7 @@ export class OwnerRows {
     writer.end();
     if (along !== undefined) batch.put(along.key, along.value);
     this.remembered.noteOtherWrites();
-    const sequence = this.store.write(batch);
+    const sequence = writer.write();
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);
     if ((before.flags & headFlag.CELLS) !== 0) {
       if (changes === undefined) memory?.forget(key, keyLength, before.generation);

@@ -6,7 +6,7 @@
  * A request is *plain* if its row is not under a flush marker and it is one of these:
  * - A digest READ of a cached row (held-rows.ts).
  * - An ACCEPT that will succeed, of a short string without deadline, lock or siblings. The old row must be absent or
- *   consist only of a head.
+ *   consist only of a head, without entries in a secondary index.
  *
  * For any other request, this class changes no row and leaves the request to the general path (row-requests.ts).
  *
@@ -41,6 +41,7 @@ import type { OwnProposals } from './own-proposals.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import { compareVersions, equalVersions, readVersionInto, type VersionCell } from '../../keyspace/versions/version.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { isIndexable } from '../../keyspace/rows/row-writer.ts';
 import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from '../../keyspace/state/row-state.ts';
 
 /** If a row is not cached and its name is longer than this, its request takes the general path (row-requests.ts). */
@@ -152,6 +153,7 @@ export class PlainRequests {
     let at = remembered.records.findBytes(bytes, nameStart, nameEnd);
     const before = remembered.recall(at) ? remembered.head : this.storedHead(bytes, nameStart, nameEnd);
     if (before === undefined || !this.isUnmarked(bytes, nameStart, before)) return false;
+    if (state.indexes !== undefined && isIndexable(before.type)) return false;
     const slot = ((bytes[nameStart] as number) << 8) | (bytes[nameStart + 1] as number);
     readVersionInto(ballot, bytes, places.ballot);
     readVersionInto(next, bytes, places.next);

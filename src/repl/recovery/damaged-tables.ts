@@ -11,8 +11,8 @@
  * `RECOUNT` and `HEALING` are set before the SSTable is replaced, and cleared at the end. After a crash in between,
  * they make the next start recover all slots.
  *
- * Records that belong to no slot are rebuilt: the expiry indexes, the counts and the flush markers. If such records
- * were lost, hints for other nodes may have been lost too, so anti-entropy is told to compare the replicas.
+ * Records that belong to no slot are rebuilt: the expiry indexes, the counts, the flush markers and the secondary
+ * indexes. If such records were lost, hints for other nodes may have been lost too, so anti-entropy is told to compare the replicas.
  *
  * Invariant: an SSTable is replaced only if every slot that it may hold has another replica, and all replicas of those
  * slots are reachable.
@@ -126,7 +126,10 @@ export class DamagedTables {
     try {
       await store.setValue(RECOUNT, Uint8Array.of(1));
       await store.setValue(HEALING, Uint8Array.of(1));
-      isReplaced = !this.isClosed && this.mayHeal(table);
+      const mayReplace = !this.isClosed && this.mayHeal(table);
+      // The SSTable may hold index entries, or tombstones of entries.
+      if (mayReplace) state.indexes?.rebuild();
+      isReplaced = mayReplace;
     } finally {
       if (!isReplaced) await store.endSalvage(saved, false);
     }
@@ -137,6 +140,7 @@ export class DamagedTables {
     lost(slots);
     await store.endSalvage(saved, true);
     for (const slot of slots) state.upset(slot);
+    state.indexes?.markStale(slots);
     this.lacksLocal ||= losesMoreThanRows(saved);
     // Writing the key counts also invalidates the row caches, because they discard their entries when the store's write
     // count changes unexpectedly.

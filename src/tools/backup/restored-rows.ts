@@ -41,7 +41,7 @@ export class RestoredRows {
     this.state = state;
     this.timers = timers;
     this.databases = databases;
-    this.writer = new RowWriter(store.newBatch(), state.firstDue);
+    this.writer = new RowWriter(store, state);
     this.cells = store.newBatch();
   }
 

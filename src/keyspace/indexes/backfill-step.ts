@@ -1,0 +1,202 @@
+/**
+ * One step of a backfill: it makes the terms records of some keys agree with their rows. The same step builds a new index,
+ * rebuilds a stale slot and corrects pending keys.
+ *
+ * A step reads from a snapshot, and then writes the changes and its progress. It leaves out the keys that were written in
+ * between, because their writes have taken care of them.
+ */
+
+import { copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { isCorruption } from '../../engine/engine-error.ts';
+import type { Store } from '../../engine/store.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import type { KeyspaceState } from '../rows/keyspace-state.ts';
+import { DocumentReader, DocumentScan } from './document-reader.ts';
+import { IndexBatch } from './index-batch.ts';
+import { RECORD_KEY_AT, recordKey, recordKind } from './index-keys.ts';
+import { changeOf, readTerms } from './index-writer.ts';
+import { cost, Reading, type Sliced } from './reading.ts';
+import { BEFORE_ALL_DEADLINES, type Read } from './row-document.ts';
+import { total } from './slot-totals.ts';
+import type { Changed, Position, StoredIndex } from './stored-index.ts';
+import { termCountOf, type TermsChange } from './terms-record.ts';
+
+/** The work of one step, which takes about a millisecond. */
+const STEP_COST = 3_000;
+
+/** The cost of deriving and writing one entry. */
+const ENTRY_COST = 4;
+
+export class BackfillStep {
+  /** Set if a pending key could not be read. The step then goes on with other work. */
+  damage: unknown = undefined;
+  private readonly store: Store;
+  private readonly state: KeyspaceState;
+  private readonly index: StoredIndex;
+  private readonly reading: Reading;
+  private readonly reader: DocumentReader;
+  private readonly changed: Changed = { keys: new Set(), staleSlots: new Set() };
+  private readonly changes = new Map<ByteText, { readonly slot: number; readonly change: TermsChange }>();
+  private readonly finishedSlots: number[] = [];
+  private frontier: number;
+  private position: Position | undefined;
+
+  constructor(store: Store, state: KeyspaceState, index: StoredIndex, database: number) {
+    this.store = store;
+    this.state = state;
+    this.index = index;
+    this.frontier = index.frontier;
+    this.position = index.position;
+    const reading = (this.reading = new Reading(store));
+    this.reader = new DocumentReader({
+      reading,
+      rows: index.rows,
+      marks: state,
+      database,
+      nowMs: BEFORE_ALL_DEADLINES,
+    });
+  }
+
+  /**
+   * Returns the number of keys that it has checked. With `builds` it goes on to unbuilt slots, and otherwise it only
+   * corrects pending keys. Requires: it begins in the tick of the constructor. Throws `EngineError`.
+   */
+  *run(builds: boolean): Sliced<number> {
+    const { index } = this;
+    index.changed = this.changed;
+    try {
+      if (builds) yield* this.buildSlots();
+      else yield* this.correctPending();
+      if (!index.isGone) this.write();
+      return this.changes.size;
+    } finally {
+      index.changed = undefined;
+      this.reading.close();
+    }
+  }
+
+  private get isFull(): boolean {
+    return this.reading.spent >= STEP_COST;
+  }
+
+  private *correctPending(): Sliced<void> {
+    const { pending } = this.index;
+    for (const [key, slot] of pending) {
+      if (this.isFull) return;
+      try {
+        yield* this.checkKey(slot, key);
+      } catch (error) {
+        if (!isCorruption(error)) throw error;
+        this.damage = error;
+        // The other keys come first next time.
+        if (pending.delete(key)) pending.set(key, slot);
+        return;
+      }
+    }
+  }
+
+  private *buildSlots(): Sliced<void> {
+    const { index } = this;
+    if (this.position !== undefined && !(yield* this.buildSlot(this.position))) return;
+    for (const slot of index.stale) {
+      if (slot >= this.frontier || slot === this.finishedSlots[0]) continue;
+      if (this.isFull || !(yield* this.buildSlot({ slot, phase: 'records' }))) return;
+    }
+    while (this.frontier < SLOT_COUNT && !this.isFull) {
+      if (!(yield* this.buildSlot({ slot: this.frontier, phase: 'records' }))) return;
+    }
+  }
+
+  /** Returns false if the step became full before the end of the slot. */
+  private *buildSlot(from: Position): Sliced<boolean> {
+    const { slot } = from;
+    const { index, state, reader } = this;
+    // Rows and records that have gone since the snapshot need no check, so the current counts may decide what to skip.
+    const hasRecords = index.totals.of(slot, total.RECORDS) > 0;
+    this.position = hasRecords && from.phase === 'records' ? yield* this.checkRecords(slot, from.after) : undefined;
+    if (this.position === undefined && state.counts.inSlot(reader.options.database, slot) > 0) {
+      this.position = yield* this.checkRows(slot, from.phase === 'rows' ? from.after : undefined, hasRecords);
+    }
+    if (this.position !== undefined) return false;
+    if (index.stale.has(slot)) this.reading.spend(cost.STEP);
+    this.finishedSlots.push(slot);
+    if (slot === this.frontier) this.frontier++;
+    return true;
+  }
+
+  /** Finds the terms records whose rows are gone. Returns where it stopped, or undefined at the end of the slot. */
+  private *checkRecords(slot: number, after: ByteText | undefined): Sliced<Position | undefined> {
+    const { reading, index } = this;
+    const lower = recordKey(index.number, recordKind.TERMS, slot, after === undefined ? '' : `${after}\0`);
+    const cursor = reading.cursor(lower, recordKey(index.number, recordKind.TERMS, slot + 1));
+    while (yield* reading.run(() => reading.next(cursor))) {
+      const key = latin1(cursor.key, RECORD_KEY_AT);
+      yield* this.checkKey(slot, key);
+      if (this.isFull) return { slot, phase: 'records', after: key };
+    }
+    reading.closeCursor(cursor);
+    return undefined;
+  }
+
+  private *checkRows(slot: number, after: ByteText | undefined, hasRecords: boolean): Sliced<Position | undefined> {
+    const { reading } = this;
+    const scan = new DocumentScan(this.reader, { firstSlot: slot, endSlot: slot + 1, after });
+    const next = (): boolean => scan.next();
+    while (yield* reading.run(next)) {
+      const { key, read } = scan;
+      if (hasRecords) yield* reading.run(() => this.compare(slot, key, read));
+      else this.stage(slot, key, undefined, read);
+      if (this.isFull) return { slot, phase: 'rows', after: key };
+    }
+    scan.close();
+    return undefined;
+  }
+
+  private *checkKey(slot: number, key: ByteText): Sliced<void> {
+    const read = yield* this.reading.run(() => this.reader.read(key));
+    yield* this.reading.run(() => this.compare(slot, key, read));
+  }
+
+  /** Throws `Miss`. */
+  private compare(slot: number, key: ByteText, read: Read): void {
+    this.reading.spend(cost.LOOKUP);
+    const before = readTerms(this.reading, this.index, slot, key);
+    this.stage(slot, key, before && copyOf(before), read);
+  }
+
+  private stage(slot: number, key: ByteText, before: Uint8Array | undefined, read: Read): void {
+    const change = changeOf(this.index, key, before, read, this.reader.dueMs);
+    const after = change.after && copyOf(change.after);
+    this.changes.set(key, { slot, change: { key, before, after, document: change.document } });
+    const terms = Math.max(
+      before === undefined ? 0 : termCountOf(before),
+      after === undefined ? 0 : termCountOf(after),
+    );
+    this.reading.spend(ENTRY_COST * (terms + 2));
+  }
+
+  private write(): void {
+    const { store, index, frontier } = this;
+    const { keys, staleSlots } = this.changed;
+    const batch = store.newBatch();
+    const changes = new IndexBatch(store);
+    for (const [key, { slot, change }] of this.changes) {
+      if (!keys.has(key) && !staleSlots.has(slot)) changes.putTerms(batch, index, slot, change);
+    }
+    changes.write(batch, [index], false);
+    // The progress follows the entries in the log, so it never claims more than a restart finds.
+    const position = this.position !== undefined && staleSlots.has(this.position.slot) ? undefined : this.position;
+    const rebuilt = this.finishedSlots.filter((slot) => index.stale.has(slot) && !staleSlots.has(slot));
+    if (frontier === index.frontier && position === index.position && rebuilt.length === 0) return;
+    batch.clear();
+    index.putProgress(batch, { frontier, position });
+    // The write that made a slot stale may have been refused, but this step has left the slot out all the same.
+    for (const slot of staleSlots) batch.put(recordKey(index.number, recordKind.STALE, slot), EMPTY);
+    for (const slot of rebuilt) batch.delete(recordKey(index.number, recordKind.STALE, slot));
+    store.write(batch);
+    index.frontier = frontier;
+    index.position = position;
+    for (const slot of rebuilt) index.stale.delete(slot);
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Divides the keys of the asked slots into three parts, as of one snapshot: those whose entries can be trusted, those that
+ * are read one by one because they are pending or due, and those in unbuilt slots, which are scanned.
+ */
+
+import { writeLatin1 } from '../../util/bytes.ts';
+import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { DUE, dueValue, timeOfDueValue } from './index-keys.ts';
+import { type Buckets, NOT_ASKED } from './local-search.ts';
+import { RangeWalk } from './range-walk.ts';
+import type { Reading, Sliced } from './reading.ts';
+import type { StoredIndex } from './stored-index.ts';
+
+/** Beyond this many pending and due keys, the slot of a due key is scanned instead. */
+const MAX_RECHECKED_KEYS = 20_000;
+
+/** Above every value of a term under DUE. */
+const AFTER_ALL_DEADLINES = '\xff'.repeat(7);
+
+/** The result of `slotOfEntry` for an entry that must be ignored. */
+export const IGNORED = -1;
+
+const scratch = new Uint8Array(512);
+
+export function slotOfKey(key: ByteText): number {
+  const bytes = key.length <= scratch.length ? scratch : new Uint8Array(key.length);
+  return slotOf(bytes, 0, writeLatin1(bytes, 0, key));
+}
+
+export class Coverage {
+  private readonly buckets: Buckets | undefined;
+  private frontier: number;
+  private readonly scanned: Set<number>;
+  /** With their slots. */
+  private readonly unsure: Map<ByteText, number>;
+
+  /** Requires: it is called in the tick of the snapshot. */
+  constructor(index: StoredIndex | undefined, buckets: Buckets | undefined) {
+    this.buckets = buckets;
+    this.frontier = index?.frontier ?? 0;
+    this.scanned = new Set(index?.stale);
+    this.unsure = new Map(index?.pending);
+  }
+
+  get usesAnyEntries(): boolean {
+    return this.frontier > 0;
+  }
+
+  get scansAnySlot(): boolean {
+    return this.frontier < SLOT_COUNT || this.scanned.size > 0;
+  }
+
+  /** Whether the entries of all slots are used. */
+  get isWhole(): boolean {
+    return this.buckets === undefined && !this.scansAnySlot;
+  }
+
+  isAsked(slot: number): boolean {
+    return this.buckets?.ofSlot[slot] !== NOT_ASKED;
+  }
+
+  usesEntries(slot: number): boolean {
+    return this.isBuilt(slot) && this.isAsked(slot);
+  }
+
+  scans(slot: number): boolean {
+    return !this.isBuilt(slot) && this.isAsked(slot);
+  }
+
+  scanEverything(): void {
+    this.frontier = 0;
+  }
+
+  /** The keys that must be read one by one, with their slots. */
+  rechecked(): [ByteText, number][] {
+    return [...this.unsure].filter(([, slot]) => this.usesEntries(slot));
+  }
+
+  /** Returns IGNORED, or else the slot of an entry's key. Where no slot matters, it saves the work and returns 0. */
+  slotOfEntry(key: ByteText): number {
+    if (this.unsure.size > 0 && this.unsure.has(key)) return IGNORED;
+    if (this.isWhole) return 0;
+    const slot = slotOfKey(key);
+    return this.usesEntries(slot) ? slot : IGNORED;
+  }
+
+  /** Finds the keys that have expired, or have an expired field. Requires: it begins in the tick of the snapshot. */
+  *findDue(reading: Reading, index: StoredIndex, nowMs: number): Sliced<void> {
+    let firstMs = index.firstDueMs;
+    if (nowMs < firstMs) return;
+    const range = { kind: 'range', attribute: DUE, from: dueValue(firstMs), to: AFTER_ALL_DEADLINES } as const;
+    const walk = new RangeWalk(reading, index.number, range);
+    const raise = index.watchDue();
+    try {
+      let foundMs = Infinity;
+      yield* reading.run(() => {
+        while (walk.next()) {
+          const dueMs = timeOfDueValue(walk.value);
+          foundMs = Math.min(foundMs, dueMs);
+          if (dueMs > nowMs) return;
+          if (this.unsure.size < MAX_RECHECKED_KEYS) this.unsure.set(walk.key, slotOfKey(walk.key));
+          else this.scanned.add(slotOfKey(walk.key));
+        }
+      });
+      firstMs = foundMs;
+    } finally {
+      raise?.(firstMs);
+      walk.close();
+    }
+  }
+
+  private isBuilt(slot: number): boolean {
+    return slot < this.frontier && (this.scanned.size === 0 || !this.scanned.has(slot));
+  }
+}

@@ -1,0 +1,64 @@
+/** The rows that an index covers, in the terms of the keyspace: their type, head keys and fields. */
+
+import { type Bytes, bytesOf, latin1 } from '../../util/bytes.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import { fieldsRead } from '../../search/read-document.ts';
+import { scatteredKey, scatterHash } from '../cells/scattered-key.ts';
+import { rowType, type RowType } from '../rows/head.ts';
+import { headKey, keyOfHead } from '../rows/row-key.ts';
+
+/** Where the user's key begins in a head key. */
+export const KEY_AT = 3;
+
+export class CoveredRows {
+  readonly definition: IndexDefinition;
+  readonly type: RowType;
+  /** Escaped as in head keys, and ascending. None begins with another. */
+  readonly prefixes: readonly Uint8Array[];
+  /** The element key of each hash field on which a document depends. */
+  readonly fields: ReadonlyMap<ByteText, Uint8Array>;
+
+  constructor(definition: IndexDefinition) {
+    this.definition = definition;
+    this.type = definition.on === 'hash' ? rowType.HASH : rowType.JSON;
+    const shortest: ByteText[] = [];
+    for (const prefix of definition.prefixes.toSorted()) {
+      const last = shortest.at(-1);
+      if (last === undefined || !prefix.startsWith(last)) shortest.push(prefix);
+    }
+    this.prefixes = shortest.map((prefix) => headKey(0, bytesOf(prefix)).slice(KEY_AT, -1));
+    this.fields = new Map(definition.on === 'hash' ? fieldsRead(definition).map((name) => [name, fieldKey(name)]) : []);
+  }
+
+  /** Whether the key of the row head[0, length) has one of the prefixes. */
+  covers(head: Bytes, length: number): boolean {
+    for (const prefix of this.prefixes) if (hasPrefix(head, length, prefix)) return true;
+    return false;
+  }
+}
+
+const known = new WeakMap<IndexDefinition, CoveredRows>();
+
+export function coveredRowsOf(definition: IndexDefinition): CoveredRows {
+  let rows = known.get(definition);
+  if (rows === undefined) known.set(definition, (rows = new CoveredRows(definition)));
+  return rows;
+}
+
+export function hasPrefix(head: Bytes, length: number, prefix: Uint8Array): boolean {
+  if (length <= KEY_AT + prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (head[KEY_AT + i] !== prefix[i]) return false;
+  return true;
+}
+
+/** The user's key of the row head[0, length). */
+export function keyText(head: Bytes, length: number): ByteText {
+  for (let at = KEY_AT; at < length - 1; at++) if (head[at] === 0) return latin1(keyOfHead(head.subarray(0, length)));
+  return latin1(head, KEY_AT, length - 1);
+}
+
+function fieldKey(name: ByteText): Uint8Array {
+  const bytes = bytesOf(name);
+  return scatteredKey(scatterHash(bytes, 0, bytes.length), bytes, 0, bytes.length);
+}

@@ -1,0 +1,68 @@
+/** Describes how this replica would run a search, for FT.EXPLAIN. */
+
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import { candidatesOf } from '../../search/plan.ts';
+import type { Search } from '../../search/search.ts';
+import { MISSING, numberOfTerm, SOUND, STEM } from '../../search/term-format.ts';
+import type { Candidates, Plan, Term } from '../../search/term.ts';
+import { scoredTerms } from './entry-rankers.ts';
+import { sortedRangeOf } from './sorted-walk.ts';
+import type { StoredIndex } from './stored-index.ts';
+
+export function describePlan(index: StoredIndex | undefined, search: Search): string[] {
+  if (search.keys !== undefined) return [`READ the ${search.keys.size} keys of INKEYS`];
+  if (index === undefined || index.frontier === 0) return ['SCAN all slots, since none is built yet'];
+  const candidates = candidatesOf(search);
+  const lines = linesOf(search.definition, candidates.plan, '');
+  lines.push(rankingOf(index, search, candidates));
+  if (index.pending.size > 0) lines.push(`READ ${index.pending.size} keys whose entries are pending`);
+  let unbuilt = 0;
+  for (let slot = 0; slot < SLOT_COUNT; slot++) if (!index.isBuilt(slot)) unbuilt++;
+  if (unbuilt > 0) lines.push(`SCAN ${unbuilt} slots that are not built yet`);
+  return lines;
+}
+
+function linesOf(definition: IndexDefinition, plan: Plan, indent: string): string[] {
+  const nested = (title: string, children: readonly Plan[]): string[] => [
+    indent + title,
+    ...children.flatMap((child) => linesOf(definition, child, `${indent}  `)),
+  ];
+  switch (plan.kind) {
+    case 'all':
+      return [`${indent}ENTRIES of all documents`];
+    case 'none':
+      return [`${indent}NOTHING`];
+    case 'term':
+      return [`${indent}ENTRIES of @${definition.attributes[plan.attribute]?.name}${termText(definition, plan)}`];
+    case 'range': {
+      const filter = plan.accepts === undefined ? '' : ', filtered by value';
+      return [`${indent}RANGE of entries of @${definition.attributes[plan.attribute]?.name}${filter}`];
+    }
+    case 'and':
+      return nested('INTERSECT', plan.children);
+    case 'or':
+      return nested('UNION', plan.children);
+    case 'not':
+      return nested('EXCLUDE', [plan.child]);
+  }
+}
+
+function termText({ attributes }: IndexDefinition, { attribute, value }: Term): string {
+  const type = attributes[attribute]?.type;
+  if (value === MISSING) return ' where it is missing';
+  if (type === 'VECTOR') return '';
+  if (type === 'NUMERIC') return ` = ${numberOfTerm(value)}`;
+  const relation = value.startsWith(STEM) ? 'with the stem' : value.startsWith(SOUND) ? 'with the sound' : '=';
+  return ` ${relation} ${JSON.stringify(value.slice(1))}`;
+}
+
+function rankingOf(index: StoredIndex, search: Search, { plan, isExact }: Candidates): string {
+  const { by } = search.order;
+  if (!isExact) return 'READ each candidate, to check and rank it';
+  if (by === 'key') return 'RANK by key, without reading the candidates';
+  if (search.nearest !== undefined) return 'RANK by the exact distance of the vectors in the entries';
+  if (by === 'score' && scoredTerms(search) !== undefined) return 'RANK by score, from the word counts in the entries';
+  if (sortedRangeOf(search, plan, index) === undefined) return 'READ each candidate, to rank it';
+  return 'RANK in the order of the entries of the sort attribute, or READ the candidates if they are few';
+}

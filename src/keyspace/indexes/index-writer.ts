@@ -1,0 +1,125 @@
+/**
+ * The row writer's hook: adds the changes of a row's entries to the row's batch.
+ *
+ * A write never waits for an index. If the old terms record or a field in a cell is not in memory, the batch marks the key
+ * as pending instead. Searches read pending keys from their rows, until the backfill has corrected their entries.
+ */
+
+import type { Bytes } from '../../util/bytes.ts';
+import { isCorruption } from '../../engine/engine-error.ts';
+import type { Batch, Store } from '../../engine/store.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { IndexingFailure } from '../../search/document.ts';
+import type { Head } from '../rows/head.ts';
+import { Miss } from '../rows/miss.ts';
+import { databaseOfHead, slotOfHead } from '../rows/row-key.ts';
+import type { WrittenRow } from '../rows/row-writer.ts';
+import { keyText } from './covered-rows.ts';
+import { IndexBatch } from './index-batch.ts';
+import { RECORD_KEY_AT, recordKind, writeRecordKey } from './index-keys.ts';
+import { type Records, StoredRecords } from './reading.ts';
+import { BEFORE_ALL_DEADLINES, firstDeadline, type Read, RowDocument } from './row-document.ts';
+import { total } from './slot-totals.ts';
+import type { StoredIndex } from './stored-index.ts';
+import { encodeTerms, type TermsChange, withDeadline } from './terms-record.ts';
+
+/** Every search reads the pending keys. Beyond this many in one index, a key's slot becomes stale instead. */
+export const MAX_PENDING_KEYS = 10_000;
+
+/** The keys of terms records are built here unless they are long. */
+const scratch = new Uint8Array(512);
+
+/** Returns a key's terms record, which is valid within this tick. Throws `Miss`. */
+export function readTerms(records: Records, index: StoredIndex, slot: number, key: ByteText): Bytes | undefined {
+  const length = RECORD_KEY_AT + key.length;
+  const bytes = length <= scratch.length ? scratch : new Uint8Array(length);
+  return records.get(bytes, writeRecordKey(bytes, 0, index.number, recordKind.TERMS, slot, key));
+}
+
+/** The change that gives a key the terms of what was read from its row. `after` is valid until the next call. */
+export function changeOf(
+  index: StoredIndex,
+  key: ByteText,
+  before: Bytes | undefined,
+  read: Read,
+  dueMs: number,
+): TermsChange {
+  const isFailure = read instanceof IndexingFailure;
+  if (isFailure) index.lastFailure = { key, reason: read.reason };
+  const after = encodeTerms(index.rows.definition, key, read, dueMs);
+  return { key, before, after, document: isFailure ? undefined : read };
+}
+
+export class IndexWriter {
+  readonly changes: IndexBatch;
+  private readonly records: Records;
+  private readonly before: RowDocument;
+  private readonly after: RowDocument;
+  private readonly onUnfinished: () => void;
+
+  /** `onUnfinished` is called when a write leaves work for the backfill. */
+  constructor(store: Store, onUnfinished: () => void) {
+    this.changes = new IndexBatch(store);
+    this.records = new StoredRecords(store);
+    this.before = new RowDocument(this.records);
+    this.after = new RowDocument(this.records);
+    this.onUnfinished = onUnfinished;
+  }
+
+  /** `database` is the physical database that the indexes cover. */
+  putRow(batch: Batch, indexes: readonly StoredIndex[], database: number, row: WrittenRow): void {
+    const { key: head, keyLength, before, after } = row;
+    if (databaseOfHead(head) !== database) return;
+    let key: ByteText | undefined;
+    for (const index of indexes) {
+      const { rows } = index;
+      if ((after.type !== rows.type && before.type !== rows.type) || !rows.covers(head, keyLength)) continue;
+      key ??= keyText(head, keyLength);
+      const slot = slotOfHead(head);
+      let change: TermsChange | undefined;
+      try {
+        change = this.changeOf(index, slot, key, row);
+      } catch (thrown) {
+        if (!(thrown instanceof Miss) && !isCorruption(thrown)) throw thrown;
+        this.postpone(batch, index, slot, key, thrown);
+      }
+      if (change !== undefined) this.changes.putTerms(batch, index, slot, change);
+    }
+  }
+
+  /** Returns undefined if the entries stay as they are. Throws `Miss`. */
+  private changeOf(index: StoredIndex, slot: number, key: ByteText, row: WrittenRow): TermsChange | undefined {
+    const { rows, pending } = index;
+    const { before, after } = row;
+    const dueMs = after.type === rows.type ? firstDeadline(after) : 0;
+    const isInStep = index.isBuilt(slot) && (pending.size === 0 || !pending.has(key));
+    const wasCovered = row.wasLive && before.type === rows.type;
+    this.after.open(rows, row.key, row.keyLength, after, BEFORE_ALL_DEADLINES, row);
+    const isSame = isInStep && wasCovered && this.isSameDocument(index, row, before);
+    if (isSame && dueMs === firstDeadline(before)) return undefined;
+    const hasRecord = isInStep ? wasCovered : index.totals.of(slot, total.RECORDS) > 0;
+    const record = hasRecord ? readTerms(this.records, index, slot, key) : undefined;
+    if (isSame && record !== undefined) {
+      return { key, before: record, after: withDeadline(record, dueMs), document: undefined };
+    }
+    return changeOf(index, key, record, this.after.read(), dueMs);
+  }
+
+  private isSameDocument({ rows }: StoredIndex, { key, keyLength }: WrittenRow, before: Head): boolean {
+    // A head from a replica's row cache has no value.
+    if (before.bytes === undefined) return false;
+    this.before.open(rows, key, keyLength, before, BEFORE_ALL_DEADLINES);
+    return this.after.isSameAs(this.before);
+  }
+
+  private postpone(batch: Batch, index: StoredIndex, slot: number, key: ByteText, cause: unknown): void {
+    this.onUnfinished();
+    if (index.pending.size >= MAX_PENDING_KEYS && !index.pending.has(key)) {
+      index.markStale(batch, slot);
+      return;
+    }
+    this.changes.putPending(batch, index, slot, key);
+    // The blocks of many writes are then read in parallel. If this read fails, so does the backfill's, which reports it.
+    if (cause instanceof Miss) cause.load().catch(() => undefined);
+  }
+}

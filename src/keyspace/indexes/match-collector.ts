@@ -1,0 +1,92 @@
+/** Counts the matches of a search, and keeps the first ones. Its memory depends on the limit only. */
+
+import type { ByteText } from '../../search/byte-text.ts';
+import { compareRanked, type Ranked, type SortValue } from '../../search/search.ts';
+import { Heap } from './heap.ts';
+import { keyHash, type LocalMatches, type LocalSearch } from './local-search.ts';
+import { cost, type Reading, type Sliced } from './reading.ts';
+
+export class MatchCollector {
+  private readonly request: LocalSearch;
+  /** The first `limit` matches and one more, which shows that more follow. The last of them is on top. */
+  private readonly first: Heap<Ranked>;
+  private readonly counts: Uint32Array;
+  private readonly hashes: Uint32Array;
+  private readonly watchedMatches: ByteText[] = [];
+  /** Whether matches must be counted even if they are not among the first. */
+  readonly isCounting: boolean;
+
+  constructor(request: LocalSearch) {
+    const { order } = request.search;
+    this.request = request;
+    this.first = new Heap((a, b) => compareRanked(order, b, a));
+    this.counts = new Uint32Array(request.buckets?.count ?? 1);
+    this.hashes = new Uint32Array(this.counts.length);
+    this.isCounting = request.counts !== false;
+  }
+
+  /** The match that a new one must precede to be kept, or undefined if there is room. */
+  get last(): Ranked | undefined {
+    return this.first.size > this.request.limit ? this.first.top : undefined;
+  }
+
+  add(key: ByteText, slot: number, sortValue: SortValue): void {
+    this.count(key, slot);
+    this.rank(key, sortValue);
+  }
+
+  /** Counts a match. `slot` is used only if the request has buckets. */
+  count(key: ByteText, slot: number): void {
+    if (!this.isCounting) return;
+    const { buckets, watched } = this.request;
+    this.countMany(slot, 1, buckets === undefined ? 0 : keyHash(key));
+    if (watched !== undefined && watched.size > 0 && watched.has(key)) this.watchedMatches.push(key);
+  }
+
+  /** Counts matches of one slot, none of which is watched. Negative numbers take matches back. */
+  countMany(slot: number, count: number, hash: number): void {
+    const { counts, hashes } = this;
+    const { buckets } = this.request;
+    const bucket = buckets === undefined ? 0 : (buckets.ofSlot[slot] as number);
+    counts[bucket] = (counts[bucket] as number) + count;
+    if (buckets !== undefined) hashes[bucket] = (hashes[bucket] as number) + hash;
+  }
+
+  forgetCounts(): void {
+    this.counts.fill(0);
+    this.hashes.fill(0);
+    this.watchedMatches.length = 0;
+  }
+
+  /** Keeps a match if it is among the first. It does not count it. */
+  rank(key: ByteText, sortValue: SortValue): void {
+    const { after, search } = this.request;
+    const { last } = this;
+    const match = { key, sortValue };
+    if (last !== undefined && compareRanked(search.order, match, last) >= 0) return;
+    if (after !== undefined && compareRanked(search.order, match, after) <= 0) return;
+    if (last === undefined) this.first.push(match);
+    else this.first.replaceTop(match);
+  }
+
+  *finish(reading: Reading): Sliced<LocalMatches> {
+    const { first, counts, hashes, watchedMatches } = this;
+    const hasMore = this.last !== undefined;
+    if (hasMore) first.pop();
+    const matches: Ranked[] = [];
+    yield* reading.run(() => {
+      while (first.size > 0) {
+        reading.begin(2 * cost.STEP);
+        matches.push(first.pop() as Ranked);
+      }
+    });
+    return {
+      matches: matches.toReversed(),
+      hasMore,
+      counts,
+      hashes,
+      watchedMatches,
+      sequence: reading.snapshot.sequence,
+    };
+  }
+}

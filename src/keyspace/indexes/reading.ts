@@ -1,0 +1,130 @@
+/** Long reads of one snapshot, in slices. */
+
+import type { Bytes } from '../../util/bytes.ts';
+import { type Cursor, Found, type Lookup, lookup, type Snapshot, type Store } from '../../engine/store.ts';
+import { Miss } from '../rows/miss.ts';
+
+/** Work in slices, as in commands/sliced.ts: it yields a promise to wait for the disk, and undefined to let others run. */
+export type Sliced<T> = Generator<Promise<void> | undefined, T>;
+
+/** The costs of the steps of a read, in units of about 0.25 µs. */
+export const cost = { STEP: 1, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, BYTES_PER_UNIT: 16 } as const;
+
+/** The work of one slice, which takes about a millisecond. */
+const SLICE_COST = 4_000;
+
+/** Thrown when a slice has done its share of work. */
+const REST = new Miss(() => Promise.resolve());
+
+/** The records of the store as of some moment. */
+export interface Records {
+  /** Returns a value that is valid within this tick, or undefined if there is none. Throws `Miss`. */
+  get(key: Uint8Array, length: number): Bytes | undefined;
+}
+
+/** The records of a snapshot, or else the current ones. */
+export class StoredRecords implements Records {
+  protected readonly store: Store;
+  private readonly at: Snapshot | undefined;
+  private readonly found = new Found();
+
+  constructor(store: Store, snapshot?: Snapshot) {
+    this.store = store;
+    this.at = snapshot;
+  }
+
+  get(key: Uint8Array, length: number): Bytes | undefined {
+    const { store, at, found } = this;
+    const outcome = at === undefined ? store.get(key, length, found) : store.getAt(at, key, length, found);
+    if (outcome === lookup.FOUND) return found.bytes.subarray(found.start, found.end);
+    if (outcome === lookup.ABSENT) return undefined;
+    const missed = key.slice(0, length);
+    throw new Miss(() => store.fetch(missed));
+  }
+}
+
+/**
+ * A snapshot, its open cursors, and the work that is left in the current slice. It must be closed.
+ *
+ * The code that reads through it is synchronous. It throws `Miss` where it must wait, and keeps its position, so that
+ * `run` can call it again.
+ */
+export class Reading extends StoredRecords {
+  readonly snapshot: Snapshot;
+  private readonly cursors = new Set<Cursor>();
+  private left = SLICE_COST;
+  /** The work done so far. */
+  spent = 0;
+
+  constructor(store: Store, snapshot = store.snapshot()) {
+    super(store, snapshot);
+    this.snapshot = snapshot;
+  }
+
+  get openCursors(): number {
+    return this.cursors.size;
+  }
+
+  cursor(lower: Uint8Array, upper: Uint8Array, reverse = false): Cursor {
+    const cursor = this.store.cursor({ lower, upper, reverse, snapshot: this.snapshot });
+    this.cursors.add(cursor);
+    return cursor;
+  }
+
+  closeCursor(cursor: Cursor): void {
+    this.cursors.delete(cursor);
+    cursor.close();
+  }
+
+  /** Steps to the next record. Returns false at the end. Throws `Miss`. */
+  next(cursor: Cursor): boolean {
+    this.begin(cost.STEP);
+    return isFound(cursor, cursor.next());
+  }
+
+  /** Returns false at the end. Throws `Miss`, after which the caller must seek again. */
+  seek(cursor: Cursor, key: Uint8Array): boolean {
+    this.begin(cost.SEEK);
+    return isFound(cursor, cursor.seek(key));
+  }
+
+  /** Accounts for work that is about to begin. Throws `Miss` instead if the slice is over. */
+  begin(work: number): void {
+    if (this.left <= 0) throw REST;
+    this.spend(work);
+  }
+
+  spend(work: number): void {
+    this.left -= work;
+    this.spent += work;
+  }
+
+  /** Calls `work` until it returns without a `Miss`. */
+  *run<T>(work: () => T): Sliced<T> {
+    for (;;) {
+      try {
+        return work();
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        yield thrown === REST ? undefined : thrown.load();
+        // Waiting for a block need not end the tick, so only a rest begins a new slice.
+        if (thrown === REST) this.left = SLICE_COST;
+      }
+    }
+  }
+
+  closeCursors(): void {
+    for (const cursor of this.cursors) cursor.close();
+    this.cursors.clear();
+  }
+
+  close(): void {
+    this.closeCursors();
+    this.snapshot.release();
+  }
+}
+
+function isFound(cursor: Cursor, step: Lookup): boolean {
+  if (step !== lookup.MISS) return step === lookup.FOUND;
+  throw new Miss(() => cursor.load());
+}

@@ -1,0 +1,66 @@
+/** Finds the first matches of a search that sorts by a NUMERIC attribute, by walking that attribute's entries in order. */
+
+import type { ByteText } from '../../search/byte-text.ts';
+import type { Ranked, Search } from '../../search/search.ts';
+import { afterPrefix, numberOfTerm, VALUE } from '../../search/term-format.ts';
+import type { Plan, TermRange } from '../../search/term.ts';
+import type { LocalSearch } from './local-search.ts';
+import { MatchCollector } from './match-collector.ts';
+import { RangeWalk } from './range-walk.ts';
+import type { Reading, Sliced } from './reading.ts';
+import type { StoredIndex } from './stored-index.ts';
+
+export interface SortedRange {
+  readonly range: TermRange;
+  /** Whether the plan requires the range, so that every match has an entry in it. */
+  readonly isRequired: boolean;
+}
+
+/** The entries whose order is that of the search, if there are any. */
+export function sortedRangeOf({ definition, order }: Search, plan: Plan, index: StoredIndex): SortedRange | undefined {
+  if (order.by !== 'attribute' || index.severalValues.has(order.attribute)) return undefined;
+  const attribute = definition.attributes[order.attribute];
+  if (attribute?.type !== 'NUMERIC' || !attribute.isIndexed) return undefined;
+  for (const part of plan.kind === 'and' ? plan.children : [plan]) {
+    if (part.kind === 'range' && part.attribute === order.attribute) return { range: part, isRequired: true };
+  }
+  return {
+    range: { kind: 'range', attribute: order.attribute, from: VALUE, to: afterPrefix(VALUE) },
+    isRequired: false,
+  };
+}
+
+export interface SortedWalk extends SortedRange {
+  readonly reading: Reading;
+  readonly number: number;
+  readonly request: LocalSearch;
+  /** Throws `Miss`. */
+  isMatch(key: ByteText): boolean;
+  /** The walk gives up after this much work. */
+  readonly mostCost: number;
+}
+
+/** Returns one more match than the request's limit, or all. Returns undefined if the caller must find them another way. */
+export function* firstBySortedWalk(options: SortedWalk): Sliced<readonly Ranked[] | undefined> {
+  const { reading, request } = options;
+  const { isDescending } = request.search.order;
+  const walk = new RangeWalk(reading, options.number, options.range, isDescending);
+  const collector = new MatchCollector({ ...request, limit: request.limit + 1 });
+  const lastCost = reading.spent + options.mostCost;
+  let isOnEntry = false;
+  const isComplete = yield* reading.run(() => {
+    for (; isOnEntry || walk.next(); isOnEntry = false) {
+      isOnEntry = true;
+      const sortValue = numberOfTerm(walk.value);
+      const { last } = collector;
+      // In reverse, the keys of equal values come in descending order, so all of them must be seen.
+      if (last !== undefined && (!isDescending || sortValue !== last.sortValue)) return true;
+      if (reading.spent > lastCost) return false;
+      if (options.isMatch(walk.key)) collector.rank(walk.key, sortValue);
+    }
+    // Matches without the attribute have no entry, and sort last.
+    return options.isRequired || collector.last !== undefined;
+  });
+  walk.close();
+  return isComplete ? (yield* collector.finish(reading)).matches : undefined;
+}
