@@ -11,6 +11,9 @@ const CHUNK_BYTES = 16 * 1024;
 let chunk: Uint8Array = EMPTY;
 let chunkEnd = 0;
 
+/** Long buffers that are never written again, so that copies of arguments can share them. */
+const frozen = new WeakSet<Uint8Array>();
+
 type Offsets = number[] | Uint32Array;
 
 /**
@@ -106,10 +109,16 @@ export class Args {
     return Array.from({ length: this.count }, (_, i) => this.at(i));
   }
 
+  /** Promises that the buffer will never be written again. `copy` then shares it. */
+  freeze(): void {
+    frozen.add(this.bytes);
+  }
+
   /** An immutable copy of the arguments. */
   copy(): Args {
     const { bytes, starts, ends, count, byteLength } = this;
     const isShort = byteLength <= CHUNK_BYTES / 4;
+    if (!isShort && frozen.has(bytes)) return this.from(0);
     if (isShort && chunkEnd + byteLength > chunk.length) {
       chunk = new Uint8Array(CHUNK_BYTES);
       chunkEnd = 0;

@@ -12,6 +12,7 @@
 
 import { copyOf } from '../util/bytes.ts';
 import type { BulksReply } from './collections/bulks-reply.ts';
+import type { StreamedBulk } from './streamed-bulk.ts';
 
 export type Reply =
   | Uint8Array
@@ -30,6 +31,7 @@ export type Reply =
   | PairsReply
   | EntriesReply
   | BulksReply
+  | StreamedBulk
   | SetReply
   | VerbatimReply
   | BigNumberReply

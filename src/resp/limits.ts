@@ -18,6 +18,15 @@ export const SCOUTED_MAX_KEYS = 512;
 /** Input kept for a session that may not run commands now; above it the session stops reading. */
 export const HELD_INPUT_MAX_BYTES = 64 * 1024;
 
+/**
+ * Once so much of one argument has arrived, its buffer gets room for the announced length, and as much again for what
+ * follows. The operating system provides the memory only as it is filled. The command then keeps that buffer.
+ */
+export const LARGE_REQUEST_BYTES = 1024 * 1024;
+
+/** A streamed reply is sent in parts of this size, one per tick. */
+export const STREAMED_PART_BYTES = 256 * 1024;
+
 /** The first buffer of a session's output: enough for sixteen replies of 100 bytes. */
 export const CHUNK_FIRST_BYTES = 4 * 1024;
 /**

@@ -5,8 +5,11 @@
  * - Bytes are sent in the order in which they were written.
  * - A chunk is sent only when everything up to its `sequence` is durable; sequences in the queue never decrease.
  * - A sealed chunk is not written to any more. Its buffer returns to the pool, or belongs to the connection.
+ * - The unsent bytes of a streamed reply count as sealed, although they take no memory. So the limits on output also
+ *   bound the number of snapshots that clients hold.
  */
 
+import type { StreamedBulk } from '../commands/streamed-bulk.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import { CHUNK_FIRST_BYTES, CHUNK_MAX_BYTES } from './limits.ts';
 
@@ -14,6 +17,8 @@ export interface Chunk {
   readonly buffer: Buffer;
   readonly length: number;
   readonly sequence: number;
+  /** If set, the chunk's bytes come from here, and `buffer` is empty. */
+  readonly stream: StreamedBulk | undefined;
 }
 
 const NOTHING = Buffer.alloc(0);
@@ -40,6 +45,11 @@ export class Output {
     return this.length === 0 && this.sealedBytes === 0;
   }
 
+  /** Whether a streamed reply is unsent. */
+  get hasStream(): boolean {
+    return this.sealed.length > 0 && this.sealed.some(({ stream }) => stream !== undefined && stream.left > 0);
+  }
+
   get sealedChunks(): number {
     return this.sealed.length - this.sent;
   }
@@ -63,6 +73,22 @@ export class Output {
     this.add(buffer, buffer.length);
   }
 
+  /** Adds the bytes of a streamed reply, without their framing. The output closes the stream if it is not sent. */
+  addStream(stream: StreamedBulk): void {
+    this.seal();
+    this.add(NOTHING, stream.length, stream);
+  }
+
+  /** So many bytes of the oldest sealed chunk, which is a stream, were sent. */
+  streamSent(bytes: number): void {
+    this.sealedBytes -= bytes;
+  }
+
+  /** Tells the streams that the client is slow. */
+  idleStreams(): void {
+    for (let i = this.sent; i < this.sealed.length; i++) (this.sealed[i] as Chunk).stream?.idle();
+  }
+
   /** The oldest sealed chunk. */
   first(): Chunk | undefined {
     return this.sealed[this.sent];
@@ -71,7 +97,8 @@ export class Output {
   /** The oldest sealed chunk was sent; `reusable`: its memory is ours again. */
   shift(reusable: boolean): void {
     const chunk = this.sealed[this.sent++] as Chunk;
-    this.sealedBytes -= chunk.length;
+    this.sealedBytes -= chunk.stream?.left ?? chunk.length;
+    chunk.stream?.close();
     if (reusable) this.pool.give(chunk.buffer);
     if (this.sent === this.sealed.length) {
       this.sealed = [];
@@ -108,8 +135,8 @@ export class Output {
     this.bytes = grown;
   }
 
-  private add(buffer: Buffer, length: number): void {
-    this.sealed.push({ buffer, length, sequence: this.sequence });
+  private add(buffer: Buffer, length: number, stream?: StreamedBulk): void {
+    this.sealed.push({ buffer, length, sequence: this.sequence, stream });
     this.sealedBytes += length;
     this.lastSealedSequence = this.sequence;
   }

@@ -7,6 +7,7 @@
 
 import { PendingReply } from '../run/pending-reply.ts';
 import { ownBytes, type Reply } from '../commands/reply.ts';
+import { discardStreams } from '../commands/streamed-bulk.ts';
 
 /** Commands of one connection in progress at a time: enough to use the round trip, and a limit for the copies kept. */
 const MAX_PENDING_REPLIES = 256;
@@ -33,6 +34,11 @@ export class ReplyQueue {
     pending.reply = ownBytes(reply);
     pending.sequence = sequence;
     this.entries.push(pending);
+  }
+
+  /** Releases what the finished replies hold, because the connection is closed. */
+  discardReady(): void {
+    for (const { reply } of this.entries.slice(this.first)) discardStreams(reply);
   }
 
   /** Passes on, in order, the replies that may be sent. */

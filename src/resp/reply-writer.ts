@@ -27,6 +27,7 @@ import {
   type Reply,
 } from '../commands/reply.ts';
 import { doubleText } from '../commands/double-text.ts';
+import { StreamedBulk } from '../commands/streamed-bulk.ts';
 import { OWN_CHUNK_BULK_BYTES } from './limits.ts';
 import type { Output } from './output.ts';
 
@@ -57,6 +58,7 @@ const type = {
   BIG_NUMBER: 40, // (
 } as const;
 
+const CRLF = Buffer.from('\r\n');
 const NULL_BULK = Buffer.from('$-1\r\n');
 const NULL_ARRAY = Buffer.from('*-1\r\n');
 const NULL = Buffer.from('_\r\n');
@@ -92,6 +94,7 @@ function writeOther(out: Output, reply: OtherReply, protocol: Protocol): void {
   else if (reply instanceof MapReply) writeMap(out, reply, protocol);
   else if (reply instanceof PairsReply) writePairs(out, reply, protocol);
   else if (reply instanceof BulksReply) writeBulks(out, reply, isResp3);
+  else if (reply instanceof StreamedBulk) writeStreamed(out, reply);
   else if (reply instanceof EntriesReply) writeEntries(out, reply, protocol);
   else if (reply instanceof SetReply) writeItems(out, isResp3 ? type.SET : type.ARRAY, reply.members, protocol);
   else if (reply instanceof PushReply) writeItems(out, isResp3 ? type.PUSH : type.ARRAY, reply.items, protocol);
@@ -172,6 +175,12 @@ function writeLongBulk(out: Output, value: Uint8Array): void {
   chunk[value.length] = CR;
   chunk[value.length + 1] = LF;
   out.addChunk(chunk);
+}
+
+function writeStreamed(out: Output, stream: StreamedBulk): void {
+  writeHeader(out, type.BULK, stream.length);
+  out.addStream(stream);
+  writeRaw(out, CRLF);
 }
 
 function writeText(out: Output, text: string): void {

@@ -14,7 +14,9 @@
  * - Unparsed input is bytes[at, end). `bytes` is what was fed, or `own` with what was kept from earlier feeds.
  * - wordsLeft > 0: inside an array; `args` has its complete arguments as ranges of `bytes`.
  * - No byte is scanned twice because of where reads end (`scannedTo`, `bulkLength`), and `own` grows by doubling with
- *   the bytes received, never with an announced length: parsing is linear in time and space.
+ *   the bytes received: parsing is linear in time and space. An announced length counts only after
+ *   LARGE_REQUEST_BYTES of its argument have arrived.
+ * - A large command gets the buffer in which it was received, so its arguments need not be copied.
  * - After BROKEN nothing is parsed any more.
  */
 
@@ -24,6 +26,7 @@ import type { BufferPool } from './buffer-pool.ts';
 import { splitInline } from './inline-words.ts';
 import { scoutKeys } from './key-scout.ts';
 import {
+  LARGE_REQUEST_BYTES,
   LINE_MAX_BYTES,
   MULTIBULK_MAX_COUNT,
   UNAUTHENTICATED_MAX_BULK_BYTES,
@@ -132,7 +135,11 @@ export class RequestParser {
 
   /** Drops everything: the connection is closed. */
   letGo(): void {
-    if (this.own !== undefined) this.pool.give(this.own);
+    if (this.own !== undefined) {
+      this.pool.give(this.own);
+      // The last command may have been a large one, which an idle connection must not keep in memory.
+      this.args.bytes = NOTHING;
+    }
     this.own = undefined;
     this.bytes = NOTHING;
     this.at = this.end = this.scannedTo = this.wordsLeft = 0;
@@ -179,7 +186,17 @@ export class RequestParser {
       this.bulkLength = -1;
     } while (--this.wordsLeft > 0);
     args.bytes = bytes;
+    if (this.own !== undefined && this.at - (args.starts[0] as number) >= LARGE_REQUEST_BYTES) this.handOver();
     return parsed.COMMAND;
+  }
+
+  /** Leaves `own` to the command that has just been parsed, and moves the input after it to a new buffer. */
+  private handOver(): void {
+    const { bytes, at, end } = this;
+    this.args.freeze();
+    const own = this.pool.take(end - at);
+    own.set(bytes.subarray(at, end));
+    this.adopt(own, at);
   }
 
   /**
@@ -299,10 +316,16 @@ export class RequestParser {
     this.adopt(grown, from);
   }
 
-  /** Twice the size, but not more than a large last argument needs. */
+  /**
+   * Twice the size, but not more than the last argument needs. A large argument gets all its room at once, because each
+   * doubling would copy it in one tick.
+   */
   private grownSize(size: number, from: number): number {
-    if (this.wordsLeft !== 1 || this.bulkLength < 0) return size * 2;
-    return Math.min(size * 2, this.at - from + this.bulkLength + 2);
+    if (this.bulkLength < 0) return size * 2;
+    const needed = this.at - from + this.bulkLength + 2;
+    const isLast = this.wordsLeft === 1;
+    if (this.end - this.at < LARGE_REQUEST_BYTES) return isLast ? Math.min(size * 2, needed) : size * 2;
+    return Math.max(needed + LARGE_REQUEST_BYTES, isLast ? 0 : size * 2);
   }
 
   /** What was at offset `from` of `bytes` is at 0 of `own` now. */

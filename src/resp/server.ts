@@ -133,6 +133,13 @@ export class RespServer<Client> implements SessionHost {
     this.env.log.debug('protocol error', { client: session.peer, error });
   }
 
+  brokenStream(session: AnySession, cause: string): void {
+    this.env.log.warn('closed a client connection, because the rest of a long reply could not be read', {
+      client: session.peer,
+      cause,
+    });
+  }
+
   ended(session: AnySession): void {
     this.sessions.delete(session);
     this.refused.delete(session);

@@ -8,6 +8,8 @@
  * - Nothing is sent within a tick: the server flushes the output at its end.
  * - Memory is bounded: input is kept only up to HELD_INPUT_MAX_BYTES, or as much as one command takes within the
  *   query buffer's limit; no command starts while there is more unsent output than the high-water mark.
+ * - Every streamed reply that the session is given is sent to its end or closed. If its source fails, the connection
+ *   is closed, because the reply's length has already been sent.
  * - A session that is not halted reads from its connection.
  * - `closed` of the port is called once, after the last use of the client.
  */
@@ -15,8 +17,9 @@
 import { Args } from '../commands/args.ts';
 import { AfterPending, PendingReply } from '../run/pending-reply.ts';
 import { ErrorReply, ownBytes, PushReply, QUEUED, Replies, type Reply } from '../commands/reply.ts';
+import { discardStreams, type StreamedBulk } from '../commands/streamed-bulk.ts';
 import { assert } from '../util/assert.ts';
-import type { Connection, ConnectionEvents } from '../env/env.ts';
+import { type Connection, type ConnectionEvents, messageOf } from '../env/env.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';
 import type { CommandPort } from './command-port.ts';
@@ -26,6 +29,7 @@ import {
   OUTPUT_STALL_SECONDS,
   QUERY_BUFFER_CEILING_BYTES,
   SCOUTED_MIN_BYTES,
+  STREAMED_PART_BYTES,
   type OutputClass,
   type SessionLimits,
 } from './limits.ts';
@@ -72,6 +76,8 @@ export interface SessionHost {
   /** Why a session was closed by the server. */
   closedByLimit(session: AnySession, reason: string): void;
   brokenProtocol(session: AnySession, error: string): void;
+  /** The rest of a streamed reply could not be read. */
+  brokenStream(session: AnySession, cause: string): void;
   ended(session: AnySession): void;
 }
 
@@ -94,6 +100,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   readonly peer: string;
   readonly local: string;
   readonly certificate: Connection['certificate'];
+  readonly takesStreams = true;
   protocol: Protocol = 2;
   replyMode: ReplyMode = 'on';
   outputClass: OutputClass = 'normal';
@@ -114,6 +121,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private isInputOver = false;
   private isRunning = false;
   private isDraining = false;
+  /** Whether the streamed reply that is being sent waits for its next bytes. */
+  private isLoading = false;
   private isEndSent = false;
   private isEnded = false;
   /** Whether the running command was CLIENT REPLY. */
@@ -270,6 +279,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.halted |= halt.CLOSED;
     this.host.outputGrew(-this.output.sealedBytes);
     this.output.letGo();
+    this.underWay.discardReady();
     this.parser.letGo();
     const { client } = this;
     this.client = undefined;
@@ -307,16 +317,18 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if ((this.halted & halt.CLOSED) !== 0) return;
     if (this.holdsQueued()) this.host.hasOutput(this);
     this.queued = 0;
+    if (this.isDraining) this.output.idleStreams();
     if (this.isInputOver || (this.halted & halt.CLOSING) !== 0) {
       if (nowSeconds - this.lastProgressSeconds > CLOSE_GRACE_SECONDS) this.close();
       return;
     }
-    if ((this.halted & halt.THROTTLED) !== 0 && nowSeconds - this.lastProgressSeconds > OUTPUT_STALL_SECONDS) {
+    const isHeldUp = (this.halted & halt.THROTTLED) !== 0 || this.output.hasStream;
+    if (isHeldUp && nowSeconds - this.lastProgressSeconds > OUTPUT_STALL_SECONDS) {
       this.closeByLimit('the client does not read its pending output');
       return;
     }
     const timeout = this.host.limits.idleTimeoutSeconds;
-    const isWaiting = (this.halted & halt.AWAITING) !== 0 || this.underWay.length > 0;
+    const isWaiting = (this.halted & halt.AWAITING) !== 0 || this.underWay.length > 0 || this.output.hasStream;
     if (timeout > 0 && !isWaiting && !this.idleExempt && nowSeconds - this.lastActiveSeconds > timeout)
       this.closeByLimit('idle for longer than timeout');
     else this.checkOutputLimit();
@@ -365,15 +377,18 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   private answerAwaited(reply: Reply): void {
-    if (this.isEnded) return;
+    if (this.isEnded) {
+      discardStreams(reply);
+      return;
+    }
     this.answer(reply);
     for (const push of this.behind.splice(0)) this.putReply(push, 0);
     this.unhalt(halt.AWAITING);
   }
 
   private answer(reply: Reply): void {
-    if (this.replyMode !== 'on' && !this.isReplyWanted() && !isPush(reply)) return;
-    if (this.underWay.length > 0) this.underWay.addReady(reply, this.port.sequenceToAwait());
+    if (this.replyMode !== 'on' && !this.isReplyWanted() && !isPush(reply)) discardStreams(reply);
+    else if (this.underWay.length > 0) this.underWay.addReady(reply, this.port.sequenceToAwait());
     else this.putReply(reply, this.port.sequenceToAwait());
   }
 
@@ -401,7 +416,10 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   private answerSettled(): void {
-    if (this.isEnded) return;
+    if (this.isEnded) {
+      this.underWay.discardReady();
+      return;
+    }
     this.underWay.sendReady(this.writeReady);
     const { deferred } = this;
     if (deferred !== undefined && this.underWay.length === 0) {
@@ -424,7 +442,10 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   private putReply(reply: Reply, sequence: number): void {
-    if ((this.halted & halt.CLOSED) !== 0) return;
+    if ((this.halted & halt.CLOSED) !== 0) {
+      discardStreams(reply);
+      return;
+    }
     const { output } = this;
     if (sequence > output.sequence) {
       // Output added to the sequence of a waiting chunk in earlier ticks is sent with it.
@@ -462,6 +483,12 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
         this.sealLater();
         return false;
       }
+      if (chunk.stream !== undefined) {
+        if (!this.sendStreamed(chunk.stream)) return true;
+        output.shift(false);
+        if (this.isDraining) return true;
+        continue;
+      }
       this.host.outputGrew(-chunk.length);
       const isTaken = this.sendBytes(chunk.buffer, chunk.length);
       output.shift(isTaken);
@@ -474,6 +501,47 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     }
     output.currentSent(this.sendBytes(output.bytes, output.length));
     return true;
+  }
+
+  /**
+   * Sends one part of a streamed reply, and returns true if it was the last. The next part follows in a later tick, once
+   * the connection has taken this one.
+   */
+  private sendStreamed(stream: StreamedBulk): boolean {
+    if (this.isLoading) return false;
+    const { host } = this;
+    const buffer = host.pool.take(STREAMED_PART_BYTES);
+    let filled: number | Promise<void>;
+    try {
+      filled = stream.fill(buffer);
+    } catch (thrown) {
+      filled = Promise.reject(thrown);
+    }
+    if (filled instanceof Promise) {
+      host.pool.give(buffer);
+      void this.awaitStream(filled);
+      return false;
+    }
+    this.output.streamSent(filled);
+    host.outputGrew(-filled);
+    if (this.sendBytes(buffer, filled)) {
+      host.pool.give(buffer);
+      if (stream.left > 0) host.hasOutput(this);
+    }
+    return stream.left === 0;
+  }
+
+  private async awaitStream(loaded: Promise<void>): Promise<void> {
+    this.isLoading = true;
+    try {
+      await loaded;
+      this.isLoading = false;
+      if (!this.isEnded) this.host.hasOutput(this);
+    } catch (thrown) {
+      if (this.isEnded) return;
+      this.host.brokenStream(this, messageOf(thrown));
+      this.close();
+    }
   }
 
   /**

@@ -22,6 +22,8 @@ export interface ClientConnection {
   readonly local: string;
   /** The names in the valid certificate that the client has shown. */
   readonly certificate?: { readonly CN: string | undefined; readonly URI: string | undefined } | undefined;
+  /** Whether a reply may be a `StreamedBulk`. */
+  readonly takesStreams?: boolean;
   /** Applies from the next reply on, including that of the running command. */
   setProtocol(protocol: 2 | 3): void;
   /** Until this is set, the client is limited to ten arguments per command and 16 KiB per argument. */
