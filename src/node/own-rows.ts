@@ -49,7 +49,7 @@ export class OwnRows {
     if (large === undefined) return undefined;
     const { key, database, bytes } = large;
     const limit = `more than the ${MAX_STATE_BYTES} that can pass between nodes`;
-    return `key ${JSON.stringify(key.slice(0, 100))} of database ${database} has ${bytes} bytes, ${limit}; delete or shorten it`;
+    return `key ${JSON.stringify(key.slice(0, 100))} of database ${database} has ${bytes} bytes, ${limit}; delete or shorten it; a string can also be written again, which stores it in pieces`;
   }
 
   /** Deletes all tombstones and flush markers, and undoes any SWAPDB. */

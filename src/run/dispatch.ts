@@ -211,7 +211,7 @@ export class Dispatcher {
     const { server, view } = this;
     const context: ClientContext = client.context;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
-    this.begin(view, command, client.database, this.wallMs(startUs));
+    this.begin(view, command, client, this.wallMs(startUs));
     let reply: Reply | Promise<Reply>;
     try {
       this.forgetRun();
@@ -222,6 +222,7 @@ export class Dispatcher {
       if (parked !== undefined) return parked;
       this.observeQueued(client);
     } catch (thrown) {
+      view.closeStreams();
       if (thrown instanceof Miss || thrown instanceof Resting || thrown instanceof LongChange) {
         return this.runAgain(client, command, args.copy(), thrown, startUs);
       }
@@ -232,11 +233,13 @@ export class Dispatcher {
     return reply;
   }
 
-  private begin(view: View, command: AnyCommand, database: number, wallMs: number): void {
+  private begin(view: View, command: AnyCommand, client: Client, wallMs: number): void {
     // A script reads rows one after another, perhaps over several ticks.
     view.waitsForHeld = command.access !== 'read' || command.meetsOtherRows !== undefined;
     view.mayTakeTurns = command.takesTurns === true;
-    view.begin(database, wallMs);
+    view.begin(client.database, wallMs);
+    // EXEC and scripts use the replies of their commands, or may drop them.
+    view.mayStream = command.runs === undefined && client.connection.takesStreams === true;
   }
 
   /** The wall clock, read again only if the monotonic clock has advanced: each reading costs as much as a look-up. */
@@ -334,12 +337,13 @@ export class Dispatcher {
         const view = isLong ? this.keyspace.newView() : this.view;
         view.long = long;
         if (round >= SLOW_ROUNDS && !busy.isOn) busy.slowView = slow = view;
-        this.begin(view, command, client.database, env.clock.wallMs());
+        this.begin(view, command, client, env.clock.wallMs());
         let load: Promise<void> | undefined;
         try {
           this.forgetRun();
           return this.runOnce(client, command, args, view);
         } catch (thrown) {
+          view.closeStreams();
           if (thrown instanceof Resting) return await this.untilScriptEnds(client, command, args, thrown, startUs);
           if (thrown instanceof LongChange) {
             if (!isLong) {

@@ -11,6 +11,7 @@ import { parseSafeInteger } from '../number.ts';
 import { OK, type Reply } from '../reply.ts';
 import { deadlineOfOptions, stringOptions } from './string-options.ts';
 import { rowAt, setUnlessPast, stringCommand, stringDoc } from './string-row.ts';
+import { stringReply } from './string-whole.ts';
 import { setsEach, setsWithDeadline } from './string-events.ts';
 import { EXPIRATION } from '../syntax-words.ts';
 
@@ -92,7 +93,7 @@ function getMany(view: View, args: Args): Reply {
   for (let i = 1; i < args.count; i++) {
     try {
       const row = rowAt(view, args, i);
-      values.push(row.live && row.type === rowType.STRING ? view.string(row) : null);
+      values.push(row.live && row.type === rowType.STRING ? stringReply(view, row) : null);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       (misses ??= []).push(thrown);

@@ -9,6 +9,7 @@ import { OK, type Reply } from '../reply.ts';
 import { comparisonHolds } from './string-compare.ts';
 import { deadlineOfOptions, stringOptions, type StringOptions } from './string-options.ts';
 import { rowAt, setUnlessPast, stringCommand, stringDoc, stringRowAt } from './string-row.ts';
+import { setArgument, stringReply, writeAhead } from './string-whole.ts';
 import { stores } from '../events.ts';
 import { getsAndExpires, setWithDeadline } from './string-events.ts';
 import { EXPIRATION } from '../syntax-words.ts';
@@ -28,6 +29,7 @@ export const plainStringCommands: readonly Command[] = [
     looksAtOldValue,
     doc: stringDoc('Sets a key to a string, whatever its type was, optionally with a condition or an expiry.', '1.0.0'),
     run: set,
+    takesTurns: true,
   }),
   stringCommand({
     name: 'get',
@@ -71,6 +73,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'update',
     doc: stringDoc('Sets a key to a string and returns the old value.', '1.0.0'),
     run: getAndSet,
+    takesTurns: true,
   }),
   stringCommand({
     name: 'setnx',
@@ -82,6 +85,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'update',
     doc: stringDoc('Sets a key to a string if the key does not exist.', '1.0.0'),
     run: setIfAbsent,
+    takesTurns: true,
   }),
   stringCommand({
     name: 'setex',
@@ -93,6 +97,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'overwrite',
     doc: stringDoc('Sets a key to a string that expires after some seconds.', '2.0.0'),
     run: (view, args) => setExpiring(view, args, EX, 'setex'),
+    takesTurns: true,
   }),
   stringCommand({
     name: 'psetex',
@@ -104,6 +109,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'overwrite',
     doc: stringDoc('Sets a key to a string that expires after some milliseconds.', '2.6.0'),
     run: (view, args) => setExpiring(view, args, PX, 'psetex'),
+    takesTurns: true,
   }),
   stringCommand({
     name: 'strlen',
@@ -119,7 +125,7 @@ export const plainStringCommands: readonly Command[] = [
 
 function set(view: View, args: Args): Reply {
   if (args.count > 3) return setWithOptions(view, args, stringOptions(args, 3, 'set'));
-  view.setString(rowAt(view, args, 1), args.at(2), 0);
+  setArgument(view, rowAt(view, args, 1), args.at(2), 0);
   return OK;
 }
 
@@ -133,8 +139,10 @@ function setWithOptions(view: View, args: Args, options: StringOptions): Reply {
   const deadlineMs = deadlineOfOptions(view, args, options, 'set');
   const looksAtValue = options.get || options.comparison !== undefined;
   const row = looksAtValue ? stringRowAt(view, args, 1) : rowAt(view, args, 1);
-  const old = options.get && row.live ? view.string(row) : null;
-  if (!conditionHolds(view, row, args, options)) return old;
+  const holds = conditionHolds(view, row, args, options);
+  if (holds && options.get) writeAhead(view, row, args.at(2));
+  const old = options.get && row.live ? stringReply(view, row) : null;
+  if (!holds) return old;
   setUnlessPast(view, row, args.at(2), options.expiry === 'keep' ? row.expiresAtMs : deadlineMs);
   return options.get ? old : OK;
 }
@@ -148,7 +156,7 @@ function conditionHolds(view: View, row: Row, args: Args, options: StringOptions
 
 function get(view: View, args: Args): Reply {
   const row = stringRowAt(view, args, 1);
-  return row.live ? view.string(row) : null;
+  return row.live ? stringReply(view, row) : null;
 }
 
 function getAndExpire(view: View, args: Args): Reply {
@@ -156,7 +164,7 @@ function getAndExpire(view: View, args: Args): Reply {
   const row = stringRowAt(view, args, 1);
   if (!row.live) return null;
   const deadlineMs = deadlineOfOptions(view, args, options, 'getex');
-  const value = view.string(row);
+  const value = stringReply(view, row);
   if (options.expiry === 'timed') expireAt(view, row, deadlineMs);
   if (options.expiry === 'persist' && row.expiresAtMs !== 0) view.setExpiry(row, 0);
   return value;
@@ -170,28 +178,29 @@ function expireAt(view: View, row: Row, deadlineMs: number): void {
 function getAndDelete(view: View, args: Args): Reply {
   const row = stringRowAt(view, args, 1);
   if (!row.live) return null;
-  const value = view.string(row);
+  const value = stringReply(view, row);
   view.remove(row);
   return value;
 }
 
 function getAndSet(view: View, args: Args): Reply {
   const row = stringRowAt(view, args, 1);
-  const old = row.live ? view.string(row) : null;
-  view.setString(row, args.at(2), 0);
+  writeAhead(view, row, args.at(2));
+  const old = row.live ? stringReply(view, row) : null;
+  setArgument(view, row, args.at(2), 0);
   return old;
 }
 
 function setIfAbsent(view: View, args: Args): Reply {
   const row = rowAt(view, args, 1);
   if (row.live) return 0;
-  view.setString(row, args.at(2), 0);
+  setArgument(view, row, args.at(2), 0);
   return 1;
 }
 
 function setExpiring(view: View, args: Args, unit: ExpiryUnit, command: string): Reply {
   const deadlineMs = positiveDeadlineOf(args, 2, unit, view.nowMs, command);
-  view.setString(rowAt(view, args, 1), args.at(3), deadlineMs);
+  setArgument(view, rowAt(view, args, 1), args.at(3), deadlineMs);
   return OK;
 }
 

@@ -10,6 +10,7 @@ import { clampedIntegerOf } from '../number.ts';
 import type { Reply } from '../reply.ts';
 import { editString } from './string-edit.ts';
 import { stringCommand, stringDoc, stringRowAt } from './string-row.ts';
+import { partReply, setArgument } from './string-whole.ts';
 import { each } from '../events.ts';
 
 export const stringRangeCommands: readonly Command[] = [
@@ -23,6 +24,7 @@ export const stringRangeCommands: readonly Command[] = [
     access: 'update',
     doc: stringDoc('Adds bytes to the end of a string; a missing key counts as empty.', '2.0.0'),
     run: append,
+    takesTurns: true,
   }),
   stringCommand({
     name: 'setrange',
@@ -63,7 +65,7 @@ function append(view: View, args: Args, context: Context): Reply {
   const row = stringRowAt(view, args, 1);
   const tail = args.at(2);
   if (!row.live) {
-    view.setString(row, tail, 0);
+    setArgument(view, row, tail, 0);
     return tail.length;
   }
   return overwrite(view, row, view.stringLength(row), tail, context);
@@ -92,5 +94,5 @@ function getRange(view: View, args: Args): Reply {
   const length = view.stringLength(row);
   const start = Math.max(first < 0 ? length + first : first, 0);
   const end = Math.min(Math.max(last < 0 ? length + last : last, 0), length - 1);
-  return start > end ? EMPTY : view.stringPart(row, start, end + 1);
+  return start > end ? EMPTY : partReply(view, row, start, end + 1);
 }

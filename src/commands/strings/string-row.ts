@@ -7,6 +7,7 @@ import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, CommandDoc, KeyRange } from '../command.ts';
 import { CommandError, WRONG_TYPE } from '../errors.ts';
+import { setArgument } from './string-whole.ts';
 
 /** No longer text is accepted as a number, as in Redis. */
 const MAX_NUMBER_BYTES = 5 * 1024;
@@ -42,10 +43,13 @@ export function numberText(view: View, row: Row): Bytes {
   return row.isInPieces && view.stringLength(row) > MAX_NUMBER_BYTES ? EMPTY : view.string(row);
 }
 
-/** Sets a string; if its deadline has already passed, it expires at once. */
+/** Sets a string like `setArgument`; if its deadline has already passed, it expires at once. */
 export function setUnlessPast(view: View, row: Row, value: Uint8Array, deadlineMs: number): void {
-  view.setString(row, value, deadlineMs);
-  if (deadlineMs === 0 || deadlineMs > view.expiryMs) return;
+  if (deadlineMs === 0 || deadlineMs > view.expiryMs) {
+    setArgument(view, row, value, deadlineMs);
+    return;
+  }
+  view.setString(row, EMPTY, deadlineMs);
   view.remove(row);
   row.expired = true;
 }

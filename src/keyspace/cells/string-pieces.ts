@@ -44,7 +44,7 @@ const KEY_BYTES = 4;
 /** Up to this many pieces are looked up one by one. A cursor costs more to open, but skips gaps. */
 const LOOKED_UP_PIECES = 32;
 
-const LOST_PIECES = 'a part of this string was lost with a damaged SSTable; set or delete the key';
+export const LOST_PIECES = 'a part of this string was lost with a damaged SSTable; set or delete the key';
 
 /** Called with the stored bytes that begin at `offset` of the string. They are valid during the call. */
 export type VisitPiece = (offset: number, bytes: Bytes) => boolean | void;

@@ -19,6 +19,7 @@ import { CellElements } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { Elements } from '../cells/elements.ts';
 import type { PieceLoader } from '../cells/piece-loader.ts';
+import { PieceStream } from '../cells/piece-stream.ts';
 import { cutIntoPieces, type PieceSizes, StringPieces } from '../cells/string-pieces.ts';
 import type { ExpectedRows, Ranges } from './expected-rows.ts';
 import type { Features } from './features.ts';
@@ -124,6 +125,10 @@ export class View {
   private hasSeenAll = false;
   /** Whether a handler may throw `LongChange`. */
   mayTakeTurns = false;
+  /** Whether the reply may be streamed (`stream`). `begin` resets it. */
+  mayStream = false;
+  /** The streams that the command has opened. */
+  private streams: PieceStream[] | undefined = undefined;
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
 
@@ -145,6 +150,8 @@ export class View {
     this.sequenceSeen = 0;
     this.showsBytes = true;
     this.hasSeenAll = false;
+    this.mayStream = false;
+    this.streams = undefined;
     // Emptying the array would free its memory, only to allocate it again for the next command.
     this.rowCount = 0;
     if (this.rows.length > POOLED_ROWS) this.rows.length = 0;
@@ -258,6 +265,29 @@ export class View {
   /** Like `string`, for the bytes [start, end). Requires: start ≤ end ≤ the string's length. */
   stringPart(row: Row, start: number, end: number): Bytes {
     return row.isInPieces ? this.pieces(row).read(start, end) : this.string(row).subarray(start, end);
+  }
+
+  /**
+   * Opens a stream over the bytes [start, end) of a string row, which its reply must close. Returns undefined if the
+   * reply may not be streamed, or the store does not have the string as the view sees it. Requires: start < end.
+   */
+  stream(row: Row, start: number, end: number): PieceStream | undefined {
+    if (!this.mayStream || !row.isInPieces) return undefined;
+    const { base, staged } = this.elements(row);
+    if (!(base instanceof CellElements) || staged.length > 0) return undefined;
+    const { keyspace, store } = this;
+    const head = row.head.slice(0, row.headLength);
+    const { stamp, actor } = row.before;
+    const isFlushed = (): boolean => keyspace.isFlushed(databaseOfHead(head), slotOfHead(head), stamp, actor);
+    const cells = { head, headLength: head.length, generation: base.generation };
+    const stream = new PieceStream({ store, cells, string: this.pieces(row), start, end, isFlushed });
+    (this.streams ??= []).push(stream);
+    return stream;
+  }
+
+  /** Closes the streams of a command that has thrown, and so has no reply that would close them. */
+  closeStreams(): void {
+    for (const stream of this.streams ?? []) stream.close();
   }
 
   /** Requires: row.isInPieces. */

@@ -1,13 +1,13 @@
 /**
- * Finds strings that are too large to replicate, because they would not fit into one bus message. (Collections are
- * copied in parts, so they have no such limit.) A standalone node may hold strings of up to 512 MB. It refuses to let
- * other nodes join until the strings that are too large have been deleted.
+ * Finds values that are too large to replicate, because they are stored in one record that would not fit into a bus
+ * message: JSON documents, and strings that an earlier release has written. (Collections and strings in pieces are
+ * copied in parts, so they have no such limit.) A standalone node lets no other node join while it has such a value.
  */
 
 import { textOf } from '../../util/bytes.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import { turnEnd, type Env } from '../../env/env.ts';
-import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
+import { hasElements, Head, readHead, rowType } from '../../keyspace/rows/head.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import {
   databaseOfHead,
@@ -30,7 +30,7 @@ export interface LargeRow {
 }
 
 /**
- * Returns the first string whose records exceed `maxBytes`, or undefined if there is none. A string that grows during
+ * Returns the first such value that exceeds `maxBytes`, or undefined if there is none. A value that grows during
  * the scan may be missed. Rejects with an `EngineError` if a read fails.
  */
 export async function findLargeRow(
@@ -54,7 +54,8 @@ export async function findLargeRow(
           readHead(head, value, 0, value.length);
           const database = databaseOfHead(key);
           const isFlushed = keyspace.isFlushed(database, slotOfHead(key), head.stamp, head.actor);
-          isLive = head.type === rowType.STRING && database !== SYSTEM_DATABASE && !isFlushed;
+          isLive =
+            head.type !== rowType.DELETED && !hasElements(head.type) && database !== SYSTEM_DATABASE && !isFlushed;
           bytes = 0;
         }
         bytes += key.length - end + value.length;
