@@ -18,11 +18,13 @@ export const SCOUTED_MAX_KEYS = 512;
 /** Input kept for a session that may not run commands now; above it the session stops reading. */
 export const HELD_INPUT_MAX_BYTES = 64 * 1024;
 
-/**
- * Once so much of one argument has arrived, its buffer gets room for the announced length, and as much again for what
- * follows. The operating system provides the memory only as it is filled. The command then keeps that buffer.
- */
+/** A command of at least this size keeps the buffer in which it was received. */
 export const LARGE_REQUEST_BYTES = 1024 * 1024;
+/**
+ * Once one part in this many of a large argument has arrived, its buffer gets room for the announced length. The
+ * operating system provides that memory only as it is filled.
+ */
+export const ANNOUNCED_SHARE = 32;
 
 /** A streamed reply is sent in parts of this size, one per tick. */
 export const STREAMED_PART_BYTES = 256 * 1024;

@@ -14,8 +14,8 @@
  * - Unparsed input is bytes[at, end). `bytes` is what was fed, or `own` with what was kept from earlier feeds.
  * - wordsLeft > 0: inside an array; `args` has its complete arguments as ranges of `bytes`.
  * - No byte is scanned twice because of where reads end (`scannedTo`, `bulkLength`), and `own` grows by doubling with
- *   the bytes received: parsing is linear in time and space. An announced length counts only after
- *   LARGE_REQUEST_BYTES of its argument have arrived.
+ *   the bytes received: parsing is linear in time and space. An announced length counts only after a
+ *   fixed share of its argument has arrived.
  * - A large command gets the buffer in which it was received, so its arguments need not be copied.
  * - After BROKEN nothing is parsed any more.
  */
@@ -26,6 +26,7 @@ import type { BufferPool } from './buffer-pool.ts';
 import { splitInline } from './inline-words.ts';
 import { scoutKeys } from './key-scout.ts';
 import {
+  ANNOUNCED_SHARE,
   LARGE_REQUEST_BYTES,
   LINE_MAX_BYTES,
   MULTIBULK_MAX_COUNT,
@@ -324,7 +325,8 @@ export class RequestParser {
     if (this.bulkLength < 0) return size * 2;
     const needed = this.at - from + this.bulkLength + 2;
     const isLast = this.wordsLeft === 1;
-    if (this.end - this.at < LARGE_REQUEST_BYTES) return isLast ? Math.min(size * 2, needed) : size * 2;
+    const isTrusted = this.end - this.at >= Math.max(LARGE_REQUEST_BYTES, this.bulkLength / ANNOUNCED_SHARE);
+    if (!isTrusted) return isLast ? Math.min(size * 2, needed) : size * 2;
     return Math.max(needed + LARGE_REQUEST_BYTES, isLast ? 0 : size * 2);
   }
 
