@@ -79,6 +79,8 @@ export interface Cursor {
    * again.
    */
   seek(key: Uint8Array): Lookup;
+  /** The last MISS came only from `mostPassed`. The caller may then step on without `load`. */
+  readonly isResting: boolean;
   load(): Promise<void>;
   close(): void;
 }

@@ -262,6 +262,7 @@ export class MemoryBatch implements Batch {
 }
 
 class MemoryCursor implements Cursor {
+  readonly isResting = false;
   key: Uint8Array = EMPTY;
   value: Uint8Array = EMPTY;
   private readonly store: MemoryStore;

@@ -35,6 +35,7 @@ const keys = new Viewer();
 const values = new Viewer();
 
 export class StoreCursor implements Cursor {
+  isResting = false;
   readonly #state: CursorState;
   readonly #sparse: Sparse | undefined;
   readonly #lower: Bytes | undefined;
@@ -63,8 +64,6 @@ export class StoreCursor implements Cursor {
   #missedSeek: Uint8Array | undefined;
   #isOnKey = false;
   #closed = false;
-  /** The last step has passed as many keys as it may. */
-  #rests = false;
 
   constructor(state: CursorState, options: CursorOptions, sparse?: Sparse) {
     this.#state = state;
@@ -114,10 +113,8 @@ export class StoreCursor implements Cursor {
   }
 
   async load(): Promise<void> {
-    if (this.#rests) {
-      this.#rests = false;
-      await turnEnd(this.#state.timers);
-    } else if (this.#leg === leg.MERGE) await this.#merged?.load();
+    if (this.isResting) await turnEnd(this.#state.timers);
+    else if (this.#leg === leg.MERGE) await this.#merged?.load();
     else if (this.#missedKey !== undefined) await this.#state.fetch(this.#missedKey);
   }
 
@@ -137,6 +134,7 @@ export class StoreCursor implements Cursor {
   }
 
   #find(): Lookup {
+    this.isResting = false;
     this.#isOnKey = false;
     if (this.#leg === leg.SPARSE && this.#changes !== (this.#range as SparseRange).changes) {
       const shown = this.#listedKey;
@@ -245,7 +243,7 @@ export class StoreCursor implements Cursor {
       // The caller decides how far to walk over tombstones of its own.
       if (isLive) return said;
     }
-    this.#rests = true;
+    this.isResting = true;
     return lookup.MISS;
   }
 
