@@ -17,7 +17,6 @@ import { ELEMENT, type Elements, keyAfter, keyPastPrefix } from '../../keyspace/
 import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
 import { countIn, startAt } from '../../keyspace/cells/element-places.ts';
 import type { Start } from '../../keyspace/cells/element-ranks.ts';
-import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -40,8 +39,6 @@ export const ORDER = 0x11;
 
 const SCORE_BYTES = 8;
 
-/** Up to this many members next to an end are served from memory. */
-const FEW = 16;
 const SIGN = 0x80;
 /** Up to this size Redis keeps a sorted set as a plain list. */
 const WALKED_MEMBERS = 128;
@@ -146,7 +143,6 @@ export class SortedSet {
   list(range: TagRange, most = Infinity, skip = 0): Scored[] {
     const found: Scored[] = [];
     if (most <= 0) return found;
-    if (skip === 0 && most <= FEW && this.listEdge(range, most, found)) return found;
     let toSkip = skip;
     this.each(range, (member, score) => {
       if (toSkip > 0) {
@@ -159,25 +155,6 @@ export class SortedSet {
     return found;
   }
 
-  /**
-   * Adds the first members from an end, if they are in memory. Returns false if they are not, and none was added.
-   * Throws `Miss`.
-   */
-  private listEdge({ lower, upper, reverse = false }: TagRange, most: number, found: Scored[]): boolean {
-    const { base, staged, dropped } = this.elements;
-    if (staged.length > 0 || dropped.length > 0 || !(base instanceof CellElements)) return false;
-    if ((reverse ? upper : lower) !== undefined) return false;
-    const run = base.edge(ORDER, reverse, most);
-    if (run === undefined) return false;
-    const bound = reverse ? lower : upper;
-    run.each((key) => {
-      if (bound !== undefined && compareBytes(key, bound) < 0 === reverse) return false;
-      found.push({ member: memberOfOrder(key), score: scoreOfOrder(key) });
-      return found.length < most;
-    });
-    return true;
-  }
-
   /** Members with scores in this range. Returns undefined if there can be none. */
   scoreRange({ min, max, minExclusive, maxExclusive }: ScoreRange, reverse = false): TagRange | undefined {
     if (min > max || (min === max && (minExclusive || maxExclusive))) return undefined;
@@ -187,7 +164,7 @@ export class SortedSet {
     const upper = maxExclusive ? most : (keyPastPrefix(most) as Uint8Array);
     if (compareBytes(lower, upper) >= 0) return undefined;
     return {
-      // Without a bound the walk begins where the members are known to begin, after tombstones.
+      // Without bounds, counts and removals can tell that the range is the whole set.
       ...(min === -Infinity && !minExclusive ? {} : { lower }),
       ...(max === Infinity && !maxExclusive ? {} : { upper }),
       reverse,

@@ -1,17 +1,14 @@
 /**
- * Caches for collections in cells: the bounds of their elements, so that scans skip the tombstones beyond them; blocks
- * of lists; and ranks. All of it is derived from the cells, is updated at each commit, and may be dropped at any time.
+ * Caches for collections in cells: blocks of lists, ranks, and keys for random draws. All of it is derived from the cells,
+ * is updated at each commit, and may be dropped at any time.
  *
  * Invariants: each generation of a row has at most one `CellNote`. A note describes the committed store, never what a
  * view has staged.
  */
 
-import { compareBytes, copyOf } from '../../util/bytes.ts';
-import { EdgeRun } from './edge-run.ts';
 import type { ElementBag } from './element-bag.ts';
 import { ElementRanks } from './element-ranks.ts';
-import { type DroppedRange, ELEMENT, keyAfter, type StagedElement } from './elements.ts';
-import type { TagRange } from './element-steps.ts';
+import { type DroppedRange, ELEMENT, type StagedElement } from './elements.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { ListBlocks } from './list-blocks.ts';
 import type { LoadedPieces } from './loaded-pieces.ts';
@@ -24,14 +21,6 @@ const MAX_NOTES = 4096;
 /** The memory limit of all caches together. */
 const MAX_BYTES = 64 * 1024 * 1024;
 
-/** The keys between which the elements of a tag lie. */
-interface Edges {
-  /** No element is below this key. Undefined if unknown. */
-  lower: Uint8Array | undefined;
-  /** No element is at or above it. */
-  upper: Uint8Array | undefined;
-}
-
 /** What a commit has changed, in the form of `Elements`. */
 export interface Changes {
   readonly staged: readonly StagedElement[];
@@ -41,10 +30,7 @@ export interface Changes {
 /** The caches of one generation of a row. */
 export class CellNote {
   readonly head: Uint8Array;
-  private readonly edges = new Map<number, Edges>();
   private readonly ranksByTag = new Map<number, ElementRanks>();
-  /** By tag: the cached keys at the lower end and at the upper end. */
-  private readonly runsByTag = new Map<number, [EdgeRun | undefined, EdgeRun | undefined]>();
   blocks: ListBlocks | undefined = undefined;
   /** The keys of all elements with tag ELEMENT. */
   bag: ElementBag | undefined = undefined;
@@ -57,8 +43,6 @@ export class CellNote {
   /** Sizes of ranges that a command is about to drop. */
   sizes: RangeSizes | undefined = undefined;
   usedAt = 0;
-  /** The number of changes applied so far. If it has grown since a scan began, that scan's bounds may be outdated. */
-  changes = 0;
 
   constructor(head: Uint8Array) {
     this.head = head;
@@ -67,7 +51,6 @@ export class CellNote {
   get bytes(): number {
     let bytes = (this.blocks?.bytes ?? 0) + (this.bag?.bytes ?? 0) + (this.queue?.bytes ?? 0);
     for (const ranks of this.ranksByTag.values()) bytes += ranks.bytes;
-    for (const runs of this.runsByTag.values()) for (const run of runs) bytes += run?.bytes ?? 0;
     return bytes;
   }
 
@@ -77,41 +60,10 @@ export class CellNote {
     return ranks;
   }
 
-  /** Returns the cached keys at one end of a tag. */
-  edgeRun(tag: number, reverse: boolean): EdgeRun {
-    let runs = this.runsByTag.get(tag);
-    if (runs === undefined) this.runsByTag.set(tag, (runs = [undefined, undefined]));
-    return (runs[reverse ? 1 : 0] ??= new EdgeRun(reverse));
-  }
-
-  /** The range without the parts at its ends that are known to be empty. */
-  narrowed(tag: number, range: TagRange): TagRange {
-    const edges = this.edges.get(tag);
-    if (edges === undefined) return range;
-    const lower = laterOf(range.lower, edges.lower);
-    const upper = earlierOf(range.upper, edges.upper);
-    return {
-      ...(lower === undefined ? {} : { lower }),
-      ...(upper === undefined ? {} : { upper }),
-      reverse: range.reverse === true,
-    };
-  }
-
-  /** Records the first element that a scan of a range has found, which shows that the range is empty before it. */
-  sawEdge(tag: number, { lower, upper, reverse }: TagRange, key: Uint8Array): void {
-    let edges = this.edges.get(tag);
-    if (edges === undefined) this.edges.set(tag, (edges = { lower: undefined, upper: undefined }));
-    if (reverse === true) {
-      if (upper === undefined || isSame(upper, edges.upper)) edges.upper = keyAfter(key);
-    } else if (lower === undefined || isSame(lower, edges.lower)) edges.lower = copyOf(key);
-  }
-
   /** Drops the caches of a tag after a range delete, whose individual keys are not known. */
   lost(tag: number): void {
-    this.changes++;
     this.sizes = undefined;
     this.ranksByTag.delete(tag);
-    this.runsByTag.delete(tag);
     if (tag !== ELEMENT) return;
     this.blocks = undefined;
     this.bag = undefined;
@@ -119,16 +71,8 @@ export class CellNote {
   }
 
   changed({ tag, key, value, stored }: StagedElement): void {
-    this.changes++;
     this.sizes = undefined;
-    const edges = this.edges.get(tag);
-    if (edges !== undefined && value !== undefined) {
-      if (edges.lower !== undefined && compareBytes(key, edges.lower) < 0) edges.lower = copyOf(key);
-      if (edges.upper !== undefined && compareBytes(key, edges.upper) >= 0) edges.upper = keyAfter(key);
-    }
     this.ranksByTag.get(tag)?.changed(key, Number(value !== undefined) - Number(stored));
-    const runs = this.runsByTag.get(tag);
-    if (runs !== undefined) for (let i = 0; i < 2; i++) runs[i]?.changed(key, value !== undefined);
     if (tag !== ELEMENT) return;
     this.pieces?.changed(key, value);
     this.queue?.changed(key, value !== undefined);
@@ -136,20 +80,6 @@ export class CellNote {
     this.blocks?.changed(readStamp(key, 0), value, stored);
     if (value === undefined || !stored) this.bag?.changed(key, value !== undefined);
   }
-}
-
-function laterOf(a: Uint8Array | undefined, b: Uint8Array | undefined): Uint8Array | undefined {
-  if (a === undefined || b === undefined) return a ?? b;
-  return compareBytes(a, b) < 0 ? b : a;
-}
-
-function earlierOf(a: Uint8Array | undefined, b: Uint8Array | undefined): Uint8Array | undefined {
-  if (a === undefined || b === undefined) return a ?? b;
-  return compareBytes(a, b) < 0 ? a : b;
-}
-
-function isSame(a: Uint8Array, b: Uint8Array | undefined): boolean {
-  return b !== undefined && compareBytes(a, b) === 0;
 }
 
 export class CellMemory {

@@ -1,6 +1,5 @@
 /**
- * Caches the keys of a collection in arbitrary order, so that drawing a random one needs no scan. A scan would pass the
- * tombstones of earlier draws. It may be dropped at any time.
+ * Caches the keys of a collection in arbitrary order, so that drawing a random one needs no scan. It may be dropped at any time.
  *
  * ```
  * keys     u32 length | key, one after another, including deleted ones

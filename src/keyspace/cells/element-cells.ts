@@ -16,7 +16,6 @@ import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../..
 import { writeU32 } from '../../cluster/big-endian.ts';
 import { type Batch, type Cursor, Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory, CellNote } from './cell-memory.ts';
-import type { EdgeRun } from './edge-run.ts';
 import { ElementBag, MAX_BAGGED } from './element-bag.ts';
 import type { ElementRanks } from './element-ranks.ts';
 import { ELEMENT_HEADER } from '../rows/head.ts';
@@ -164,7 +163,7 @@ export class CellElements implements ElementBase {
 
   /**
    * `saw` is called with the sequence number of each read. head[0, headLength) must not change while the elements are
-   * in use. With a `memory`, scans skip ranges that are known to be empty, and record the bounds that they find.
+   * in use. Without a `memory`, nothing is cached.
    */
   constructor(
     store: Store,
@@ -196,21 +195,17 @@ export class CellElements implements ElementBase {
 
   steps(tag: number, range: TagRange): ElementSteps {
     const { head, headLength, generation } = this;
-    const isAtEdge = (range.reverse === true ? range.upper : range.lower) === undefined;
-    const note = isAtEdge ? this.note() : this.memory?.find(head, headLength, generation);
-    const narrowed = note === undefined ? range : note.narrowed(tag, range);
-    const lower = cellKey(head, headLength, generation, tag, narrowed.lower ?? EMPTY);
+    const lower = cellKey(head, headLength, generation, tag, range.lower ?? EMPTY);
     const upper =
-      narrowed.upper === undefined
+      range.upper === undefined
         ? cellKey(head, headLength, generation, tag + 1, EMPTY)
-        : cellKey(head, headLength, generation, tag, narrowed.upper);
+        : cellKey(head, headLength, generation, tag, range.upper);
     // A scan may pass any record of the store, so its result depends on everything up to the last sequence number.
     this.saw(this.store.lastSequence);
     if (compareBytes(lower, upper) >= 0) return NO_STEPS;
     return new CellSteps(
       this.store.cursor({ lower, upper, reverse: range.reverse === true }),
       headLength + CELL_PREFIX_BYTES,
-      note === undefined ? undefined : { note, tag, range: narrowed, changes: note.changes },
     );
   }
 
@@ -240,10 +235,11 @@ export class CellElements implements ElementBase {
     const ranks = this.note()?.ranks(tag);
     if (memory === undefined || ranks === undefined) return undefined;
     if (ranks.built && ranks.total !== total) ranks.forget();
-    if (!ranks.built) {
-      ranks.build((range) => this.steps(tag, range), memory.rest);
-      memory.grew(ranks.bytes);
-    }
+    const { bytes } = ranks;
+    const walk = (range: TagRange): ElementSteps => this.steps(tag, range);
+    ranks.build(walk, memory.rest);
+    ranks.splitOne(walk);
+    memory.grew(ranks.bytes - bytes);
     return ranks.total === total ? ranks : undefined;
   }
 
@@ -271,18 +267,6 @@ export class CellElements implements ElementBase {
       else if (note.bag === begun) note.bag = undefined;
     });
     return undefined;
-  }
-
-  /**
-   * Returns the keys at one end of a tag: at least the first `count`, or all of them. Returns undefined if they cannot
-   * be cached. Throws `Miss`.
-   */
-  edge(tag: number, reverse: boolean, count: number): EdgeRun | undefined {
-    const run = this.note()?.edgeRun(tag, reverse);
-    if (run === undefined || run.knows(count)) return run;
-    run.fill(this.steps(tag, { reverse }));
-    this.memory?.grew(run.bytes);
-    return run.knows(count) ? run : undefined;
   }
 
   /**
@@ -333,7 +317,7 @@ export class CellElements implements ElementBase {
     const { head, headLength, generation } = this;
     const [lower, upper] = cellRange(head, headLength, generation);
     this.saw(this.store.lastSequence);
-    return new CellSteps(this.store.cursor({ lower, upper }), headLength + CELL_PREFIX_BYTES, undefined);
+    return new CellSteps(this.store.cursor({ lower, upper }), headLength + CELL_PREFIX_BYTES);
   }
 
   private writeCell(tag: number, key: Uint8Array): number {
@@ -364,24 +348,13 @@ async function loadRest(cursor: Cursor, made: number): Promise<void> {
 /** An empty scan. */
 const NO_STEPS: ElementSteps = { key: EMPTY, value: EMPTY, next: () => false, close: () => {} };
 
-/** Describes the start of a scan, so that the first element that it finds can be recorded as a bound. */
-interface Edge {
-  readonly note: CellNote;
-  readonly tag: number;
-  readonly range: TagRange;
-  /** The note's `changes` when the scan was opened. */
-  readonly changes: number;
-}
-
 class CellSteps implements ElementSteps {
   private readonly cursor: Cursor;
   private readonly prefix: number;
-  private edge: Edge | undefined;
 
-  constructor(cursor: Cursor, prefix: number, edge: Edge | undefined) {
+  constructor(cursor: Cursor, prefix: number) {
     this.cursor = cursor;
     this.prefix = prefix;
-    this.edge = edge;
   }
 
   /** The tag of the current element. */
@@ -402,16 +375,10 @@ class CellSteps implements ElementSteps {
     heapGuard.step();
     const step = this.cursor.next();
     if (step === lookup.MISS) throw new Miss(() => this.cursor.load());
-    if (this.edge !== undefined && step === lookup.FOUND) this.tellEdge(this.edge);
     return step === lookup.FOUND;
   }
 
   close(): void {
     this.cursor.close();
-  }
-
-  private tellEdge({ note, tag, range, changes }: Edge): void {
-    this.edge = undefined;
-    if (note.changes === changes) note.sawEdge(tag, range, this.key);
   }
 }

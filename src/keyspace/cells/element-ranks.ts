@@ -22,8 +22,11 @@ import { Miss } from '../rows/miss.ts';
 /** Elements of a new bucket. */
 const BUCKET_ELEMENTS = 128;
 
-/** When a bucket exceeds this many elements, everything is rebuilt, since scanning it takes half a millisecond. */
-const MAX_BUCKET = 1024;
+/** A bucket with more elements is split when ranks are next needed. */
+const LARGE_BUCKET = 2 * BUCKET_ELEMENTS;
+
+/** When a bucket exceeds this many elements, everything is rebuilt in slices, since splitting it would take too long. */
+const MAX_BUCKET = 8192;
 
 /** Memory of a bucket besides its key, in bytes. */
 const BUCKET_OVERHEAD = 250;
@@ -43,6 +46,8 @@ export type Walk = (range: TagRange) => ElementSteps;
 
 export class ElementRanks {
   private buckets: Bucket[] = [];
+  /** The buckets that have grown beyond LARGE_BUCKET. */
+  private readonly large = new Set<Bucket>();
   private sums: Float64Array | undefined = undefined;
   total = 0;
   private building: Building | undefined = undefined;
@@ -80,6 +85,24 @@ export class ElementRanks {
     );
     begun.done = done;
     throw new Miss(() => done);
+  }
+
+  /** Splits one of the buckets that have grown large, if there is any. Throws `Miss`, and has changed nothing then. */
+  splitOne(walk: Walk): void {
+    if (this.large.size === 0) return;
+    const bucket = this.large.values().next().value as Bucket;
+    const at = this.bucketOf(bucket.least);
+    const next = this.buckets[at + 1];
+    const parts: Bucket[] = [];
+    eachStep(walk({ lower: bucket.least, ...(next === undefined ? {} : { upper: next.least }) }), (key) =>
+      fill(parts, key),
+    );
+    this.large.delete(bucket);
+    this.buckets = this.buckets.slice(0, at).concat(parts, this.buckets.slice(at + 1));
+    this.sums = undefined;
+    this.bytes += parts.reduce((sum, part) => sum + sizeOf(part), -sizeOf(bucket));
+    // A change was missed: the buckets are rebuilt.
+    if (parts.reduce((sum, part) => sum + part.count, 0) !== bucket.count) this.forget();
   }
 
   /** Applies a committed change. `by` is 1 for an added element, -1 for a removed one, and 0 for a replaced one. */
@@ -132,6 +155,7 @@ export class ElementRanks {
   forget(): void {
     this.isBuilt = false;
     this.buckets = [];
+    this.large.clear();
     this.sums = undefined;
     this.total = 0;
     this.bytes = 0;
@@ -149,6 +173,8 @@ export class ElementRanks {
       return;
     }
     bucket.count += by;
+    if (bucket.count > LARGE_BUCKET) this.large.add(bucket);
+    else if (this.large.size > 0) this.large.delete(bucket);
     if (bucket.count > MAX_BUCKET) this.forget();
     else if (bucket.count === 0) {
       buckets.splice(at, 1);
@@ -247,18 +273,18 @@ class Building {
   done: Promise<void> = Promise.resolve();
 
   constructor(steps: ElementSteps, rest: () => Promise<void>) {
-    this.gathering = new ElementGathering(steps, (key) => this.take(key), rest);
+    this.gathering = new ElementGathering(steps, (key) => fill(this.buckets, key), rest);
   }
+}
 
-  private take(key: Uint8Array): void {
-    const { buckets } = this;
-    let last = buckets.at(-1);
-    if (last === undefined || last.count === BUCKET_ELEMENTS) {
-      last = { least: copyOf(key), count: 0 };
-      buckets.push(last);
-    }
-    last.count++;
+/** Counts the next key of an ascending scan, in a new bucket if the last one is full. */
+function fill(buckets: Bucket[], key: Uint8Array): void {
+  let last = buckets.at(-1);
+  if (last === undefined || last.count === BUCKET_ELEMENTS) {
+    last = { least: copyOf(key), count: 0 };
+    buckets.push(last);
   }
+  last.count++;
 }
 
 /** Counts the steps and closes the scan. Throws `Miss`. */

@@ -28,7 +28,7 @@
 import { assert } from '../../util/assert.ts';
 import type { Bytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { readStamp, writeStamp } from './row-key.ts';
+import { EXPIRY_PREFIX, headEnd, readStamp, writeStamp } from './row-key.ts';
 import { LOCK_BYTES } from '../state/row-lock.ts';
 
 export const rowType = {
@@ -219,4 +219,10 @@ export function writeHead(target: Uint8Array, at: number, head: Head): number {
     end += 4;
   }
   return end;
+}
+
+/** Whether the record with key[keyStart, keyEnd), whose value begins at value[valueStart], is the head of a deleted row. */
+export function isDeletedHead(key: Bytes, keyStart: number, keyEnd: number, value: Bytes, valueStart: number): boolean {
+  if (key[keyEnd - 1] !== 0 || (key[keyStart] as number) >= EXPIRY_PREFIX >> 8) return false;
+  return value[valueStart + 1] === rowType.DELETED && headEnd(key.subarray(keyStart, keyEnd)) === keyEnd - keyStart;
 }

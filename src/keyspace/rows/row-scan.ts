@@ -319,7 +319,12 @@ export class StoredRows implements RowScan {
 
   private openCursor(): Cursor {
     const lower = this.options.after ?? databaseStart(this.current, 0);
-    return this.store.cursor({ lower, upper: databaseStart(this.endSlot, 0), reverse: this.reverse });
+    return this.store.cursor({
+      lower,
+      upper: databaseStart(this.endSlot, 0),
+      reverse: this.reverse,
+      skipsTombstones: true,
+    });
   }
 
   /** Returns the staged rows that belong to this scan, in scan order. */

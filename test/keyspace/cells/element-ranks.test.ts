@@ -198,6 +198,21 @@ describe('places of elements', () => {
     });
   }
 
+  test('a bucket that grows in the middle is split, without a scan of the others', async () => {
+    const sorted = new SortedKeys();
+    sorted.keys = [...Array.from({ length: 1000 }, (_, i) => keyOf(i)), keyOf(999_999)];
+    const ranks = new ElementRanks();
+    await whole(() => ranks.build(sorted.walk, NO_REST));
+    for (let i = 1000; i < 3000; i++) {
+      sorted.add(keyOf(i));
+      ranks.changed(keyOf(i), 1);
+      ranks.splitOne(sorted.walk);
+      assert.ok(ranks.built);
+      assert.ok(ranks.startAt(i, false).skip <= 256);
+    }
+    await check(ranks, sorted, new SeededRandom(12), 100);
+  });
+
   test('what was not followed is found out and forgotten', async () => {
     const sorted = new SortedKeys();
     sorted.keys = [keyOf(1)];
