@@ -148,6 +148,8 @@ export interface Blocking {
    * never.
    */
   readyInMs?(view: View, args: Args): number | undefined;
+  /** Whether `readyInMs` can return a time for these arguments. A cluster has no view to ask it with, and polls. */
+  dependsOnTime?(args: Args): boolean;
   /** The command that puts back what this reply took from the key at argument i, for a client that is gone. */
   undo?(args: Args, i: number, reply: Reply): Args | undefined;
 }

@@ -9,7 +9,7 @@ import { busMethod } from '../cluster/bus-method.ts';
 import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import { aboutOf, Membership } from '../cluster/membership.ts';
-import { ClusterWaits, LEASE_MS } from '../run/blocking/cluster-waits.ts';
+import { ClusterWaits } from '../run/blocking/cluster-waits.ts';
 import type { ExpectedRows } from '../keyspace/rows/expected-rows.ts';
 import type { ClusterDeps } from '../run/cluster/cluster-deps.ts';
 import { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
@@ -165,7 +165,7 @@ export class NodeCluster {
     // A restored snapshot has an older clock ceiling than the lost run had, so use the present time in that case.
     const promisedBefore = ceilingVersion(options.mayHaveLostWrites ? identity.hlc.newest : identity.ceilingBefore);
     keeper.load();
-    this.news = new ChangeNews({ env, hlc: identity.hlc, keeper, calls: this.calls, server });
+    this.news = new ChangeNews({ env, hlc: identity.hlc, keeper, calls: this.calls, server, state: options.state });
     this.rows = new ClusterRows({
       ...options,
       bus,
@@ -377,11 +377,7 @@ export class NodeCluster {
   private connect(rows: ClusterRun): void {
     const { calls, coordinator, news } = this;
     const { server } = this.options;
-    server.blocked.shared = new ClusterWaits({
-      server,
-      rows,
-      want: (rows) => news.interest.want(rows, LEASE_MS),
-    });
+    server.blocked.shared = new ClusterWaits({ server, rows, watch: news.watch });
     coordinator.watched = news.interest.watched;
     this.leases = this.newLeases();
     server.pubsub.tellOthers = (payload) => calls.tellAll(busMethod.PUBLISH, payload);

@@ -13,6 +13,7 @@
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
  *     order              what the order of pipelined commands costs at three and five nodes
+ *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
  *     trees              what keeping the hash trees costs a SET
@@ -32,6 +33,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
   order: () => import('./order.ts'),
+  waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
   engine: () => import('./engine.ts'),
   stalls: () => import('./stalls.ts'),
@@ -51,6 +53,7 @@ const HELP = `npm run bench -- [MODE] [options]
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
   order              what the order of pipelined commands costs at three and five nodes
+  waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb
   stalls             how long the engine holds the event loop

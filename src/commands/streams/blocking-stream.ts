@@ -88,6 +88,7 @@ const READ_GROUP: Blocking = {
   timeoutMs,
   only,
   readyInMs: nextClaimInMs,
+  dependsOnTime: (args) => readOptions(args).claimIdleMs !== undefined,
   gone: () => new ErrorReply(GONE),
   failed: (error) => (error.message.startsWith('NOGROUP ') ? new ErrorReply(GROUP_GONE) : error),
 };

@@ -124,7 +124,7 @@ export class ChangeFeed implements RowListener {
  * Whether readers see the same value after a write as before it. Taking a lock, a no-op write and a slot move all leave
  * the row's modification version unchanged, so they do not count as changes.
  */
-function looksAsBefore(before: Head | undefined, after: Head): boolean {
+export function looksAsBefore(before: Head | undefined, after: Head): boolean {
   if ((before?.type ?? rowType.DELETED) !== after.type) return false;
   if (before === undefined || after.type === rowType.DELETED) return true;
   return before.modifiedStamp === after.modifiedStamp && before.modifiedActor === after.modifiedActor;

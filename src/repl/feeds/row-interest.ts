@@ -1,31 +1,39 @@
 /**
  * Wakes blocked clients (BLPOP, XREAD BLOCK) across nodes. A node whose clients wait for a row subscribes at the row's
  * replicas for a limited time, and a replica notifies the subscribers when it has proposed a write of that row. A
- * notice is only a wake-up call: the waiting node runs the command itself, and polls in case a notice is lost.
+ * notice is only a wake-up call: the waiting node runs the command itself. Notices may be lost, so a replica also
+ * remembers which subscribed rows it has stored a write of, until the subscriber asks (row-watch.ts).
  *
  * ```
  * WANT_ROWS    u32 duration in ms | rows, each u32 length | name        a notice to the replicas of the rows
  * ROW_CHANGED  u8 new type of the row (0: absent) | its name            a notice to each subscriber
+ * CHECK_ROWS   u32 rows sent in WANT_ROWS since the previous check      a request to a replica
+ *     answer   u8 1: complete, 0: not | rows, each u32 length | name
  * ```
  * Integers are big-endian and names are latin1. A malformed message is a `DamagedError`.
  *
  * Invariants:
  * - At most MAX_WANTED_ROWS rows have subscribers, and every subscription expires.
- * - A write is reported only after it has succeeded or its outcome has become uncertain.
+ * - A notice is sent only after the write has succeeded or its outcome has become uncertain.
+ * - An answer is complete only if every subscription since the previous check has arrived and was kept. It then lists
+ *   each of the subscriber's rows that was newly subscribed to or changed here since that check, or that is locked.
  */
 
-import { latin1 } from '../../util/bytes.ts';
+import { type Bytes, latin1 } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
-import { rowType, type RowType } from '../../keyspace/rows/head.ts';
+import { type Head, isRowType, rowType, type RowType } from '../../keyspace/rows/head.ts';
+import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { RunReceipt } from '../lineage/link-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import { looksAsBefore } from './change-feed.ts';
 
 /** The maximum number of rows with subscribers. For further rows, the waiting nodes rely on polling. */
 const MAX_WANTED_ROWS = 100_000;
@@ -33,11 +41,33 @@ const MAX_WANTED_ROWS = 100_000;
 /** How often expired subscriptions are removed. */
 const SWEEP_MS = 5_000;
 
-/** Approximate limit for the names in one notice, in bytes. */
+/**
+ * A subscriber that has not checked for this long may not have renewed its subscriptions in time either, so its next
+ * answer is incomplete.
+ */
+const MAX_SILENCE_MS = 5_000;
+
+/** Approximate limit for the names in one notice or answer, in bytes. */
 const NOTICE_BYTES = 256 * 1024;
 
 /** The bus name of a subscriber, or undefined for this node. */
 type Listener = string | undefined;
+
+/** What has happened since a subscriber's last check. */
+interface Unreported {
+  readonly sinceMs: number;
+  /** The number of rows that have arrived in its WANT_ROWS. */
+  received: number;
+  readonly rows: Set<RowName>;
+}
+
+/** An answer to CHECK_ROWS. */
+export interface Checked {
+  readonly isComplete: boolean;
+  readonly rows: readonly RowName[];
+}
+
+const INCOMPLETE = Uint8Array.of(0);
 
 export interface RowInterestDeps {
   readonly self: MemberId;
@@ -50,24 +80,34 @@ export interface RowInterestDeps {
   heard(row: RowName, type: RowType): void;
 }
 
-export class RowInterest {
+export class RowInterest implements RowListener {
   private readonly deps: RowInterestDeps;
   /** For each row and subscriber, the time at which the subscription expires. */
   private readonly wanted = new Map<RowName, Map<Listener, number>>();
+  /** The number of rows in `wanted` for each slot. It spares most writes the lookup of their name. */
+  private readonly wantedInSlot = new Uint32Array(SLOT_COUNT);
+  /** A subscriber without an entry gets an incomplete answer. */
+  private readonly unreported = new Map<Listener, Unreported>();
   private sweepAtMs = 0;
 
   constructor(deps: RowInterestDeps) {
     this.deps = deps;
   }
 
-  /** Subscribes to the rows at their replicas, which may include this node. */
-  want(rows: readonly RowName[], durationMs: number): void {
+  get isListening(): boolean {
+    return this.unreported.size > 0;
+  }
+
+  /** Subscribes to the rows at their replicas, which may include this node. Returns how many rows each was sent. */
+  want(rows: Iterable<RowName>, durationMs: number): Map<MemberId, number> {
     const { deps } = this;
+    const counts = new Map<MemberId, number>();
     const byOwner = new Map<MemberId, ByteWriter>();
     const send = (owner: MemberId, notice: ByteWriter): void =>
       deps.tell(deps.nameOf(owner), busMethod.WANT_ROWS, notice.finish());
     for (const row of rows) {
-      for (const owner of deps.owners(slotOfRow(row)).current) {
+      for (const owner of distinctOwners(deps.owners(slotOfRow(row)))) {
+        counts.set(owner, (counts.get(owner) ?? 0) + 1);
         if (owner === deps.self) {
           this.note(undefined, row, durationMs);
           continue;
@@ -81,6 +121,7 @@ export class RowInterest {
       }
     }
     for (const [owner, notice] of byOwner) send(owner, notice);
+    return counts;
   }
 
   /** Handles another node's subscription to rows (WANT_ROWS). Throws `DamagedError` if the message is malformed. */
@@ -102,6 +143,35 @@ export class RowInterest {
     this.deps.heard(latin1(reader.raw(reader.left)), type);
   }
 
+  /**
+   * Answers CHECK_ROWS. The `locked` rows are listed as long as they are locked, because their transaction may have
+   * committed and its node have died. Throws `DamagedError` if the request is malformed.
+   */
+  onCheck(from: Listener, request: Uint8Array, locked: Iterable<RowName>): Uint8Array {
+    const reader = new ByteReader(request);
+    const sent = reader.u32();
+    reader.finish();
+    const nowMs = this.deps.nowMs();
+    const unreported = this.unreported.get(from);
+    this.unreported.set(from, { sinceMs: nowMs, received: 0, rows: new Set() });
+    if (unreported?.received !== sent || nowMs - unreported.sinceMs > MAX_SILENCE_MS) return INCOMPLETE;
+    for (const row of locked) if (this.wanted.get(row)?.has(from) === true) unreported.rows.add(row);
+    const answer = new ByteWriter().u8(1);
+    for (const row of unreported.rows) if (answer.name(row).length > NOTICE_BYTES) return INCOMPLETE;
+    return answer.finish();
+  }
+
+  wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
+    const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
+    if (this.wantedInSlot[slot] === 0 || looksAsBefore(before, after)) return;
+    this.sweepIfDue(this.deps.nowMs());
+    this.remember(latin1(key, start, end));
+  }
+
+  upset(slot: number): void {
+    if (this.wantedInSlot[slot] !== 0) this.unreported.clear();
+  }
+
   /** Returns the task, wrapped to notify the subscribers of its row if there are any. */
   readonly watched = (row: RowName, task: RowTask): RowTask => {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return task;
@@ -117,18 +187,34 @@ export class RowInterest {
   private note(listener: Listener, row: RowName, durationMs: number): void {
     const { wanted } = this;
     const nowMs = this.deps.nowMs();
-    if (nowMs >= this.sweepAtMs) this.sweep(nowMs);
+    this.sweepIfDue(nowMs);
     let listeners = wanted.get(row);
     if (listeners === undefined) {
+      // The row is not counted as received, so the subscriber's next answer is incomplete.
       if (wanted.size >= MAX_WANTED_ROWS) return;
       wanted.set(row, (listeners = new Map()));
+      this.countInSlot(row, 1);
     }
+    const unreported = this.unreported.get(listener);
+    if (unreported !== undefined) unreported.received++;
+    // The row may have been written after the subscriber tried it, while the subscription was on its way.
+    if (!listeners.has(listener)) unreported?.rows.add(row);
     listeners.set(listener, nowMs + durationMs);
+  }
+
+  private countInSlot(row: RowName, change: number): void {
+    const slot = slotOfRow(row);
+    this.wantedInSlot[slot] = (this.wantedInSlot[slot] as number) + change;
+  }
+
+  private remember(row: RowName): void {
+    for (const listener of this.wanted.get(row)?.keys() ?? []) this.unreported.get(listener)?.rows.add(row);
   }
 
   private changed(row: RowName, type: RowType): void {
     const { deps } = this;
     const nowMs = deps.nowMs();
+    this.remember(row);
     for (const [listener, untilMs] of this.wanted.get(row) ?? []) {
       if (untilMs <= nowMs) continue;
       if (listener === undefined) deps.heard(row, type);
@@ -136,12 +222,37 @@ export class RowInterest {
     }
   }
 
-  private sweep(nowMs: number): void {
+  private sweepIfDue(nowMs: number): void {
+    if (nowMs < this.sweepAtMs) return;
     this.sweepAtMs = nowMs + SWEEP_MS;
     for (const [row, listeners] of this.wanted) {
       for (const [listener, untilMs] of listeners) if (untilMs <= nowMs) listeners.delete(listener);
-      if (listeners.size === 0) this.wanted.delete(row);
+      if (listeners.size > 0) continue;
+      this.wanted.delete(row);
+      this.countInSlot(row, -1);
     }
+    for (const [listener, { sinceMs }] of this.unreported) {
+      if (nowMs - sinceMs > MAX_SILENCE_MS) this.unreported.delete(listener);
+    }
+  }
+}
+
+/** Encodes CHECK_ROWS. */
+export function encodeCheck(sentRows: number): Uint8Array {
+  return new ByteWriter().u32(sentRows).finish();
+}
+
+/** Decodes an answer to CHECK_ROWS. Returns undefined if it is malformed. */
+export function decodeChecked(answer: Uint8Array): Checked | undefined {
+  try {
+    const reader = new ByteReader(answer);
+    const isComplete = reader.u8() === 1;
+    const rows: RowName[] = [];
+    while (reader.left > 0) rows.push(reader.name());
+    return { isComplete, rows };
+  } catch (error) {
+    if (error instanceof DamagedError) return undefined;
+    throw error;
   }
 }
 
@@ -150,10 +261,6 @@ function encodeChange(row: RowName, type: RowType): Uint8Array {
   payload[0] = type;
   payload.set(Buffer.from(row, 'latin1'), 1);
   return payload;
-}
-
-function isRowType(value: number): value is RowType {
-  return value >= rowType.DELETED && value <= rowType.STREAM;
 }
 
 /** Wraps a task, and notifies the row's subscribers when the task has changed the row. */

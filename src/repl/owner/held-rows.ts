@@ -11,7 +11,7 @@
 
 import type { Batch, Store } from '../../engine/store.ts';
 import { fieldDeadlines } from '../../keyspace/rows/deadline-index.ts';
-import { Head, headFlag, type RowType } from '../../keyspace/rows/head.ts';
+import { Head, headFlag, rowType, type RowType } from '../../keyspace/rows/head.ts';
 import { HELD_FIELD } from '../register/promise-table.ts';
 import type { RowRecords } from '../register/row-records.ts';
 
@@ -23,6 +23,14 @@ const NEEDS_MORE_THAN_HEAD = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS 
 /** Whether the row can be overwritten by just writing a new head: it has no other records and no lock. */
 export function isSelfContained(head: Head): boolean {
   return (head.flags & NEEDS_MORE_THAN_HEAD) === 0 && fieldDeadlines.dueMs(head) === 0;
+}
+
+/**
+ * Whether the next write must see the row's modification version, which the cache lacks. A blocked client's try is a
+ * no-op write of a collection. If it looked like a change, it would cause the next try (feeds/row-interest.ts).
+ */
+function needsModification({ type, flags }: Head): boolean {
+  return (flags & headFlag.MODIFIED) !== 0 && type !== rowType.STRING && type !== rowType.DELETED;
 }
 
 export class HeldRows {
@@ -98,6 +106,6 @@ export class HeldRows {
     numbers[at + heldField.STAMP] = head.stamp;
     numbers[at + heldField.ACTOR] = head.actor;
     numbers[at + heldField.SEQUENCE] = sequence;
-    numbers[at + heldField.TYPE] = isSelfContained(head) ? head.type + 1 : 0;
+    numbers[at + heldField.TYPE] = isSelfContained(head) && !needsModification(head) ? head.type + 1 : 0;
   }
 }

@@ -72,7 +72,9 @@ export interface SharedWaits {
   serve(row: string): void;
   /** A row was changed at some node, and now has this type (DELETED: it does not exist). */
   heard(row: string, type: RowType): void;
-  /** Rows are shared from now on: present waiters so far waited for changes of this node alone. */
+  /** The row may have changed without a notice: reads it soon. */
+  poll(row: string): void;
+  /** Rows are shared from now on, or may have other replicas. */
   joined(): void;
   /** A node is reachable again: it may have forgotten who wants to hear of changes, or was never asked. */
   askAgain(): void;
@@ -345,7 +347,8 @@ export class BlockedClients {
     this.host?.committed(view, client);
   }
 
-  private namesOf({ places, args, database }: Waiter): string[] {
+  /** The rows that a waiter waits for, in the order of its `places`. */
+  namesOf({ places, args, database }: Waiter): string[] {
     const physical = this.server.keyspace.physicalDatabase(database);
     return places.map((i) => rowNameOf(physical, args.bytes, args.starts[i] as number, args.ends[i] as number));
   }

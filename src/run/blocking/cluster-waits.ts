@@ -4,13 +4,13 @@
  * ```
  * start ─▶ wait in the table ─▶ subscribe to changes at the replicas ─▶ try each row, from left to right
  * notified that a row now has the awaited type ─▶ the first waiter of the row tries it, then the next ─▶ reply
- * the poll of a row is due ─▶ its type is read; if it fits, the same
+ * a notice may have been lost ─▶ the row is polled: its type is read; if it fits, the same
  * ```
  *
  * A try is the command on this row alone, as a change at the row's coordinator: so an element is taken only once, and
  * pushers are not disturbed (a read that found their write half done would have to complete it). Guarantees:
- * - No wake-up is lost: a row is polled while a client waits for it, after 100 ms and then ever less often, down to
- *   once a second, even if notices are lost. A lost notice only costs that time.
+ * - No wake-up is lost: a row is polled whenever it may have changed without a notice (repl/feeds/row-watch.ts), and
+ *   again after a poll or a try that failed. While nothing changes, a row is not polled regularly.
  * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes.
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
  *   element arrives, a second change puts it back at the end where it was. It is lost only if this node ends in
@@ -25,6 +25,7 @@
 import { monotonicMs, sleep, type Timer } from '../../env/env.ts';
 import { rowType, type RowType } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { RowWatch } from '../../repl/feeds/row-watch.ts';
 import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
 import { Args } from '../../commands/args.ts';
 import { type BlockedClients, isNothing, type SharedWaits, Waiter } from './blocked-clients.ts';
@@ -42,24 +43,22 @@ import type { Server } from '../server-state.ts';
 import { queuedKeys } from '../transaction.ts';
 import { StartingPoints } from './starting-points.ts';
 
-/** How often to look for rows that are due to be polled, and the shortest and longest interval for a row. */
+/** How often to look for rows that are due to be polled, while there are any. */
 const LOOK_MS = 100;
-const FIRST_POLL_MS = 100;
-const LAST_POLL_MS = 1_000;
+
+/** When a row is polled again after an error, or if time alone may make an element ready. */
+const POLL_AGAIN_MS = 500;
 
 /**
- * The tries of a command follow one another. With more than FEW_KEYS keys, their types are read first, KEYS_AT_ONCE in
- * parallel, and only existing keys are tried.
+ * The tries of a command follow one another, and each is a replicated write. So the types of keys that are probably
+ * missing are read first, KEYS_AT_ONCE in parallel, and only existing keys are tried. With more than FEW_KEYS keys,
+ * all are read first.
  */
 const FEW_KEYS = 32;
 const KEYS_AT_ONCE = 500;
 
 /** Rows polled after one such look; the others wait for the next. */
 const MAX_POLLS = 1_000;
-
-/** How often the subscriptions at the replicas are renewed. Replicas keep them for LEASE_MS. */
-const RENEW_MS = 3_000;
-export const LEASE_MS = 10_000;
 
 /** How often, and at which interval, putting an element back is tried. */
 const UNDO_TRIES = 20;
@@ -73,29 +72,23 @@ interface BlockingCommand {
   readonly beyond: Beyond;
 }
 
-interface Poll {
-  atMs: number;
-  everyMs: number;
-  renewAtMs: number;
-}
-
 export class ClusterWaits implements SharedWaits {
   private readonly server: Server;
   private readonly blocked: BlockedClients;
   private readonly rows: ClusterRun;
-  private readonly want: (rows: readonly RowName[]) => void;
-  private readonly polls = new Map<RowName, Poll>();
+  private readonly watch: RowWatch;
+  /** When each row is to be polled, on the monotonic clock. */
+  private readonly polls = new Map<RowName, number>();
   /** Rows to be tried because their poll is due. */
   private readonly polled = new Set<RowName>();
   private readonly startingPoints = new StartingPoints();
   private timer: Timer | undefined = undefined;
 
-  /** `want` subscribes to changes of rows at their replicas, for LEASE_MS. */
-  constructor(options: { server: Server; rows: ClusterRun; want(rows: readonly RowName[]): void }) {
+  constructor(options: { server: Server; rows: ClusterRun; watch: RowWatch }) {
     this.server = options.server;
     this.blocked = options.server.blocked;
     this.rows = options.rows;
-    this.want = (rows) => options.want(rows);
+    this.watch = options.watch;
   }
 
   get isShared(): boolean {
@@ -155,43 +148,53 @@ export class ClusterWaits implements SharedWaits {
       const waiter = new Waiter({ ...blocking, answer });
       waiter.isTrying = true;
       this.blocked.add(waiter, timeoutMs);
-      this.look();
-      void this.firstPass(waiter).finally(() => this.rest(waiter));
+      const rows = this.blocked.namesOf(waiter);
+      this.watch.add(rows);
+      void this.firstPass(waiter, rows).finally(() => this.rest(waiter));
     });
   }
 
   serve(row: RowName): void {
     const { table } = this.blocked;
     table.hold(row);
-    this.watch();
-    const isPoll = this.polled.delete(row);
-    void this.serveInOrder(row, isPoll).finally(() => {
+    const serving = this.polled.delete(row) ? this.servePolled(row) : this.serveInOrder(row, table.waitersOf(row));
+    void serving.finally(() => {
       table.release(row);
       this.blocked.serve();
     });
   }
 
   joined(): void {
-    this.look();
+    this.watch.moved();
+    this.watch.add(this.blocked.table.rows());
   }
 
   askAgain(): void {
-    for (const poll of this.polls.values()) poll.renewAtMs = 0;
-    this.look();
+    this.watch.renew();
   }
 
   heard(row: RowName, type: RowType): void {
+    if (type !== rowType.DELETED) this.noteQuiet(row, false);
     const { table } = this.blocked;
     for (const { blocks } of table.waitersOf(row)) {
       if (blocks.type !== type && blocks.gone === undefined) continue;
-      this.polled.delete(row);
-      table.changed(row);
-      this.blocked.serve();
+      // A waiter that must be told that its row is gone needs a read, since the notice may be outdated.
+      if (blocks.type === type) this.polled.delete(row);
+      else this.polled.add(row);
+      this.blocked.changed(row);
       return;
     }
   }
 
+  poll(row: RowName, delayMs = 0): void {
+    if (!this.blocked.table.has(row)) return;
+    this.polls.set(row, Math.min(this.polls.get(row) ?? Infinity, monotonicMs(this.server.env.clock) + delayMs));
+    this.lookSoon();
+  }
+
   close(): void {
+    this.watch.close();
+    this.polls.clear();
     this.timer?.cancel();
     this.timer = undefined;
   }
@@ -205,22 +208,44 @@ export class ClusterWaits implements SharedWaits {
     }
   }
 
-  private async firstPass(waiter: Waiter): Promise<void> {
+  private async firstPass(waiter: Waiter, rows: readonly RowName[]): Promise<void> {
     const { blocks, places } = waiter;
-    const skipsMissing = places.length > FEW_KEYS && blocks.gone === undefined;
+    const readFirst = async (row: RowName, at: number): Promise<Reply | undefined> => {
+      const isLikelyMissing = places.length > FEW_KEYS || this.watch.get(row)?.isQuiet === true;
+      return isLikelyMissing && blocks.gone === undefined ? await this.readType(waiter, at) : undefined;
+    };
     for (let from = 0; from < places.length && this.isWaiting(waiter); from += KEYS_AT_ONCE) {
       const some = places.slice(from, from + KEYS_AT_ONCE);
-      const types = skipsMissing ? await Promise.all(some.map((at) => this.typeOf(waiter, at))) : [];
+      const types = await Promise.all(some.map((at, i) => readFirst(rows[from + i] as RowName, at)));
       for (const [i, at] of some.entries()) {
-        if (types[i] !== rowType.DELETED && this.isWaiting(waiter)) await this.tryWord(waiter, at, true);
+        const type = types[i];
+        if (type instanceof ErrorReply) this.blocked.end(waiter, type);
+        else if (typeIn(type) !== rowType.DELETED) await this.tryWord(waiter, rows[from + i] as RowName, at, true);
       }
     }
   }
 
-  private async serveInOrder(row: RowName, isPoll: boolean): Promise<void> {
-    let type: RowType | undefined;
-    // Waiters that are added meanwhile are at the end of the queue, and tried too.
-    for (const waiter of this.blocked.table.waitersOf(row)) {
+  /** Reads the row's type, and serves the waiters that it concerns. */
+  private async servePolled(row: RowName): Promise<void> {
+    // Waiters that are added during the read try the row themselves.
+    const waiters = [...this.blocked.table.waitersOf(row)];
+    const first = waiters[0];
+    const at = first && this.blocked.placeOf(first, row);
+    if (first === undefined || at === undefined) return;
+    const type = await this.typeOf(first, at);
+    if (type === undefined) {
+      this.poll(row, POLL_AGAIN_MS);
+      return;
+    }
+    await this.server.pause.over();
+    await this.serveInOrder(
+      row,
+      waiters.filter((waiter) => this.fits(waiter, row, type)),
+    );
+  }
+
+  private async serveInOrder(row: RowName, waiters: Iterable<Waiter>): Promise<void> {
+    for (const waiter of waiters) {
       await this.server.pause.over();
       const at = this.isWaiting(waiter) ? this.blocked.placeOf(waiter, row) : undefined;
       if (at === undefined) continue;
@@ -229,11 +254,10 @@ export class ClusterWaits implements SharedWaits {
         continue;
       }
       waiter.isTrying = true;
-      if (isPoll) type ??= await this.typeOf(waiter, at);
-      const found = type === undefined || this.fits(waiter, type) ? await this.tryWord(waiter, at, false) : false;
+      const found = await this.tryWord(waiter, row, at, false);
       this.rest(waiter);
-      // Those behind it usually wait for the same; if not, the poll finds them.
-      if (!found && waiter.blocks.gone === undefined && !isPoll) return;
+      // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
+      if (!found && waiter.blocks.type !== rowType.STREAM) return;
     }
   }
 
@@ -248,29 +272,45 @@ export class ClusterWaits implements SharedWaits {
   }
 
   /** Returns the type of the row named by argument `at`, or undefined if it cannot be read now. */
-  private async typeOf({ client, args }: Waiter, at: number): Promise<RowType | undefined> {
-    const type = await this.rows.runUncounted(client, Args.of('type', args.at(at)));
-    return type instanceof SimpleString ? typeOfName(type.text) : undefined;
+  private async typeOf(waiter: Waiter, at: number): Promise<RowType | undefined> {
+    return typeIn(await this.readType(waiter, at));
   }
 
-  /** Whether a row of this type may have data for the waiter, or an error that it must get. */
-  private fits(waiter: Waiter, type: RowType): boolean {
+  private readType({ client, args }: Waiter, at: number): Promise<Reply> {
+    return this.rows.runUncounted(client, Args.of('type', args.at(at)));
+  }
+
+  /** Whether a row of this type may have data for the waiter. Ends a waiter that must be told that its row is gone. */
+  private fits(waiter: Waiter, row: RowName, type: RowType): boolean {
     const { blocks } = waiter;
     if (type === blocks.type) return true;
     const gone = blocks.gone?.(type);
-    if (gone !== undefined && this.isWaiting(waiter)) this.blocked.end(waiter, gone);
+    if (gone === undefined) return false;
+    if (waiter.isTrying) this.poll(row);
+    else if (this.isWaiting(waiter)) this.blocked.end(waiter, gone);
     return false;
   }
 
-  /** Tries the row named by argument `at`. Returns false if there was nothing. */
-  private async tryWord(waiter: Waiter, at: number, isFirst: boolean): Promise<boolean> {
+  private noteQuiet(row: RowName, isQuiet: boolean): void {
+    const watched = this.watch.get(row);
+    if (watched !== undefined) watched.isQuiet = isQuiet;
+  }
+
+  /** Tries the row, which argument `at` names. Returns false if there was nothing. */
+  private async tryWord(waiter: Waiter, row: RowName, at: number, isFirst: boolean): Promise<boolean> {
     const { client, blocks, args } = waiter;
     // From here on an element may be taken: whether the client is still connected is checked in this tick.
     if (!this.isWaiting(waiter)) return true;
     const startUs = this.server.env.clock.monotonicUs();
     const reply = await this.rows.runUncounted(client, blocks.only(args, at), waiter.beyond);
-    if (isNothing(reply)) return false;
+    // A list or sorted set without elements does not exist, whereas a stream usually does.
+    this.noteQuiet(row, isNothing(reply) && blocks.type !== rowType.STREAM);
+    if (isNothing(reply)) {
+      if (blocks.dependsOnTime?.(args) === true) this.poll(row, POLL_AGAIN_MS);
+      return false;
+    }
     if (!isFirst && reply instanceof ErrorReply && isPassing(reply) && !(await this.isTargetWrong(waiter, at, reply))) {
+      this.poll(row, POLL_AGAIN_MS);
       return false;
     }
     const workUs = this.server.env.clock.monotonicUs() - startUs;
@@ -327,48 +367,27 @@ export class ClusterWaits implements SharedWaits {
 
   // --- polls -------------------------------------------------------------------------------------------------------
 
-  private watch(): void {
+  private lookSoon(): void {
     this.timer ??= this.server.env.timers.after(LOOK_MS, () => {
       this.timer = undefined;
       this.look();
     });
   }
 
-  /** Polls the rows that are due, and renews the subscriptions at their replicas. */
+  /** Polls the rows that are due. */
   private look(): void {
     const { table } = this.blocked;
-    if (table.count === 0 || !this.isShared) {
-      this.polls.clear();
-      if (table.count > 0) this.watch();
-      return;
-    }
     const nowMs = monotonicMs(this.server.env.clock);
-    const wanted: RowName[] = [];
+    for (const row of this.polled) if (!table.has(row)) this.polled.delete(row);
     let due = 0;
-    for (const row of table.rows()) {
-      let poll = this.polls.get(row);
-      if (poll === undefined) {
-        poll = { atMs: nowMs + FIRST_POLL_MS, everyMs: FIRST_POLL_MS, renewAtMs: nowMs };
-        this.polls.set(row, poll);
-      }
-      if (poll.renewAtMs <= nowMs) {
-        poll.renewAtMs = nowMs + RENEW_MS;
-        wanted.push(row);
-      }
-      if (poll.atMs > nowMs || due >= MAX_POLLS) continue;
-      due++;
-      poll.everyMs = Math.min(poll.everyMs * 2, LAST_POLL_MS);
-      poll.atMs = nowMs + poll.everyMs;
+    for (const [row, atMs] of this.polls) {
+      if (atMs > nowMs) continue;
+      this.polls.delete(row);
       this.polled.add(row);
       table.changed(row);
+      if (++due === MAX_POLLS) break;
     }
-    for (const row of this.polls.keys()) {
-      if (table.has(row)) continue;
-      this.polls.delete(row);
-      this.polled.delete(row);
-    }
-    if (wanted.length > 0) this.want(wanted);
-    this.watch();
+    if (this.polls.size > 0) this.lookSoon();
     this.blocked.serve();
   }
 }
@@ -380,6 +399,8 @@ function isPassing(reply: ErrorReply): boolean {
   return PASSING.has(reply.message);
 }
 
-function typeOfName(name: string): RowType {
-  return Object.values(rowType).find((type) => typeName(type) === name) ?? rowType.DELETED;
+/** Returns the type that a reply of TYPE names, or undefined for any other reply. */
+function typeIn(reply: Reply | undefined): RowType | undefined {
+  if (!(reply instanceof SimpleString)) return undefined;
+  return Object.values(rowType).find((type) => typeName(type) === reply.text) ?? rowType.DELETED;
 }

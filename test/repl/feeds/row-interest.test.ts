@@ -27,7 +27,7 @@ class Nodes {
   private table(self: number): RowInterest {
     return new RowInterest({
       self,
-      owners: () => ({ current: [1, 2, 3], incoming: undefined, since: 0 }) as never,
+      owners: () => ({ current: [1, 2, 3], incoming: [] }),
       nameOf: (id) => `n${id}`,
       nowMs: () => this.nowMs,
       tell: (name, method, payload) => {

@@ -1,0 +1,235 @@
+/**
+ * Keeps the subscriptions of this node's blocked clients alive, and says when a row must be polled because a notice of
+ * a write may have been lost (docs/design/feeds.md). The replicas' side is row-interest.ts.
+ *
+ * Twice a second this node asks each replica which of its subscribed rows have been written (CHECK_ROWS). So the cost
+ * of waiting follows the number of nodes and of writes, not the number of rows. Each replica is in one of three states:
+ *
+ * ```
+ * lapsed ── a complete answer: subscribe again ─▶ renewed ── a complete answer: poll its rows ─▶ confirmed
+ *    ▲──────── an incomplete answer, no answer, or a new topology ───────┴───────────────────────────┘
+ * ```
+ *
+ * A row is *covered* if a quorum of its replicas is confirmed, and so is every other replica that is reachable. Every
+ * write reaches a quorum, so a confirmed replica reports it.
+ *
+ * Invariants:
+ * - A row that is not covered is polled once a second. An earlier release refuses the check, so it is never confirmed.
+ * - A replica's rows are polled when it becomes confirmed, and when it ceases to be.
+ * - Each replica has at most one check in flight.
+ */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Timer, Timers } from '../../env/env.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { tallyOf } from '../register/quorum.ts';
+import { type Checked, decodeChecked, encodeCheck } from './row-interest.ts';
+
+const CHECK_MS = 500;
+
+/** How often the subscriptions are renewed, and how long a replica keeps them. */
+const RENEW_MS = 3_000;
+const SUBSCRIPTION_MS = 10_000;
+
+/** How often rows that are not covered are polled. */
+const UNCOVERED_POLL_MS = 1_000;
+
+/**
+ * Covered rows are polled too, one with each check, and each at most this often. Replicas do not report a write that
+ * leaves the modification version unchanged, such as XGROUP SETID, and its proposer may be unreachable from this node.
+ */
+const COVERED_POLL_MS = 60_000;
+
+export interface RowWatchDeps {
+  readonly timers: Pick<Timers, 'every'>;
+  readonly view: Pick<ClusterView, 'owners' | 'isHealthy'>;
+  /** Reads the monotonic clock. */
+  nowMs(): number;
+  /** Subscribes to the rows at their replicas. Returns how many rows each replica was sent. */
+  want(rows: Iterable<RowName>, durationMs: number): ReadonlyMap<MemberId, number>;
+  /** Sends CHECK_ROWS to a replica, which may be this node. `answered` gets undefined on a failure or timeout. */
+  check(member: MemberId, request: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
+  /** Whether a client is waiting for the row. */
+  isAwaited(row: RowName): boolean;
+  /** Called if the row may have changed without a notice. */
+  poll(row: RowName): void;
+}
+
+interface Replica {
+  readonly id: MemberId;
+  state: 'lapsed' | 'renewed' | 'confirmed';
+  /** The number of rows that it was sent since the last check. */
+  sent: number;
+  isChecking: boolean;
+}
+
+export interface WatchedRow {
+  /** Whether a client has begun to wait for the row since the last renewal. */
+  isRecent: boolean;
+  /** A hint that the row is probably missing: no try has found it since it was last empty, and no notice has named it. */
+  isQuiet: boolean;
+}
+
+export class RowWatch {
+  private readonly deps: RowWatchDeps;
+  /** A row outlasts its last client by one renewal, since a worker usually waits again at once. */
+  private readonly rows = new Map<RowName, WatchedRow>();
+  private readonly replicas = new Map<MemberId, Replica>();
+  private timer: Timer | undefined = undefined;
+  private renewAtMs = 0;
+  private pollUncoveredAtMs = 0;
+  private pollCoveredAtMs = 0;
+  /** The rows that the present round over the covered rows has not polled yet. */
+  private unpolled: RowName[] = [];
+
+  constructor(deps: RowWatchDeps) {
+    this.deps = deps;
+  }
+
+  get(row: RowName): WatchedRow | undefined {
+    return this.rows.get(row);
+  }
+
+  /** Subscribes to the rows until no client waits for them any more. */
+  add(rows: Iterable<RowName>): void {
+    const added: RowName[] = [];
+    for (const row of rows) {
+      const known = this.rows.get(row);
+      if (known !== undefined) known.isRecent = true;
+      else {
+        this.rows.set(row, { isRecent: true, isQuiet: true });
+        added.push(row);
+      }
+    }
+    if (added.length === 0) return;
+    this.subscribe(added);
+    if (this.timer === undefined) this.start();
+  }
+
+  /** Sends all subscriptions again. */
+  renew(): void {
+    this.subscribe(this.rows.keys());
+  }
+
+  /** Called when the topology has changed, so that rows may have other replicas. */
+  moved(): void {
+    for (const replica of this.replicas.values()) replica.state = 'lapsed';
+    this.renew();
+  }
+
+  close(): void {
+    this.timer?.cancel();
+    this.timer = undefined;
+    this.rows.clear();
+    this.replicas.clear();
+    this.unpolled = [];
+  }
+
+  private start(): void {
+    const nowMs = this.deps.nowMs();
+    this.renewAtMs = nowMs + RENEW_MS;
+    this.pollUncoveredAtMs = nowMs + UNCOVERED_POLL_MS;
+    this.pollCoveredAtMs = nowMs + COVERED_POLL_MS;
+    this.timer = this.deps.timers.every(CHECK_MS, () => this.tick());
+  }
+
+  private subscribe(rows: Iterable<RowName>): void {
+    for (const [id, count] of this.deps.want(rows, SUBSCRIPTION_MS)) {
+      const replica = this.replicas.get(id);
+      if (replica === undefined) this.replicas.set(id, { id, state: 'lapsed', sent: count, isChecking: false });
+      else replica.sent += count;
+    }
+  }
+
+  private tick(): void {
+    const nowMs = this.deps.nowMs();
+    if (nowMs >= this.renewAtMs) {
+      this.renewAtMs = nowMs + RENEW_MS;
+      this.dropUnused();
+      this.renew();
+    }
+    if (this.rows.size === 0) {
+      this.close();
+      return;
+    }
+    for (const replica of this.replicas.values()) this.check(replica);
+    if (nowMs >= this.pollUncoveredAtMs) {
+      this.pollUncoveredAtMs = nowMs + UNCOVERED_POLL_MS - CHECK_MS / 2;
+      this.pollUncovered();
+    }
+    this.pollNextCovered(nowMs);
+  }
+
+  private dropUnused(): void {
+    for (const [row, watched] of this.rows) {
+      if (!watched.isRecent && !this.deps.isAwaited(row)) this.rows.delete(row);
+      watched.isRecent = false;
+    }
+  }
+
+  private check(replica: Replica): void {
+    if (!this.deps.view.isHealthy(replica.id)) {
+      this.lapse(replica);
+      return;
+    }
+    if (replica.isChecking) return;
+    replica.isChecking = true;
+    const request = encodeCheck(replica.sent);
+    replica.sent = 0;
+    this.deps.check(replica.id, request, (answer) => {
+      replica.isChecking = false;
+      if (this.replicas.get(replica.id) === replica) this.answered(replica, answer && decodeChecked(answer));
+    });
+  }
+
+  private answered(replica: Replica, checked: Checked | undefined): void {
+    if (checked?.isComplete !== true) this.lapse(replica);
+    else if (replica.state === 'confirmed') for (const row of checked.rows) this.deps.poll(row);
+    else if (replica.state === 'renewed') {
+      replica.state = 'confirmed';
+      this.pollRowsOf(replica);
+    } else {
+      replica.state = 'renewed';
+      this.renew();
+      this.check(replica);
+    }
+  }
+
+  /** The rows are polled because the replica may have been their proposer, and have died before it sent a notice. */
+  private lapse(replica: Replica): void {
+    if (replica.state === 'confirmed') this.pollRowsOf(replica);
+    replica.state = 'lapsed';
+  }
+
+  private pollRowsOf({ id }: Replica): void {
+    for (const row of this.rows.keys()) {
+      if (tallyOf(this.deps.view.owners(slotOfRow(row))).bitOf(id) !== 0) this.deps.poll(row);
+    }
+  }
+
+  private pollUncovered(): void {
+    if ([...this.replicas.values()].every(({ state }) => state === 'confirmed')) return;
+    for (const row of this.rows.keys()) if (!this.isCovered(row)) this.deps.poll(row);
+  }
+
+  private isCovered(row: RowName): boolean {
+    const { view } = this.deps;
+    const tally = tallyOf(view.owners(slotOfRow(row)));
+    let confirmed = 0;
+    for (const member of tally.members) {
+      if (this.replicas.get(member)?.state === 'confirmed') confirmed |= tally.bitOf(member);
+      else if (view.isHealthy(member)) return false;
+    }
+    return tally.isQuorum(confirmed);
+  }
+
+  private pollNextCovered(nowMs: number): void {
+    if (this.unpolled.length === 0 && nowMs >= this.pollCoveredAtMs) {
+      this.pollCoveredAtMs = nowMs + COVERED_POLL_MS;
+      this.unpolled = [...this.rows.keys()];
+    }
+    const row = this.unpolled.pop();
+    if (row !== undefined) this.deps.poll(row);
+  }
+}
