@@ -1,6 +1,7 @@
 /** The comparisons of filters. */
 
-import { RE2JS, RE2JSException } from 're2js';
+import { createRequire } from 'node:module';
+import type { RE2JS } from 're2js';
 import { MAX_PATTERN_LENGTH } from './limits.ts';
 import type { Comparison } from './path.ts';
 import { equalJson, isNumber, type Json, JsonError } from './value.ts';
@@ -55,10 +56,12 @@ function compilePattern(pattern: string): RE2JS | undefined {
   if (pattern.length > MAX_PATTERN_LENGTH) {
     throw new JsonError(`a regular expression may have at most ${MAX_PATTERN_LENGTH} characters`);
   }
+  // Loading the library takes 25 ms, which a node that never needs it should not spend at its start.
+  const re2 = createRequire(import.meta.url)('re2js') as typeof import('re2js');
   try {
-    return RE2JS.compile(pattern);
+    return re2.RE2JS.compile(pattern);
   } catch (error) {
-    if (error instanceof RE2JSException) return undefined;
+    if (error instanceof re2.RE2JSException) return undefined;
     throw error;
   }
 }

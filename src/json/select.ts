@@ -24,6 +24,12 @@ export function select(document: Json, path: JsonPath): Json[] {
   return locate(document, path).map(({ value }) => value);
 }
 
+/** Like `select` for each path. The paths share one limit on their work. */
+export function selectEach(document: Json, paths: readonly JsonPath[]): Json[][] {
+  const selection = new Selection(document);
+  return paths.map(({ steps }) => selection.follow(document, steps).map(({ value }) => value));
+}
+
 class Selection {
   private readonly root: Json;
   private patterns: Patterns | undefined = undefined;

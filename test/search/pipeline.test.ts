@@ -54,6 +54,7 @@ void test('each reducer gives its value, and skips rows without one', () => {
     ['COUNT_DISTINCT 1 @g', 3],
     ['COUNT_DISTINCTISH 1 @n', 3],
     ['SUM 1 @n', 21],
+    ['SUM 1 @g', NaN],
     ['AVG 1 @n', 7],
     ['STDDEV 1 @n', Math.sqrt(13)],
     ['MIN 1 @n', 3],

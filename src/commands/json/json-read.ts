@@ -1,9 +1,9 @@
 /** JSON.GET, MGET, TYPE, RESP, OBJKEYS, OBJLEN and DEBUG. */
 
 import { concatBytes, utf8 } from '../../util/bytes.ts';
-import { MAX_VALUES } from '../../json/limits.ts';
+import { MAX_OUTPUT_LENGTH, MAX_VALUES, OUTPUT_TOO_LONG } from '../../json/limits.ts';
 import type { JsonPath } from '../../json/path.ts';
-import { select } from '../../json/select.ts';
+import { select, selectEach } from '../../json/select.ts';
 import { COMPACT, encodeDocument, type Layout, serializeJson } from '../../json/serialize.ts';
 import { countValues, isArray, isNumber, isObject, type Json, JsonError, typeOf } from '../../json/value.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
@@ -111,11 +111,9 @@ function get(view: View, args: Args): Reply {
 function valuesByPath(document: Json, paths: readonly JsonPath[]): Json {
   const isLegacy = paths.every((path) => path.isLegacy);
   const byPath = new Map<string, Json>();
-  let matches = 0;
-  for (const path of paths) {
-    const values = select(document, path);
-    checkReplySize((matches += values.length));
-    const value = isLegacy ? values[0] : values;
+  const selected = selectEach(document, paths);
+  for (const [i, path] of paths.entries()) {
+    const value = isLegacy ? selected[i]?.[0] : selected[i];
     if (value === undefined) throw missingPath(path);
     byPath.set(path.text, value);
   }
@@ -139,7 +137,13 @@ function textAt(view: View, row: Row, path: JsonPath, layout: Layout): Uint8Arra
 function getMany(view: View, args: Args): Reply {
   const path = pathAt(args, args.count - 1);
   const rows = Array.from({ length: args.count - 2 }, (_, i) => rowAt(view, args, i + 1));
-  return rows.map((row) => (row.type === rowType.JSON ? (textAt(view, row, path, COMPACT) ?? null) : null));
+  let length = 0;
+  return rows.map((row) => {
+    const text = row.type === rowType.JSON ? textAt(view, row, path, COMPACT) : undefined;
+    length += text?.length ?? 0;
+    if (length > MAX_OUTPUT_LENGTH) throw new JsonError(OUTPUT_TOO_LONG);
+    return text ?? null;
+  });
 }
 
 function type(view: View, args: Args, { protocol }: Context): Reply {

@@ -229,6 +229,8 @@ function generatedAlias(name: string, words: readonly ByteText[]): ByteText {
 
 function limit(reader: ArgumentReader): PendingStep {
   const step: LimitStep = { kind: 'limit', offset: reader.integer('LIMIT'), count: reader.integer('LIMIT') };
+  if (step.count === 0 && step.offset !== 0)
+    throw new SearchError('The `offset` of the LIMIT must be 0 when `num` is 0');
   return () => step;
 }
 

@@ -28,7 +28,7 @@ export const REDUCERS: ReadonlyMap<string, Reducer> = new Map(
     COUNT: () => count,
     COUNT_DISTINCT: ofProperty(countDistinct),
     COUNT_DISTINCTISH: ofProperty(estimateDistinct),
-    SUM: ofProperty((property) => moments(property, ({ sum }) => sum)),
+    SUM: ofProperty((property) => moments(property, ({ sum, n }) => (n === 0 ? NaN : sum))),
     AVG: ofProperty((property) => moments(property, ({ sum, n }) => sum / n)),
     STDDEV: ofProperty((property) => moments(property, ({ squares, n }) => (n < 2 ? 0 : Math.sqrt(squares / (n - 1))))),
     MIN: ofProperty((property) => extreme(property, false)),
@@ -159,7 +159,7 @@ function extreme(property: ByteText, isMaximum: boolean): Accumulator {
     if (compareInDirection(candidate, best, isMaximum) < 0) best = candidate;
     return sizeOfValue(best) - sizeOfValue(before);
   };
-  return ofValues(property, add, () => best);
+  return ofValues(property, add, () => best ?? (isMaximum ? -Infinity : Infinity));
 }
 
 /** The elements of a list count as values of their own. */
