@@ -406,7 +406,7 @@ export const options = {
     summary: 'bytes of SSTable blocks cached in memory',
   }),
   'string-piece-size': single({
-    initial: 4096,
+    initial: 1024,
     parse(word) {
       const bytes = memoryBytes(word) ?? 0;
       if (bytes >= 16 && bytes <= MIB && Number.isInteger(Math.log2(bytes))) return bytes;
@@ -417,7 +417,7 @@ export const options = {
     summary: 'bytes in a piece of a large string; a longer string is stored in pieces once a part of it is changed',
   }),
   'string-max-whole-size': memory({
-    initial: 64 * 1024,
+    initial: 512 * 1024,
     max: 16 * MIB,
     change: 'start',
     summary: 'bytes of the longest string that SET stores in one record instead of in pieces',

@@ -18,7 +18,7 @@ import { CellElements, cellRange, deleteCell } from './element-cells.ts';
 import { readCollectionHead } from './element-pack.ts';
 import { type Elements, keyAfter } from './elements.ts';
 import { firstKeys } from '../rows/first-keys.ts';
-import type { Head } from '../rows/head.ts';
+import { type Head, rowType } from '../rows/head.ts';
 import { localKey, readStamp, writeStamp } from '../rows/row-key.ts';
 
 const PREFIX = localKey('cells');
@@ -32,6 +32,13 @@ const GARBAGE_BATCH_CELLS = 500;
  */
 const DELETED_ONE_BY_ONE = 10_000;
 
+/**
+ * A string with this many pieces is removed at once, with a range delete. A client can overwrite such strings much
+ * faster than the collector could delete their pieces. They are so large that a memtable fills up at about the time
+ * when it has as many range deletes as it may hold.
+ */
+const DELETED_AT_ONCE_PIECES = 512;
+
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -40,6 +47,11 @@ const NOTHING = new Uint8Array(0);
  */
 export function endCells(batch: Batch, before: Head, head: Uint8Array, headLength: number, emptied?: Elements): void {
   const { generation } = before;
+  if (before.type === rowType.PIECED_STRING && countOf(before) >= DELETED_AT_ONCE_PIECES) {
+    const [lower, upper] = cellRange(head, headLength, generation);
+    batch.deleteRange(lower, upper);
+    return;
+  }
   const isEmptied = emptied?.base instanceof CellElements && emptied.base.generation === generation;
   if (!isEmptied || emptied.dropped.length > 0 || emptied.staged.length > GARBAGE_BATCH_CELLS) {
     putGarbage(batch, before, head, headLength);
@@ -53,10 +65,14 @@ export function endCells(batch: Batch, before: Head, head: Uint8Array, headLengt
 
 /** Adds the garbage record for the cells that `before` refers to. */
 function putGarbage(batch: Batch, before: Head, head: Uint8Array, headLength: number): void {
-  const { count } = readCollectionHead(before.bytes as Uint8Array, before.valueStart);
+  const count = countOf(before);
   let value = NOTHING;
   if (count > DELETED_ONE_BY_ONE) writeStamp((value = new Uint8Array(8)), 0, count);
   batch.put(garbageKey(before.generation, head, headLength), value);
+}
+
+function countOf({ bytes, valueStart }: Head): number {
+  return readCollectionHead(bytes as Uint8Array, valueStart).count;
 }
 
 /** Returns the key of the garbage record for a generation of a row. */
