@@ -110,6 +110,13 @@ test('a string in one record stays so until a part of it changes', async () => {
   assert.equal(runner.store.size, 1, 'only the tombstone is left');
 });
 
+test('overwriting a large string leaves nothing for the collector', async () => {
+  const runner = await withString();
+  const { size } = runner.store;
+  await runner.run(0, 'SET', 'k', Buffer.alloc(MIB, 'b'));
+  assert.equal(runner.store.size, size);
+});
+
 test('BITCOUNT runs in slices, and shows the string as it was when it began', async () => {
   const runner = await withString();
   const count = runner.begin(0, 'BITCOUNT', 'k');
