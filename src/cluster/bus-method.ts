@@ -76,6 +76,8 @@ export const busMethod = {
   PROGRESS: 57,
   /** Asks the receiver to fsync its log, for WAITAOF. */
   SYNC: 60,
+  /** Asks a replica for its matches of a query. */
+  SEARCH: 64,
   /** Asks which of the rows that the sender subscribes to with WANT_ROWS have been written. */
   CHECK_ROWS: 67,
 } as const;

@@ -82,6 +82,8 @@ class Ticker implements Background {
     if (this.stopped || server.keyspace.store.refusal !== undefined) return;
     this.hlc.keepAhead();
     void server.rows?.followUsers();
+    // Before sweeps are allowed, it is not known whether this node's own copy of the catalog counts.
+    if (this.maySweep) server.search.catalog.refreshIfDue();
     if (!this.maySweep || !server.sweepsExpired) return;
     if (this.sweep !== undefined || server.pause.mode !== 'none' || server.busy.isOn) return;
     this.sweep = this.sweepExpired(nowUs)

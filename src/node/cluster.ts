@@ -26,6 +26,7 @@ import { sleep, type Timer, type TlsIdentity, turnEnd } from '../env/env.ts';
 import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-config.ts';
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
+import { connectSearch } from './cluster-search.ts';
 import { connectSyncs } from './cluster-syncs.ts';
 import { ClusterLog } from './cluster-log.ts';
 import { ClusterRows, type NodeStorage } from './cluster-rows.ts';
@@ -392,6 +393,7 @@ export class NodeCluster {
       runs: rows.levelRun,
       isRecovering: () => this.isRecovering,
     });
+    connectSearch({ run: rows, view: this.keeper, calls, owner: this.owner, locked: this.options.state.locked });
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 
@@ -418,7 +420,8 @@ export class NodeCluster {
     });
     this.calls.serve(busMethod.REREAD, ({ message }, answer) => {
       if (message.payload.length > 0) this.following.serve(message.payload, answer);
-      else void systemRows.reread().then(() => answer(EMPTY));
+      else
+        void Promise.all([systemRows.reread(), this.options.server.search.catalog.refresh()]).then(() => answer(EMPTY));
     });
     this.calls.serve(busMethod.REACH, this.reach.serve);
     this.calls.hear(busMethod.PUBLISH, (payload) => this.options.server.pubsub.arrived(payload));

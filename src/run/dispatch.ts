@@ -20,7 +20,8 @@ import { Miss } from '../keyspace/rows/miss.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import { PausedView, ScriptInTheWay } from '../keyspace/rows/paused-view.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
-import type { Args } from '../commands/args.ts';
+import { Args } from '../commands/args.ts';
+import { INDEXED_DATABASE } from '../keyspace/indexes/local-indexes.ts';
 import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
 import type { ClusterDeps } from './cluster/cluster-deps.ts';
@@ -28,6 +29,7 @@ import type { ClusterRun } from './cluster/cluster-run.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
 import { countHits, endExpired } from './hits.ts';
+import { standInFor } from './no-connection.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { CommandError } from '../commands/errors.ts';
 import { localOnly } from '../commands/errors-cluster.ts';
@@ -92,6 +94,11 @@ export class Dispatcher {
       this.runQueued(view, queued, context);
     this.table = new CommandTable([...rows, ...transactionCommands(server, runQueued)]);
     this.refusals = new Refusals(server, this.table);
+    server.search.deleteKeys = (client, keys) => {
+      const standIn = standInFor(server, { isResp3: false, database: INDEXED_DATABASE });
+      standIn.isSource = client.isSource;
+      return this.runLater(standIn, this.table.get('del') as AnyCommand, Args.ofList(['del', ...keys]));
+    };
     server.blocked.attach({
       errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),

@@ -34,6 +34,7 @@ import { RenamedCommands } from './renamed-commands.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import { ScriptCache } from './scripts/script-cache.ts';
+import { Searches } from './search/searches.ts';
 import type { ScriptTrace } from './scripts/script-trace.ts';
 import { ServerObserver } from './observe/server-observer.ts';
 import { Slowlog } from './observe/slowlog-ring.ts';
@@ -88,6 +89,8 @@ export class Server {
   readonly users: AclUsers = new AclUsers(this);
   readonly aclLog: AclLog = new AclLog(this);
   readonly functions: FunctionLibraries = new FunctionLibraries(() => this.scripts.lua);
+  /** Runs queries, and keeps the definitions of the indexes. */
+  readonly search: Searches;
   readonly pause: Pause;
   readonly opsRate = new RateMeter();
   readonly inputRate = new RateMeter();
@@ -156,6 +159,7 @@ export class Server {
     this.nodeId = options.nodeId ?? Buffer.from(env.random.bytes(20)).toString('hex');
     this.startedMs = env.clock.wallMs();
     this.wallClockUs = new WallClockUs(env.clock);
+    this.search = new Searches(this);
     this.pause = new Pause(env);
     this.hotKeys = new HotKeys(env);
     this.saves = new Saves({

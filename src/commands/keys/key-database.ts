@@ -1,5 +1,6 @@
 /** Whole databases: DBSIZE FLUSHDB FLUSHALL SWAPDB RANDOMKEY. */
 
+import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { DATABASE_LIMIT } from '../../keyspace/rows/keyspace.ts';
 import { boundAt, type KeyBound, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -9,6 +10,7 @@ import { CommandError, INDEX_OUT_OF_RANGE } from '../errors.ts';
 import { int32Of, keyCommand, keyDoc } from '../key-row.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
+import { dropIndexes } from './index-catalog.ts';
 import { SLICE_CELLS } from './scan.ts';
 import type { Sliced } from '../sliced.ts';
 import { SYNC } from '../syntax-words.ts';
@@ -78,12 +80,14 @@ function checkFlushOption(args: Args): void {
 
 function flushDatabase(view: View, args: Args): Reply {
   checkFlushOption(args);
+  if (view.database === INDEXED_DATABASE) dropIndexes(view);
   view.flush(view.database);
   return OK;
 }
 
 function flushAll(view: View, args: Args): Reply {
   checkFlushOption(args);
+  dropIndexes(view);
   for (let database = 0; database < DATABASE_LIMIT; database++) view.flush(database);
   return OK;
 }

@@ -32,6 +32,7 @@ import type { Server } from '../../server-state.ts';
 import { Miss } from '../../../keyspace/rows/miss.ts';
 import { View } from '../../../keyspace/rows/view.ts';
 import { must } from '../../../util/assert.ts';
+import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import { overTurns } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
 import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
@@ -84,7 +85,7 @@ export class ClusterKeyspace {
 
   private async reply(client: Client, command: AnyCommand, args: Args, logical: number): Promise<Reply> {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
-    const { keyspace, env, cluster } = this.server;
+    const { keyspace, env, cluster, search } = this.server;
     const { lists, reader } = this;
     // At a shard port, a command covers only this node's slots if it names a slot, or if Redis Cluster clients send it
     // to every node. They do so if COMMAND lists a `request_policy` tip for it.
@@ -101,7 +102,9 @@ export class ClusterKeyspace {
     const reply = await this.runHandler(view, command, args, client.context, logical);
     if (view.flushes.size === 0) return reply;
     const flushed = view.flushes.size === 1 ? database : EVERY_DATABASE;
-    return await this.flush(flushed, () => flushCoverageOf(client, cluster));
+    const outcome = await this.flush(flushed, () => flushCoverageOf(client, cluster));
+    if (outcome === OK && view.flushes.has(keyspace.physicalDatabase(INDEXED_DATABASE))) await search.dropAllShared();
+    return outcome;
   }
 
   /**

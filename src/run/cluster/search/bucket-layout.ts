@@ -1,0 +1,99 @@
+/**
+ * Divides the slots of a topology into buckets, each of which has one set of replicas. A query names buckets instead of
+ * slots, and replicas count their matches by bucket. So its cost does not depend on the number of slots.
+ *
+ * Every node derives the same layout from the same topology document. The rule is a part of the SEARCH message: the
+ * distinct replica sets (*groups*) are numbered in the order of their first slots, each gets the same number of
+ * consecutive buckets, and a slot's remainder chooses among those.
+ */
+
+import type { MemberId } from '../../../cluster/member.ts';
+import type { Owners } from '../../../cluster/owners.ts';
+import { SLOT_COUNT } from '../../../cluster/slot.ts';
+import type { Topology } from '../../../cluster/topology.ts';
+import { type Buckets, NOT_ASKED } from '../../../keyspace/indexes/local-search.ts';
+import { type SlotRange, slotRanges } from '../../../repl/owner/slot-list.ts';
+
+/** More buckets make answers longer. Fewer make the lists longer that are needed when replicas differ. */
+const TARGET_BUCKETS = 256;
+
+/** Each selection takes 32 KiB. There is about one in use for each node that sends queries. */
+const MAX_SELECTIONS = 64;
+
+/** The buckets from `from` up to, but not including, `end`. */
+export type BucketRange = SlotRange;
+
+/** The slots of some buckets. */
+export interface Selection extends Buckets {
+  readonly slots: readonly SlotRange[];
+}
+
+export class BucketLayout {
+  readonly epoch: number;
+  readonly groups: readonly Owners[];
+  readonly bucketsPerGroup: number;
+  readonly ofSlot = new Uint16Array(SLOT_COUNT);
+  /** The most recently used selections, last. */
+  private readonly selections = new Map<string, Selection>();
+
+  constructor({ epoch, slots }: Topology) {
+    const groups: Owners[] = [];
+    const byMembers = new Map<string, number>();
+    const byObject = new Map<Owners, number>();
+    const groupOfSlot = slots.slice(0, SLOT_COUNT).map(({ owners }) => {
+      let group = byObject.get(owners);
+      if (group !== undefined) return group;
+      const members = `${sortedText(owners.current)} ${sortedText(owners.incoming)}`;
+      group = byMembers.get(members) ?? groups.push(owners) - 1;
+      byMembers.set(members, group);
+      byObject.set(owners, group);
+      return group;
+    });
+    const perGroup = Math.max(1, Math.floor(TARGET_BUCKETS / groups.length));
+    for (const [slot, group] of groupOfSlot.entries()) this.ofSlot[slot] = group * perGroup + (slot % perGroup);
+    this.epoch = epoch;
+    this.groups = groups;
+    this.bucketsPerGroup = perGroup;
+  }
+
+  get bucketCount(): number {
+    return this.groups.length * this.bucketsPerGroup;
+  }
+
+  groupOf(bucket: number): number {
+    return Math.floor(bucket / this.bucketsPerGroup);
+  }
+
+  /** Returns the same object for the same buckets, as long as they are asked for often. */
+  select(buckets: readonly BucketRange[]): Selection {
+    const { selections } = this;
+    const name = buckets.map(({ from, end }) => `${from}-${end}`).join();
+    const selection = selections.get(name) ?? this.newSelection(buckets);
+    selections.delete(name);
+    selections.set(name, selection);
+    const [oldest] = selections.keys();
+    if (selections.size > MAX_SELECTIONS && oldest !== undefined) selections.delete(oldest);
+    return selection;
+  }
+
+  private newSelection(buckets: readonly BucketRange[]): Selection {
+    const isAsked = new Uint8Array(this.bucketCount);
+    for (const { from, end } of buckets) isAsked.fill(1, from, end);
+    const ofSlot = this.ofSlot.map((bucket) => (isAsked[bucket] === 1 ? bucket : NOT_ASKED));
+    const slots: number[] = [];
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (ofSlot[slot] !== NOT_ASKED) slots.push(slot);
+    return { count: this.bucketCount, ofSlot, slots: slotRanges(slots) };
+  }
+}
+
+const layouts = new WeakMap<Topology, BucketLayout>();
+
+export function layoutOf(topology: Topology): BucketLayout {
+  let layout = layouts.get(topology);
+  if (layout === undefined) layouts.set(topology, (layout = new BucketLayout(topology)));
+  return layout;
+}
+
+function sortedText(members: readonly MemberId[]): string {
+  return members.toSorted((a, b) => a - b).join();
+}

@@ -1,0 +1,132 @@
+/** A query in a cluster: asks as many replicas of each slot as the client's level requires, and reads keys at that level. */
+
+import type { MemberId } from '../../../cluster/member.ts';
+import type { Sliced } from '../../../commands/sliced.ts';
+import type { IndexFigures, StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
+import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import { centresOf, type Level, ONE, QUORUM } from '../../../repl/coordinator/level.ts';
+import type { Tally } from '../../../repl/register/quorum.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { Statistics } from '../../../search/search.ts';
+import { bytesOf } from '../../../util/bytes.ts';
+import type { Client } from '../../client.ts';
+import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
+import type { Inspect, QuerySource, Replicas } from '../../search/query-run.ts';
+import { awaited } from '../../search/waiting.ts';
+import type { ClusterLevels } from '../cluster-levels.ts';
+import { KeyReads, type KeyReadsDeps } from './key-reads.ts';
+import { type AskDeps, type Demand, ReplicaAsks } from './replica-asks.ts';
+import type { ReplicaChoice } from './replica-choice.ts';
+
+export interface ClusterSourceDeps extends AskDeps, KeyReadsDeps {
+  readonly view: AskDeps['view'];
+  readonly levels: ClusterLevels;
+}
+
+export class ClusterSource implements QuerySource {
+  private readonly deps: ClusterSourceDeps;
+  private readonly level: Level;
+  private readonly asks: ReplicaAsks;
+  private readonly reads: KeyReads;
+
+  /** Throws `CommandError` if the client's level cannot be met. */
+  constructor(deps: ClusterSourceDeps, client: Client, query: StatisticsRequest) {
+    const level = levelOfQuery(deps, client, query.search.definition.prefixes);
+    this.deps = deps;
+    this.level = level;
+    this.asks = new ReplicaAsks(deps, query);
+    this.reads = new KeyReads(deps, { client, level, nowMs: query.nowMs });
+  }
+
+  /** Adds up one replica of each slot. The sum need not be exact, since it only weighs words. */
+  *statistics(): Sliced<Statistics> {
+    const { asks } = this;
+    const answers = yield* asks.withChoice(this.demandOf(ONE), (choice) => asks.ask(choice, { kind: 'statistics' }));
+    return answers.map(({ statistics }) => statistics).reduce(addStatistics);
+  }
+
+  /** Adds up one replica of each slot, except that the progress of the backfill is that of all reachable replicas. */
+  *figures(): Sliced<IndexFigures> {
+    const once = yield* this.figuresOf(this.demandOf(ONE));
+    const { slots, builtSlots } = yield* this.figuresOf(allOf(this.demandOf(ONE)));
+    return { ...once, builtSlots: Math.floor((once.slots * builtSlots) / slots) };
+  }
+
+  withReplicas<T>(work: (replicas: Replicas) => Sliced<T>): Sliced<T> {
+    // A write of the session may have reached only one replica, and it is not known which.
+    const demand = this.level.name === 'session' ? allOf(this.demandOf(ONE)) : this.demandOf(this.level);
+    return this.asks.withChoice(demand, (choice) => work(replicasOf(this.asks, choice)));
+  }
+
+  read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Sliced<readonly R[]> {
+    return awaited(this.reads.read(keys, inspect));
+  }
+
+  private *figuresOf(demand: Demand): Sliced<IndexFigures> {
+    const { asks } = this;
+    const answers = yield* asks.withChoice(demand, (choice) => asks.ask(choice, { kind: 'figures' }));
+    return answers.map(({ figures }) => figures).reduce(addFigures);
+  }
+
+  private demandOf(level: Level): Demand {
+    const { view } = this.deps;
+    const centreOf = (member: MemberId): string =>
+      view.topology?.members.find(({ id }) => id === member)?.dataCentre ?? '';
+    const centres = (tally: Tally): readonly number[] => centresOf(tally, view.self, centreOf);
+    return () => (tally, mask) => level.isEnoughToRead(tally, mask, centres);
+  }
+}
+
+/** Demands every replica that can be asked, and at least those that `least` demands. */
+function allOf(least: Demand): Demand {
+  return (members) => {
+    const isEnough = least(members);
+    return (tally, mask) => isEnough(tally, mask) && members.every((member) => (tally.bitOf(member) & ~mask) === 0);
+  };
+}
+
+function replicasOf(asks: ReplicaAsks, choice: ReplicaChoice): Replicas {
+  return {
+    bucketOf: (key) => choice.bucketOf(key),
+    replicasOf: (bucket) => choice.replicasOf(bucket),
+    *list(request, statistics) {
+      const answers = yield* asks.ask(choice, { kind: 'list', request, statistics }, request.byKey?.buckets);
+      return answers.map(({ list }) => list);
+    },
+  };
+}
+
+/** Returns the level at which the client would read keys with these prefixes, or `quorum` if their levels differ. */
+function levelOfQuery({ levels, keyspace }: ClusterSourceDeps, client: Client, prefixes: readonly ByteText[]): Level {
+  const database = keyspace.physicalDatabase(INDEXED_DATABASE);
+  const found = new Set<Level>();
+  for (const prefix of prefixes) {
+    const row = rowNameOf(database, bytesOf(prefix), 0, prefix.length);
+    const level = levels.levelOf(client, row, true);
+    const error = levels.levelErrorFor(level, row);
+    if (error !== undefined) throw new CommandError(error);
+    found.add(level);
+  }
+  const [only] = found;
+  return only !== undefined && found.size === 1 ? only : QUORUM;
+}
+
+function addStatistics(a: Statistics, b: Statistics): Statistics {
+  return {
+    documents: a.documents + b.documents,
+    totalLength: a.totalLength + b.totalLength,
+    frequencies: a.frequencies.map((frequency, i) => frequency + (b.frequencies[i] ?? 0)),
+  };
+}
+
+function addFigures(a: IndexFigures, b: IndexFigures): IndexFigures {
+  return {
+    documents: a.documents + b.documents,
+    failures: a.failures + b.failures,
+    lastFailure: a.lastFailure ?? b.lastFailure,
+    entries: a.entries + b.entries,
+    slots: a.slots + b.slots,
+    builtSlots: a.builtSlots + b.builtSlots,
+  };
+}

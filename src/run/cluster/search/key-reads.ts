@@ -1,0 +1,118 @@
+/**
+ * Reads the candidates of a query through the ordinary read path (repl/reads/row-reader.ts), which also looks up the
+ * transactions of locked keys and repairs outdated replicas.
+ *
+ * The fields of a large hash are read from this node's copy if that has the right version. Otherwise the whole hash is
+ * fetched from a replica.
+ */
+
+import type { ClusterView } from '../../../cluster/cluster-view.ts';
+import { readFailureText } from '../../../commands/errors-cluster.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import { EngineError } from '../../../engine/engine-error.ts';
+import { DiskError } from '../../../env/env.ts';
+import type { Keyspace } from '../../../keyspace/rows/keyspace.ts';
+import { Miss } from '../../../keyspace/rows/miss.ts';
+import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
+import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
+import { View } from '../../../keyspace/rows/view.ts';
+import { GivenRows, modifiedOf } from '../../../keyspace/state/given-rows.ts';
+import { type Level, QUORUM } from '../../../repl/coordinator/level.ts';
+import type { RowReader } from '../../../repl/reads/row-reader.ts';
+import { tallyOf } from '../../../repl/register/quorum.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import { bytesOf } from '../../../util/bytes.ts';
+import type { Client } from '../../client.ts';
+import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
+import type { Inspect } from '../../search/query-run.ts';
+
+/** How many keys are read at the same time. Their answers may be large, and are inspected in the tick of their arrival. */
+const READS_AT_ONCE = 128;
+
+/** After so many blocks of one hash had to be loaded, it is fetched whole. */
+const MAX_LOADS = 64;
+
+export interface KeyReadsDeps {
+  readonly keyspace: Keyspace;
+  readonly view: Pick<ClusterView, 'self' | 'owners'>;
+  readonly reader: RowReader;
+  /** Returns the deadline of a read that starts now. */
+  deadlineMs(): number;
+}
+
+export interface KeyReadsOptions {
+  readonly client: Client;
+  readonly level: Level;
+  /** Deadlines up to this time have passed. */
+  readonly nowMs: number;
+}
+
+export class KeyReads {
+  private readonly deps: KeyReadsDeps;
+  private readonly options: KeyReadsOptions;
+  private readonly given = new GivenRows();
+  private readonly view: View;
+
+  constructor(deps: KeyReadsDeps, options: KeyReadsOptions) {
+    this.deps = deps;
+    this.options = options;
+    this.view = new View(deps.keyspace, deps.keyspace.store, this.given);
+  }
+
+  /** Rejects with a `CommandError` if any key cannot be read. */
+  async read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Promise<readonly R[]> {
+    const results: R[] = [];
+    for (let at = 0; at < keys.length; at += READS_AT_ONCE) {
+      const deadlineMs = this.deps.deadlineMs();
+      const reads = keys.slice(at, at + READS_AT_ONCE).map((key) => this.readKey(key, inspect, deadlineMs));
+      for (const result of await Promise.all(reads)) results.push(result);
+    }
+    return results;
+  }
+
+  private async readKey<R>(key: ByteText, inspect: Inspect<R>, deadlineMs: number): Promise<R> {
+    const { keyspace, view, reader } = this.deps;
+    const { client, level } = this.options;
+    const row = rowNameOf(keyspace.physicalDatabase(INDEXED_DATABASE), bytesOf(key), 0, key.length);
+    const session = client.cluster.sessionAt(level);
+    let usesOwnCopy = tallyOf(view.owners(slotOfRow(row))).bitOf(view.self) !== 0;
+    for (let loads = 0; ; loads++) {
+      const read = await reader.readLater(row, {
+        level,
+        elements: usesOwnCopy ? 'here' : 'whole',
+        deadlineMs,
+        session,
+      });
+      if (read.kind !== 'done' && read.kind !== 'elsewhere') throw new CommandError(readFailureText(read.kind));
+      if (read.kind === 'elsewhere' || !reader.isHere(row, read.state)) {
+        if (!usesOwnCopy) throw new CommandError(readFailureText('too-large'));
+        usesOwnCopy = false;
+        continue;
+      }
+      client.cluster.noteRead(row, modifiedOf(read.state), level !== QUORUM);
+      try {
+        return this.inspectState(row, read.state, key, inspect);
+      } catch (thrown) {
+        const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;
+        if (!isOfDisk || !usesOwnCopy) throw thrown;
+        usesOwnCopy = thrown instanceof Miss && loads < MAX_LOADS && (await isLoaded(thrown));
+      }
+    }
+  }
+
+  /** Throws `Miss`. */
+  private inspectState<R>(row: RowName, state: Uint8Array | undefined, key: ByteText, inspect: Inspect<R>): R {
+    const { given, view } = this;
+    given.clear();
+    given.give(row, state);
+    view.begin(INDEXED_DATABASE, this.options.nowMs);
+    return inspect(view, view.row(bytesOf(key)), key);
+  }
+}
+
+function isLoaded(miss: Miss): Promise<boolean> {
+  return miss.load().then(
+    () => true,
+    () => false,
+  );
+}

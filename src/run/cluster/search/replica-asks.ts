@@ -1,0 +1,168 @@
+/**
+ * Sends the questions of one query to the chosen replicas. If a replica does not answer, the work starts over with other
+ * replicas, since answers from different choices cannot be compared. A query therefore has all its answers, or fails.
+ */
+
+import { DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../../cluster/cluster-view.ts';
+import type { MemberId } from '../../../cluster/member.ts';
+import { NOT_JOINED, QUERY_TIMED_OUT, UNSEARCHED } from '../../../commands/errors-cluster.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import type { Sliced } from '../../../commands/sliced.ts';
+import { type Env, monotonicMs, sleep, turnEnd } from '../../../env/env.ts';
+import type { StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
+import type { AskMember } from '../../../repl/reads/row-lists.ts';
+import { busMethod } from '../../../cluster/bus-method.ts';
+import { assert } from '../../../util/assert.ts';
+import { awaited } from '../../search/waiting.ts';
+import { layoutOf } from './bucket-layout.ts';
+import { type IsEnough, ReplicaChoice } from './replica-choice.ts';
+import type { ReplicaSearch } from './replica-search.ts';
+import { decodeAnswer, encodeRequest, type Question, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
+
+/** How long a healthy replica may work on one question. It may have to scan all keys of an index that is not built yet. */
+const ANSWER_TIMEOUT_MS = 300_000;
+
+/** How often a query that waits for a replica checks whether that replica is still healthy. */
+const HEALTH_CHECK_MS = 50;
+
+/** The pause before replicas that have failed are asked again. It doubles up to the second value. */
+const FIRST_RETRY_MS = 5;
+const MAX_RETRY_MS = 200;
+
+export interface AskDeps {
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly view: ClusterView;
+  readonly own: ReplicaSearch;
+  /** Sends a request to another member. */
+  readonly ask: AskMember;
+  /** How long a client waits for a quorum, in ms. */
+  requestTimeoutMs(): number;
+}
+
+/** Returns the rule by which replicas are chosen from these members. */
+export type Demand = (members: readonly MemberId[]) => IsEnough;
+
+type AnswerTo<Q extends Question> = Extract<ReplicaAnswer, { kind: Q['kind'] }>;
+
+/** Thrown when these members have not answered. */
+class Unanswered {
+  readonly members: readonly MemberId[];
+  constructor(members: readonly MemberId[]) {
+    this.members = members;
+  }
+}
+
+export class ReplicaAsks {
+  private readonly deps: AskDeps;
+  private readonly query: StatisticsRequest;
+
+  constructor(deps: AskDeps, query: StatisticsRequest) {
+    this.deps = deps;
+    this.query = query;
+  }
+
+  /** Runs `work` with one choice of replicas after another until all its questions are answered. Throws `CommandError`. */
+  *withChoice<T>(demand: Demand, work: (choice: ReplicaChoice) => Sliced<T>): Sliced<T> {
+    const { env, view } = this.deps;
+    const failed = new Set<MemberId>();
+    let untilMs: number | undefined;
+    for (let pauseMs = FIRST_RETRY_MS; ;) {
+      const { topology } = view;
+      if (topology === undefined) throw new CommandError(NOT_JOINED);
+      const members = this.ranking().filter((member) => !failed.has(member));
+      const choice = ReplicaChoice.of(layoutOf(topology), this.query.search.definition, members, demand(members));
+      try {
+        if (choice !== undefined) return yield* work(choice);
+      } catch (thrown) {
+        if (!(thrown instanceof Unanswered)) throw thrown;
+        for (const member of thrown.members) failed.add(member);
+      }
+      untilMs ??= monotonicMs(env.clock) + this.deps.requestTimeoutMs();
+      if (monotonicMs(env.clock) >= untilMs) throw new CommandError(UNSEARCHED);
+      if (choice !== undefined) continue;
+      // Those that have failed may only have lacked the newest topology, or may have come back by now.
+      failed.clear();
+      yield sleep(env.timers, pauseMs);
+      pauseMs = Math.min(2 * pauseMs, MAX_RETRY_MS);
+    }
+  }
+
+  /** Asks each chosen replica about its buckets, or only about those among `some`. Requires: it runs in `withChoice`. */
+  *ask<Q extends Question>(choice: ReplicaChoice, question: Q, some?: readonly number[]): Sliced<AnswerTo<Q>[]> {
+    const { id, search, nowMs } = this.query;
+    const asked = [...choice.bucketsByMember(some)];
+    const answers = yield* awaited(
+      Promise.all(
+        asked.map(([member, buckets]) => {
+          const request = { buckets, nowMs, id, definition: search.definition, search: search.request, question };
+          if (member !== this.deps.view.self) return this.askOther(member, request, choice.layout.epoch);
+          return this.askSelf(request, choice.layout.epoch, asked.length > 1);
+        }),
+      ),
+    );
+    for (const answer of answers) if (answer?.kind === 'failed') throw new CommandError(answer.error);
+    const silent = asked.filter((_, i) => answers[i]?.kind !== question.kind).map(([member]) => member);
+    if (silent.length > 0) throw new Unanswered(silent);
+    return answers as AnswerTo<Q>[];
+  }
+
+  private async askSelf(request: ReplicaRequest, epoch: number, asksOthers: boolean): Promise<ReplicaAnswer> {
+    const { env, own } = this.deps;
+    // The requests to the others leave at the end of the tick, and then all replicas work at the same time.
+    if (asksOthers) await turnEnd(env.timers);
+    const deadlineMs = monotonicMs(env.clock) + ANSWER_TIMEOUT_MS;
+    const answer = await own.answer(request, { epoch, deadlineMs }, this.query.search);
+    return monotonicMs(env.clock) < deadlineMs ? answer : { kind: 'failed', error: QUERY_TIMED_OUT };
+  }
+
+  private askOther(to: MemberId, request: ReplicaRequest, epoch: number): Promise<ReplicaAnswer | undefined> {
+    const { env, view, ask } = this.deps;
+    assert(to !== view.self, 'a node must not send a request to itself');
+    return new Promise((resolve) => {
+      const end = (answer: ReplicaAnswer | undefined): void => {
+        watch.cancel();
+        if (answer?.kind === 'refused') view.learn(to, answer.epoch);
+        resolve(answer);
+      };
+      const watch = env.timers.every(HEALTH_CHECK_MS, () => {
+        if (!view.isHealthy(to)) end(undefined);
+      });
+      const outgoing = {
+        method: busMethod.SEARCH,
+        payload: encodeRequest(request),
+        epoch,
+        timeoutMs: ANSWER_TIMEOUT_MS,
+      };
+      ask(to, outgoing, (payload) => end(payload && this.decoded(payload, to)));
+    });
+  }
+
+  private decoded(payload: Uint8Array, from: MemberId): ReplicaAnswer | undefined {
+    try {
+      return decodeAnswer(payload);
+    } catch (thrown) {
+      if (!(thrown instanceof DamagedError)) throw thrown;
+      this.deps.env.log.error('malformed SEARCH answer from peer', { from, cause: thrown.message });
+      return undefined;
+    }
+  }
+
+  /**
+   * Returns the members that can be asked: this node, those of its data centre, and the rest. Each node begins with its
+   * own successor, so that the load is spread.
+   */
+  private ranking(): MemberId[] {
+    const { view } = this.deps;
+    const members = view.topology?.members ?? [];
+    const place = Math.max(
+      0,
+      members.findIndex(({ id }) => id === view.self),
+    );
+    const centre = members[place]?.dataCentre;
+    return [...members.slice(place), ...members.slice(0, place)]
+      .filter(({ id }) => id === view.self || (view.isHealthy(id) && view.supports(id, 'search')))
+      .sort((a, b) => Number(a.dataCentre !== centre) - Number(b.dataCentre !== centre))
+      .map(({ id }) => id);
+  }
+}

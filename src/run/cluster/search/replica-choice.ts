@@ -1,0 +1,94 @@
+/** Chooses the replicas that a query asks for each bucket. */
+
+import type { MemberId } from '../../../cluster/member.ts';
+import { slotOf } from '../../../cluster/slot.ts';
+import { type Tally, tallyOf } from '../../../repl/register/quorum.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { IndexDefinition } from '../../../search/definition.ts';
+import { bytesOf } from '../../../util/bytes.ts';
+import type { Buckets } from '../../search/replica-lists.ts';
+import type { BucketLayout, BucketRange } from './bucket-layout.ts';
+
+/** Whether the replicas in the mask may answer for their slots. */
+export type IsEnough = (tally: Tally, mask: number) => boolean;
+
+export class ReplicaChoice implements Buckets {
+  readonly layout: BucketLayout;
+  /** The buckets in which the index can have keys, in ascending order, or undefined for all. */
+  private readonly wanted: readonly number[] | undefined;
+  /** The chosen replicas of each group that has a wanted bucket. */
+  private readonly byGroup: ReadonlyMap<number, readonly MemberId[]>;
+
+  private constructor(layout: BucketLayout, wanted: ReplicaChoice['wanted'], byGroup: ReplicaChoice['byGroup']) {
+    this.layout = layout;
+    this.wanted = wanted;
+    this.byGroup = byGroup;
+  }
+
+  /** Takes the replicas from `ranking`, best first. Returns undefined if they are not enough for some bucket. */
+  static of(
+    layout: BucketLayout,
+    definition: IndexDefinition,
+    ranking: readonly MemberId[],
+    isEnough: IsEnough,
+  ): ReplicaChoice | undefined {
+    const wanted = taggedBuckets(layout, definition);
+    const byGroup = new Map<number, readonly MemberId[]>();
+    for (const group of wanted?.map((bucket) => layout.groupOf(bucket)) ?? layout.groups.keys()) {
+      const chosen = fewestOf(tallyOf(layout.groups[group] as BucketLayout['groups'][number]), ranking, isEnough);
+      if (chosen === undefined) return undefined;
+      byGroup.set(group, chosen);
+    }
+    return new ReplicaChoice(layout, wanted, byGroup);
+  }
+
+  bucketOf(key: ByteText): number {
+    return this.layout.ofSlot[slotOfKey(key)] as number;
+  }
+
+  replicasOf(bucket: number): number {
+    return this.byGroup.get(this.layout.groupOf(bucket))?.length ?? 0;
+  }
+
+  /** Returns what to ask each member for: all its buckets, or only those among `some`. */
+  bucketsByMember(some?: readonly number[]): ReadonlyMap<MemberId, readonly BucketRange[]> {
+    const { layout } = this;
+    const single = some?.toSorted((a, b) => a - b) ?? this.wanted;
+    const size = single === undefined ? layout.bucketsPerGroup : 1;
+    const byMember = new Map<MemberId, { from: number; end: number }[]>();
+    for (const from of single ?? layout.groups.map((_, group) => group * size)) {
+      for (const member of this.byGroup.get(layout.groupOf(from)) ?? []) {
+        const ranges = byMember.get(member) ?? [];
+        const last = ranges.at(-1);
+        if (last?.end === from) last.end += size;
+        else ranges.push({ from, end: from + size });
+        byMember.set(member, ranges);
+      }
+    }
+    return byMember;
+  }
+}
+
+/** Starts with all ranked replicas, and leaves out each one that is not needed, worst first. */
+function fewestOf(tally: Tally, ranking: readonly MemberId[], isEnough: IsEnough): MemberId[] | undefined {
+  const replicas = ranking.filter((member) => tally.bitOf(member) !== 0);
+  let mask = replicas.reduce((sum, member) => sum | tally.bitOf(member), 0);
+  if (!isEnough(tally, mask)) return undefined;
+  for (const member of replicas.toReversed()) {
+    if (isEnough(tally, mask & ~tally.bitOf(member))) mask &= ~tally.bitOf(member);
+  }
+  return replicas.filter((member) => (mask & tally.bitOf(member)) !== 0);
+}
+
+const HASH_TAG = /^[^{]*\{[^}]+\}/;
+
+/** If every prefix contains a whole hash tag, returns the buckets of those tags' slots. */
+function taggedBuckets(layout: BucketLayout, { prefixes }: IndexDefinition): number[] | undefined {
+  if (!prefixes.every((prefix) => HASH_TAG.test(prefix))) return undefined;
+  const buckets = new Set(prefixes.map((prefix) => layout.ofSlot[slotOfKey(prefix)] as number));
+  return [...buckets].sort((a, b) => a - b);
+}
+
+export function slotOfKey(key: ByteText): number {
+  return slotOf(bytesOf(key), 0, key.length);
+}

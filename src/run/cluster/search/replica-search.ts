@@ -1,0 +1,144 @@
+/**
+ * A replica's side of a query: answers SEARCH (search-codec.ts) from its local indexes.
+ *
+ * Invariant: a list has every write that this replica had accepted when the request arrived, or names the key as locked.
+ * So the replica first waits for pending journal entries and for its own undecided pipelined writes, as it does for a
+ * READ. It then checks that it serves the slots, notes the locks and takes its snapshot, all in one tick.
+ */
+
+import type { Answer, Arrival } from '../../../cluster/bus.ts';
+import type { ClusterView } from '../../../cluster/cluster-view.ts';
+import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import { overTurns, type Sliced } from '../../../commands/sliced.ts';
+import { EngineError } from '../../../engine/engine-error.ts';
+import { DiskError, monotonicMs } from '../../../env/env.ts';
+import { NOT_ASKED, type StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
+import type { LockedRows } from '../../../keyspace/rows/locked-rows.ts';
+import { keyOfHead } from '../../../keyspace/rows/row-key.ts';
+import { slotOfRow } from '../../../keyspace/rows/row-name.ts';
+import type { Owner } from '../../../repl/owner/owner.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import { compileSearch } from '../../../search/compile.ts';
+import { coversKey, type IndexDefinition } from '../../../search/definition.ts';
+import { SearchError } from '../../../search/search-error.ts';
+import type { Search } from '../../../search/search.ts';
+import { bytesOf, latin1 } from '../../../util/bytes.ts';
+import { asFault } from '../../handler-faults.ts';
+import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
+import { listLocally } from '../../search/local-lists.ts';
+import { awaited } from '../../search/waiting.ts';
+import type { Server } from '../../server-state.ts';
+import { layoutOf, type Selection } from './bucket-layout.ts';
+import { decodeRequest, encodeAnswer, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
+
+/** Each search holds a snapshot and its matches. A further one is refused, so its node asks another replica or waits. */
+const MAX_SEARCHES = 1_024;
+
+const TOO_LONG = 'ERR the keys and sort values up to the end of the page exceed 31 MiB; use a lower LIMIT';
+
+export interface ReplicaSearchOptions {
+  readonly server: Server;
+  readonly view: Pick<ClusterView, 'topology'>;
+  readonly owner: Owner;
+  readonly locked: LockedRows;
+}
+
+/** When a request was made, and until when its answer is awaited, on this node's monotonic clock. */
+export interface Occasion {
+  readonly epoch: number;
+  readonly deadlineMs: number;
+}
+
+export class ReplicaSearch {
+  private readonly options: ReplicaSearchOptions;
+  private running = 0;
+
+  constructor(options: ReplicaSearchOptions) {
+    this.options = options;
+  }
+
+  /** Answers the request of another node. Throws `DamagedError`. */
+  readonly serve = ({ message }: Arrival, answer: Answer): void => {
+    const { search, env } = this.options.server;
+    const request = decodeRequest(message.payload, (id) => search.catalog.definitionOf(id));
+    const occasion = { epoch: message.epoch, deadlineMs: monotonicMs(env.clock) + message.timeLeftMs };
+    void this.answer(request, occasion).then((answered) => {
+      const payload = encodeAnswer(answered);
+      answer(payload.length <= MAX_CARRIED_BYTES ? payload : encodeAnswer({ kind: 'failed', error: TOO_LONG }));
+    });
+  };
+
+  /** `search` saves compiling the request again on the node that sends it. */
+  async answer(request: ReplicaRequest, occasion: Occasion, search?: Search): Promise<ReplicaAnswer> {
+    if (this.running >= MAX_SEARCHES) return this.refusal();
+    const { log, timers } = this.options.server.env;
+    this.running++;
+    try {
+      const compiled = search ?? compileSearch(request.definition, request.search);
+      const slices = this.whileAwaited(this.run(request, compiled, occasion.epoch), occasion.deadlineMs);
+      const first = slices.next();
+      return first.done === true ? first.value : await overTurns(slices, first.value, timers);
+    } catch (thrown) {
+      if (thrown instanceof EngineError || thrown instanceof DiskError) return this.refusal();
+      const fault = thrown instanceof SearchError ? thrown : asFault(thrown, 'a query of another node', log);
+      if (fault instanceof SearchError || fault instanceof CommandError)
+        return { kind: 'failed', error: fault.message };
+      throw fault;
+    } finally {
+      this.running--;
+    }
+  }
+
+  private *run(request: ReplicaRequest, search: Search, epoch: number): Sliced<ReplicaAnswer> {
+    const { server, view, owner } = this.options;
+    const { id, nowMs, question } = request;
+    const { topology } = view;
+    // Buckets have a meaning only in one topology.
+    if (topology?.epoch !== epoch) return this.refusal();
+    const buckets = layoutOf(topology).select(request.buckets);
+    if (question.kind === 'list') {
+      const shown = owner.proposals.hidden.whenAllShown();
+      if (shown !== undefined) yield shown;
+      const written = owner.journals.whenEntriesWritten(buckets.slots);
+      if (written !== undefined && !(yield* awaited(written))) return this.refusal();
+    }
+    if (view.topology !== topology || !owner.ownsAll(buckets.slots)) return this.refusal();
+    const { keyspace } = server;
+    const query: StatisticsRequest = { id, search, buckets, nowMs };
+    if (question.kind === 'figures') return { kind: 'figures', figures: keyspace.indexes.figures(id, buckets) };
+    if (question.kind === 'statistics') {
+      return { kind: 'statistics', statistics: yield* keyspace.indexes.statistics(query) };
+    }
+    const locked = this.lockedKeys(search.definition, buckets);
+    const { list, sequence } = yield* listLocally(keyspace, query, { ...question, locked });
+    if (!owner.isDurable(sequence)) yield new Promise<void>((resolve) => owner.whenDurable(sequence, resolve));
+    return { kind: 'list', list };
+  }
+
+  /** Abandons the work when nobody waits for it any more, or this node stops. */
+  private *whileAwaited(slices: Sliced<ReplicaAnswer>, deadlineMs: number): Sliced<ReplicaAnswer> {
+    const { server } = this.options;
+    try {
+      while (!server.isClosing && monotonicMs(server.env.clock) < deadlineMs) {
+        const step = slices.next();
+        if (step.done === true) return step.value;
+        yield step.value;
+      }
+      return this.refusal();
+    } finally {
+      slices.return(this.refusal());
+    }
+  }
+
+  private lockedKeys(definition: IndexDefinition, { ofSlot }: Selection): ByteText[] {
+    const { server, locked } = this.options;
+    const database = server.keyspace.physicalDatabase(INDEXED_DATABASE);
+    const rows = locked.select((row) => row.charCodeAt(2) === database && ofSlot[slotOfRow(row)] !== NOT_ASKED);
+    return [...rows.keys()].map((row) => latin1(keyOfHead(bytesOf(row)))).filter((key) => coversKey(definition, key));
+  }
+
+  private refusal(): ReplicaAnswer {
+    return { kind: 'refused', epoch: this.options.view.topology?.epoch ?? 0 };
+  }
+}

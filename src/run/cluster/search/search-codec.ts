@@ -1,0 +1,157 @@
+/**
+ * The SEARCH message, in which a replica answers a query for some buckets (bucket-layout.ts). Numbers are big-endian, and
+ * a text is a u32 length and its bytes.
+ *
+ * ```
+ * request   buckets, as the slots of slot-list.ts | f64 the asking node's time, ms | text id of the index
+ *           text JSON of its definition | JSON of a `Question` to the end
+ * answer    u8 0, a list: u8 has more | u32 matches, each: text key | sort value
+ *                         u32 buckets, each: u16 bucket | u32 count | u32 hash
+ *                         u32 locked keys, each: text key | u8 is counted
+ *           u8 1, statistics: JSON to the end
+ *           u8 2, the figures for FT.INFO: JSON to the end
+ *           u8 3, refused, so another replica should be asked: u64 the replica's epoch
+ *           u8 4, failed, as it would at any replica: text error reply
+ * sort value   u8 0: none | u8 1, f64 | u8 2, text
+ * ```
+ *
+ * The request carries the definition, so a replica that has not heard of the index yet answers by scanning.
+ */
+
+import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { IndexFigures } from '../../../keyspace/indexes/local-search.ts';
+import { readSlots, writeSlots } from '../../../repl/owner/slot-list.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { IndexDefinition } from '../../../search/definition.ts';
+import type { Ranked, SearchRequest, SortValue, Statistics } from '../../../search/search.ts';
+import { unreachable } from '../../../util/assert.ts';
+import { textOf, utf8 } from '../../../util/bytes.ts';
+import type { BucketCount, ListRequest, ReplicaList } from '../../search/replica-lists.ts';
+import type { BucketRange } from './bucket-layout.ts';
+
+export type Question =
+  | { readonly kind: 'list'; readonly request: ListRequest; readonly statistics: Statistics }
+  | { readonly kind: 'statistics' }
+  | { readonly kind: 'figures' };
+
+export interface ReplicaRequest {
+  readonly buckets: readonly BucketRange[];
+  readonly nowMs: number;
+  readonly id: string;
+  readonly definition: IndexDefinition;
+  readonly search: SearchRequest;
+  readonly question: Question;
+}
+
+export type ReplicaAnswer =
+  | { readonly kind: 'list'; readonly list: ReplicaList }
+  | { readonly kind: 'statistics'; readonly statistics: Statistics }
+  | { readonly kind: 'figures'; readonly figures: IndexFigures }
+  | { readonly kind: 'refused'; readonly epoch: number }
+  | { readonly kind: 'failed'; readonly error: string };
+
+const answerKind = { list: 0, statistics: 1, figures: 2, refused: 3, failed: 4 } as const;
+const valueKind = { NONE: 0, NUMBER: 1, TEXT: 2 } as const;
+
+const encodedDefinitions = new WeakMap<IndexDefinition, Uint8Array>();
+
+export function encodeRequest({ buckets, nowMs, id, definition, search, question }: ReplicaRequest): Uint8Array {
+  const encoded = encodedDefinitions.get(definition) ?? utf8(JSON.stringify(definition));
+  encodedDefinitions.set(definition, encoded);
+  const writer = new ByteWriter();
+  writeSlots(writer, buckets);
+  writer.f64(nowMs).name(id).block(encoded);
+  return writer.raw(utf8(JSON.stringify({ search, question }))).written();
+}
+
+/** `known` saves parsing the definition of an index that this node has. Throws `DamagedError`. */
+export function decodeRequest(payload: Uint8Array, known: (id: string) => IndexDefinition | undefined): ReplicaRequest {
+  const reader = new ByteReader(payload);
+  const buckets = readSlots(reader);
+  const nowMs = reader.f64();
+  const id = reader.name();
+  const encoded = reader.block();
+  const definition = known(id) ?? (parsed(encoded) as IndexDefinition);
+  const { search, question } = parsed(reader.raw(reader.left)) as Pick<ReplicaRequest, 'search' | 'question'>;
+  return { buckets, nowMs, id, definition, search, question };
+}
+
+export function encodeAnswer(answer: ReplicaAnswer): Uint8Array {
+  const writer = new ByteWriter().u8(answerKind[answer.kind]);
+  switch (answer.kind) {
+    case 'list':
+      return writeList(writer, answer.list).written();
+    case 'statistics':
+      return writer.raw(utf8(JSON.stringify(answer.statistics))).written();
+    case 'figures':
+      return writer.raw(utf8(JSON.stringify(answer.figures))).written();
+    case 'refused':
+      return writer.u64(answer.epoch).written();
+    case 'failed':
+      return writer.block(utf8(answer.error)).written();
+    default:
+      return unreachable(answer);
+  }
+}
+
+/** The result does not point into the payload. Throws `DamagedError`. */
+export function decodeAnswer(payload: Uint8Array): ReplicaAnswer {
+  const reader = new ByteReader(payload);
+  switch (reader.u8()) {
+    case answerKind.list:
+      return { kind: 'list', list: readList(reader) };
+    case answerKind.statistics:
+      return { kind: 'statistics', statistics: parsed(reader.raw(reader.left)) as Statistics };
+    case answerKind.figures:
+      return { kind: 'figures', figures: parsed(reader.raw(reader.left)) as IndexFigures };
+    case answerKind.refused:
+      return { kind: 'refused', epoch: reader.u64() };
+    case answerKind.failed:
+      return { kind: 'failed', error: textOf(reader.block()) };
+    default:
+      throw new DamagedError('SEARCH answer is of an unknown kind');
+  }
+}
+
+function writeList(writer: ByteWriter, { matches, hasMore, counts, locked }: ReplicaList): ByteWriter {
+  writer.u8(Number(hasMore)).u32(matches.length);
+  for (const { key, sortValue } of matches) {
+    writer.name(key);
+    if (sortValue === null) writer.u8(valueKind.NONE);
+    else if (typeof sortValue === 'number') writer.u8(valueKind.NUMBER).f64(sortValue);
+    else writer.u8(valueKind.TEXT).name(sortValue);
+  }
+  writer.u32(counts.length);
+  for (const { bucket, count, hash } of counts) writer.u16(bucket).u32(count).u32(hash);
+  writer.u32(locked.size);
+  for (const [key, isCounted] of locked) writer.name(key).u8(Number(isCounted));
+  return writer;
+}
+
+function readList(reader: ByteReader): ReplicaList {
+  const hasMore = reader.u8() !== 0;
+  const matches: Ranked[] = [];
+  for (let left = reader.u32(); left > 0; left--) matches.push({ key: reader.name(), sortValue: readValue(reader) });
+  const counts: BucketCount[] = [];
+  for (let left = reader.u32(); left > 0; left--) {
+    counts.push({ bucket: reader.u16(), count: reader.u32(), hash: reader.u32() });
+  }
+  const locked = new Map<ByteText, boolean>();
+  for (let left = reader.u32(); left > 0; left--) locked.set(reader.name(), reader.u8() !== 0);
+  reader.finish();
+  return { matches, hasMore, counts, locked };
+}
+
+function readValue(reader: ByteReader): SortValue {
+  const kind = reader.u8();
+  if (kind > valueKind.TEXT) throw new DamagedError('SEARCH answer has a sort value of an unknown kind');
+  return kind === valueKind.NONE ? null : kind === valueKind.NUMBER ? reader.f64() : reader.name();
+}
+
+function parsed(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(textOf(bytes));
+  } catch {
+    throw new DamagedError('SEARCH message contains invalid JSON');
+  }
+}

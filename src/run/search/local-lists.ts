@@ -1,0 +1,45 @@
+/** Asks this node's indexes for the list with which a replica answers a query. */
+
+import type { Sliced } from '../../commands/sliced.ts';
+import type { StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import type { Statistics } from '../../search/search.ts';
+import { type BucketCount, BY_KEY, type ListRequest, type ReplicaList } from './replica-lists.ts';
+
+export interface LocalListOptions {
+  readonly request: ListRequest;
+  readonly statistics: Statistics;
+  /** The keys whose entries cannot be trusted. */
+  readonly locked: readonly ByteText[];
+}
+
+/** The snapshot is taken in the first slice. The list may be revealed once `sequence` is durable. */
+export function* listLocally(
+  { indexes }: Keyspace,
+  query: StatisticsRequest,
+  { request: { limit, isCounted, byKey }, statistics, locked }: LocalListOptions,
+): Sliced<{ readonly list: ReplicaList; readonly sequence: number }> {
+  const found = yield* indexes.search({
+    id: query.id,
+    search: byKey === undefined ? query.search : { ...query.search, order: BY_KEY, isRanked: false },
+    buckets: query.buckets,
+    nowMs: query.nowMs,
+    statistics,
+    limit,
+    after: byKey?.after === undefined ? undefined : { key: byKey.after, sortValue: null },
+    counts: isCounted,
+    watched: locked.length === 0 ? undefined : new Set(locked),
+  });
+  const counts: BucketCount[] = [];
+  for (let bucket = 0; isCounted && bucket < found.counts.length; bucket++) {
+    const count = found.counts[bucket] as number;
+    if (count > 0) counts.push({ bucket, count, hash: found.hashes[bucket] ?? 0 });
+  }
+  const isMatch = new Map(locked.map((key) => [key, false]));
+  for (const key of found.watchedMatches) isMatch.set(key, true);
+  return {
+    list: { matches: found.matches, hasMore: found.hasMore, counts, locked: isMatch },
+    sequence: found.sequence,
+  };
+}

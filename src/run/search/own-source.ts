@@ -1,0 +1,116 @@
+/**
+ * A query on a standalone node, which is the only replica of all slots. In MULTI and scripts the index lacks what the
+ * view has staged, so those keys are treated like the locked keys of a cluster: they are always read.
+ */
+
+import { CommandError } from '../../commands/errors.ts';
+import type { Sliced } from '../../commands/sliced.ts';
+import { whenDurable } from '../../engine/store.ts';
+import type { IndexFigures, StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { databaseOfHead, keyOfHead } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { coversKey } from '../../search/definition.ts';
+import type { Statistics } from '../../search/search.ts';
+import { bytesOf, latin1 } from '../../util/bytes.ts';
+import type { Client } from '../client.ts';
+import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
+import { listLocally } from './local-lists.ts';
+import type { Inspect, QuerySource, Replicas } from './query-run.ts';
+import type { ListRequest, ReplicaList } from './replica-lists.ts';
+import type { Caller } from './search-service.ts';
+import { untilLoaded } from './waiting.ts';
+
+/** How many keys are read before other clients get their turn. */
+const SLICE_KEYS = 64;
+
+const AFTER_SWAP = 'ERR an index cannot be queried after SWAPDB in the same transaction or script';
+
+/** Whether the client's command is a part of an EXEC or a script, whose view is committed later as a whole. */
+export function isPartOfTransaction(client: Client): boolean {
+  return client.queue !== undefined || client.isOfScript;
+}
+
+export class OwnSource implements QuerySource, Replicas {
+  private readonly keyspace: Keyspace;
+  private readonly query: StatisticsRequest;
+  private readonly view: View;
+  private readonly isInTransaction: boolean;
+  /** The dispatcher holds the reply back until everything up to this sequence number is durable. */
+  private readonly firstSequence: number;
+
+  constructor(keyspace: Keyspace, { view, client }: Caller, query: StatisticsRequest) {
+    this.keyspace = keyspace;
+    this.query = query;
+    this.view = view;
+    this.isInTransaction = isPartOfTransaction(client);
+    this.firstSequence = keyspace.store.lastSequence;
+  }
+
+  bucketOf(): number {
+    return 0;
+  }
+
+  replicasOf(): number {
+    return 1;
+  }
+
+  statistics(): Sliced<Statistics> {
+    return this.keyspace.indexes.statistics(this.query);
+  }
+
+  figures(): Sliced<IndexFigures> {
+    return untilLoaded(() => this.keyspace.indexes.figures(this.query.id));
+  }
+
+  withReplicas<T>(work: (replicas: Replicas) => Sliced<T>): Sliced<T> {
+    return work(this);
+  }
+
+  *list(request: ListRequest, statistics: Statistics): Sliced<readonly ReplicaList[]> {
+    const { view } = this;
+    if (view.databases !== undefined) throw new CommandError(AFTER_SWAP);
+    // Counting makes a paused script depend on the whole database, so that no key changes before it ends.
+    if (this.isInTransaction) view.size();
+    const staged = this.stagedKeys();
+    if (view.flushes.has(view.physicalDatabase(INDEXED_DATABASE))) {
+      return [{ matches: [], hasMore: false, counts: [], locked: new Map(staged.map((key) => [key, false])) }];
+    }
+    const { list } = yield* listLocally(this.keyspace, this.query, { request, statistics, locked: staged });
+    yield* this.untilDurable();
+    return [list];
+  }
+
+  *read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Sliced<readonly R[]> {
+    const { view } = this;
+    const results: R[] = [];
+    for (const key of keys) {
+      if (results.length % SLICE_KEYS === SLICE_KEYS - 1) yield undefined;
+      results.push(
+        yield* untilLoaded(() => {
+          // A row points into memory that is valid only in the tick in which it was looked up.
+          if (!this.isInTransaction) view.forgetUnchanged();
+          return inspect(view, view.row(bytesOf(key), INDEXED_DATABASE), key);
+        }),
+      );
+    }
+    yield* this.untilDurable();
+    return results;
+  }
+
+  private stagedKeys(): ByteText[] {
+    const physical = this.view.physicalDatabase(INDEXED_DATABASE);
+    const rows = this.view.staged().filter(({ head }) => databaseOfHead(head) === physical);
+    const keys = rows.map(({ head }) => latin1(keyOfHead(head)));
+    return keys.filter((key) => coversKey(this.query.search.definition, key));
+  }
+
+  /** A later slice may have seen newer writes, which no reply may show before they are durable. */
+  private *untilDurable(): Sliced<void> {
+    const { store } = this.keyspace;
+    const { lastSequence } = store;
+    if (lastSequence > this.firstSequence && lastSequence > store.durableSequence)
+      yield whenDurable(store, lastSequence);
+  }
+}

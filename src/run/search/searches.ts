@@ -1,0 +1,219 @@
+/** Implements what the FT.* handlers ask for (search-service.ts): checks permissions, and chooses where the work is done. */
+
+import { CommandError } from '../../commands/errors.ts';
+import { requireFeature } from '../../commands/features.ts';
+import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
+import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import type { Sliced } from '../../commands/sliced.ts';
+import type { Env } from '../../env/env.ts';
+import type { IndexFigures, StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { compileSearch } from '../../search/compile.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import type { Search } from '../../search/search.ts';
+import { must } from '../../util/assert.ts';
+import { bytesOf } from '../../util/bytes.ts';
+import type { AclLog } from '../acl/acl-log.ts';
+import type { Client } from '../client.ts';
+import {
+  type CatalogChange,
+  findIndex,
+  NO_INDEXES,
+  UNKNOWN_INDEX_TO_DROP,
+  withAlias,
+  withAltered,
+  withIndex,
+  withoutAlias,
+  withoutIndex,
+} from './catalog.ts';
+import { CatalogStore } from './catalog-store.ts';
+import { isPartOfTransaction, OwnSource } from './own-source.ts';
+import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
+import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } from './search-service.ts';
+import { awaited, untilLoaded } from './waiting.ts';
+
+const NO_PERMISSION = 'NOPERM User does not have the required permissions to query the index';
+
+/** So many random bytes never repeat, whatever was flushed, restored or merged into a cluster in between. */
+const ID_BYTES = 12;
+
+/** FT.DROPINDEX DD deletes this many keys with one command, which is a transaction in a cluster. */
+const DELETED_AT_ONCE = 128;
+
+/**
+ * Some clients derive new keys from the number of documents, so FT.INFO counts them even during a backfill. It stops
+ * that once so many are indexed: counting scans the rest, and other clients ask again and again to see the progress.
+ */
+const MAX_COUNTED_IN_BACKFILL = 10_000;
+
+const DROP_ALL: CatalogChange = (catalog) => (catalog.length === 0 ? catalog : NO_INDEXES);
+
+/** What it needs of the server. */
+export interface SearchServer {
+  readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
+  readonly keyspace: Keyspace;
+  readonly aclLog: AclLog;
+}
+
+export class Searches implements SearchService {
+  readonly catalog: CatalogStore;
+  /** Set if a cluster is configured. */
+  clusterSource: ((client: Client, query: StatisticsRequest) => QuerySource) | undefined = undefined;
+  /** Runs DEL for this client, with all that it entails, such as notifications. Set by the dispatcher. */
+  deleteKeys: ((client: Client, keys: readonly Uint8Array[]) => Promise<Reply>) | undefined = undefined;
+  private readonly server: SearchServer;
+
+  constructor(server: SearchServer) {
+    const { env, keyspace } = server;
+    this.server = server;
+    this.catalog = new CatalogStore({ env, keyspace, follow: (catalog) => keyspace.indexes.follow(catalog) });
+  }
+
+  *find(caller: Caller, name: ByteText): Sliced<Index | undefined> {
+    const catalog = yield* this.catalog.read(caller, (known) => findIndex(known, name) !== undefined);
+    const index = findIndex(catalog, name);
+    if (index !== undefined) this.checkAccess(caller, index.definition);
+    return index;
+  }
+
+  *list(caller: Caller): Sliced<readonly Index[]> {
+    const catalog = yield* this.catalog.read(caller, () => true);
+    return catalog.filter(({ definition }) => forbiddenPrefix(caller, definition, false) === undefined);
+  }
+
+  *info(caller: Caller, index: Index): Sliced<IndexFigures> {
+    const all = everything(index);
+    const source = this.sourceFor(caller, index, all);
+    const figures = yield* source.figures();
+    if (figures.builtSlots < figures.slots && figures.documents >= MAX_COUNTED_IN_BACKFILL) return figures;
+    const { total } = yield* findPage(source, all, { offset: 0, limit: 0, load: () => undefined });
+    return { ...figures, documents: total };
+  }
+
+  *create(caller: Caller, definition: IndexDefinition): Sliced<void> {
+    this.catalog.checkCaller(caller);
+    this.checkAccess(caller, definition);
+    const change = withIndex(this.newId(), definition);
+    // Some clients try to create their indexes before every write. A trial run refuses that at the cost of a read.
+    change(yield* this.catalog.read(caller, () => false), false);
+    yield* untilLoaded(() => requireFeature(caller.view, 'search'));
+    yield* this.catalog.change(caller, change);
+  }
+
+  *alter(caller: Caller, name: ByteText, change: (before: IndexDefinition) => IndexDefinition): Sliced<void> {
+    const altered = withAltered(name, this.newId(), ({ definition }) => change(definition));
+    yield* this.changeIndex(caller, name, altered);
+  }
+
+  *drop(caller: Caller, name: ByteText, { deletesKeys }: { readonly deletesKeys: boolean }): Sliced<void> {
+    this.catalog.checkCaller(caller);
+    const index = yield* this.find(caller, name);
+    if (index === undefined) throw new CommandError(UNKNOWN_INDEX_TO_DROP);
+    // The keys go first, so that the command can be repeated if it fails half way.
+    if (deletesKeys) yield* this.deleteMatches(caller, index);
+    yield* this.catalog.change(caller, withoutIndex(index));
+  }
+
+  setAlias(caller: Caller, alias: ByteText, name: ByteText, { mayMove }: { readonly mayMove: boolean }): Sliced<void> {
+    return this.changeIndex(caller, name, withAlias(alias, name, mayMove), alias);
+  }
+
+  deleteAlias(caller: Caller, alias: ByteText): Sliced<void> {
+    return this.changeIndex(caller, alias, withoutAlias(alias));
+  }
+
+  search<T>(caller: Caller, index: Index, search: Search, page: PageRequest<T>): Sliced<Page<T>> {
+    return findPage(this.sourceFor(caller, index, search), search, page);
+  }
+
+  matches<T>(index: Index, search: Search, load: Load<T>): Matches<T> {
+    const sourceFor = (caller: Caller): QuerySource => {
+      // A cursor may be read by another user, or after a permission was revoked.
+      this.checkAccess(caller, index.definition);
+      return this.sourceFor(caller, index, search);
+    };
+    return new MatchWalk(sourceFor, search, load);
+  }
+
+  /** Drops all indexes of a cluster whose indexed database has been flushed. Rejects with a `CommandError`. */
+  async dropAllShared(): Promise<void> {
+    if (this.server.keyspace.features.agreement?.has('search') === true) await this.catalog.changeShared(DROP_ALL);
+  }
+
+  private sourceFor(caller: Caller, { id }: Index, search: Search): QuerySource {
+    const { view, client } = caller;
+    const query = { id, search, nowMs: view.expiryMs };
+    if (!view.isGiven) return new OwnSource(this.server.keyspace, caller, query);
+    return must(this.clusterSource, 'a node that runs commands in a cluster can ask replicas')(client, query);
+  }
+
+  /** Changes the catalog, if the user may access the indexes that have this name or alias. */
+  private *changeIndex(caller: Caller, name: ByteText, change: CatalogChange, alias = name): Sliced<void> {
+    this.catalog.checkCaller(caller);
+    yield* this.catalog.change(caller, (catalog, isRepeated) => {
+      for (const index of [findIndex(catalog, name), findIndex(catalog, alias)]) {
+        if (index !== undefined) this.checkAccess(caller, index.definition);
+      }
+      return change(catalog, isRepeated);
+    });
+  }
+
+  private *deleteMatches(caller: Caller, index: Index): Sliced<void> {
+    const { view, client } = caller;
+    this.checkAccess(caller, index.definition, true);
+    const matches = this.matches(index, everything(index), () => undefined);
+    for (let hits = yield* matches.next(caller); hits !== undefined; hits = yield* matches.next(caller)) {
+      const keys = hits.map(({ key }) => bytesOf(key));
+      if (view.isGiven || !isPartOfTransaction(client)) yield* this.runDeletes(client, keys);
+      else for (const key of keys) yield* untilLoaded(() => view.remove(view.row(key, INDEXED_DATABASE)));
+    }
+  }
+
+  private *runDeletes(client: Client, keys: readonly Uint8Array[]): Sliced<void> {
+    const deleteKeys = must(this.deleteKeys, 'the dispatcher deletes keys');
+    for (let at = 0; at < keys.length; at += DELETED_AT_ONCE) {
+      const reply = yield* awaited(deleteKeys(client, keys.slice(at, at + DELETED_AT_ONCE)));
+      if (reply instanceof ErrorReply) throw new CommandError(partlyDeleted(reply.message));
+    }
+  }
+
+  private checkAccess(caller: Caller, definition: IndexDefinition, writes = false): void {
+    const prefix = forbiddenPrefix(caller, definition, writes);
+    if (prefix === undefined) return;
+    const { client } = caller;
+    const { aclLog, env } = this.server;
+    const context = client.isOfScript ? 'lua' : client.queue === undefined ? 'toplevel' : 'multi';
+    aclLog.add(client, env.clock.wallMs(), { reason: 'key', context, object: `${prefix}*`, username: client.user });
+    throw new CommandError(NO_PERMISSION);
+  }
+
+  private newId(): string {
+    return Buffer.from(this.server.env.random.bytes(ID_BYTES)).toString('hex');
+  }
+}
+
+/**
+ * Returns a prefix of the index under which the user may not access every key. Filtering the hits instead would still
+ * reveal other keys through totals and scores.
+ */
+function forbiddenPrefix(
+  { client, args }: Caller,
+  { prefixes }: IndexDefinition,
+  writes: boolean,
+): ByteText | undefined {
+  const { permissions } = client;
+  if (permissions === undefined) return undefined;
+  const name = args.text(0).toLowerCase();
+  return prefixes.find((prefix) => !permissions.coversPrefix(name, bytesOf(prefix), writes));
+}
+
+function everything({ definition }: Index): Search {
+  return compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
+}
+
+/** Keeps the error's code, but not its text, which may say that nothing was changed. */
+function partlyDeleted(error: string): string {
+  const [code] = error.split(' ', 1);
+  return `${code} not all keys of the index could be deleted, so it was not dropped; repeat the command`;
+}
