@@ -9,7 +9,7 @@ import { calmNetwork } from './network-faults.ts';
 import { collections, type CompanyName, type EpisodeName, type Swarm, workloads } from './swarm.ts';
 
 /** The share of the seeds that have each company. */
-const COMPANY_CHANCES: Readonly<Record<CompanyName, number>> = {
+const COMPANY_CHANCES = {
   tallies: 0.55,
   pipelines: 0.25,
   listings: 0.25,
@@ -20,7 +20,7 @@ const COMPANY_CHANCES: Readonly<Record<CompanyName, number>> = {
   queues: 0.1,
   streams: 0.1,
   flushes: 0.12,
-};
+} as const satisfies Partial<Record<CompanyName, number>>;
 
 export function nodesOfCombination(seed: number): number {
   return new Prng(seed).split('nodes').pick([3, 5]);
@@ -35,7 +35,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
   const forgets = episodes.includes('snapshot') || (!isDurable && episodes.includes('powerCut'));
   const losesWrites = !isDurable && episodes.includes('outage') && random.chance(0.4);
   const keepsWeakWrites = !forgets && !losesWrites;
-  const names = Object.keys(COMPANY_CHANCES) as CompanyName[];
+  const names = Object.keys(COMPANY_CHANCES) as (keyof typeof COMPANY_CHANCES)[];
   const hasTrouble = random.chance(0.5);
   return {
     episodes,

@@ -28,6 +28,7 @@ import { AccountsCompany } from './accounts-company.ts';
 import type { Company } from './company.ts';
 import { MarksCompany } from './marks-company.ts';
 import { PipelinesCompany } from './pipelines-company.ts';
+import { QueriesCompany } from './queries-company.ts';
 import { QueuesCompany } from './queues-company.ts';
 import { ScriptsCompany } from './scripts-company.ts';
 import { SessionClient } from './session-client.ts';
@@ -94,6 +95,7 @@ const companyOf = {
   tallies: TalliesCompany,
   listings: ListingsCompany,
   flushes: FlushesCompany,
+  queries: QueriesCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */

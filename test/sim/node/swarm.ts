@@ -17,14 +17,15 @@ export type Workload = (typeof workloads)[number] | (typeof collections)[number]
 export const companies = ['marks', 'accounts', 'tokens', 'queues'] as const;
 /** Drawn by themselves, so that seeds from before they came draw what they drew. */
 const laterCompanies = ['streams', 'scripts'] as const;
-/** The last ones are drawn by combination.ts only. */
+/** The last ones are drawn by combination.ts and query-swarm.ts only. */
 export type CompanyName =
   | (typeof companies)[number]
   | (typeof laterCompanies)[number]
   | 'pipelines'
   | 'tallies'
   | 'listings'
-  | 'flushes';
+  | 'flushes'
+  | 'queries';
 
 /** Faults that take several steps: see episodes.ts. */
 export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority';

@@ -1,0 +1,60 @@
+/** Wrong ways to answer a query in a cluster, each with a seed of query-swarm.ts that catches it. */
+
+import type { Patch } from './mutant-loader.ts';
+
+export const queryMutants = {
+  skipsRecheck: {
+    why: 'a key that one replica lists counts as a match, whatever the others say',
+    file: 'run/search/replica-lists.js',
+    find: 'isAgreed: votes === replicas',
+    replace: 'isAgreed: true',
+    seed: 1,
+  },
+  rechecksOneCopy: {
+    why: 'candidates are read from one replica instead of a quorum',
+    file: 'run/cluster/search/cluster-source.js',
+    find: 'new KeyReads(deps, { client, level,',
+    replace: 'new KeyReads(deps, { client, level: ONE,',
+    seed: 1,
+  },
+  ignoresHorizon: {
+    why: 'a key beyond the end of some list fills the page, although that replica may have earlier matches',
+    file: 'run/search/query-core.js',
+    find: 'if (isInSight)',
+    replace: 'if (true)',
+    also: {
+      file: 'run/search/replica-lists.js',
+      find: 'horizon !== undefined && compareRanked(order, match, horizon) > 0',
+      replace: 'false',
+    },
+    seed: 1,
+  },
+  ignoresLocks: {
+    why: 'replicas do not name their locked keys, so a committed transaction is missed until it is applied',
+    file: 'run/cluster/search/replica-search.js',
+    find: 'this.lockedKeys(search.definition, buckets)',
+    replace: '[]',
+    seed: 1,
+  },
+  ignoresJournals: {
+    why: 'a replica answers while a journal entry is pending, which may be acknowledged already',
+    file: 'run/cluster/search/replica-search.js',
+    find: 'owner.journals.whenEntriesWritten(buckets.slots)',
+    replace: 'undefined',
+    seed: 1,
+  },
+  trustsFirstCount: {
+    why: 'the total takes the count of one replica for a bucket on which they differ',
+    file: 'run/search/replica-lists.js',
+    find: 'if (votes === buckets.replicasOf(bucket))',
+    replace: 'if (true)',
+    seed: 1,
+  },
+  asksOneReplica: {
+    why: 'a query at quorum asks one replica of each slot',
+    file: 'run/cluster/search/cluster-source.js',
+    find: ': this.demandOf(this.level)',
+    replace: ': this.demandOf(ONE)',
+    seed: 1,
+  },
+} as const satisfies Readonly<Record<string, Patch & { readonly why: string; readonly seed: number }>>;
