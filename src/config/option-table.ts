@@ -6,6 +6,7 @@
 import { resolve } from 'node:path';
 import { clusterOptionNames, clusterOptions } from './cluster-options.ts';
 import { ALWAYS_LOGGED, NEVER_EVICTED } from './redis-options.ts';
+import { searchOptionNames, searchOptions } from './search-options.ts';
 import { serviceOptionNames, serviceOptions } from './service-options.ts';
 import { tlsOptionNames, tlsOptions } from './tls-options.ts';
 import {
@@ -438,6 +439,7 @@ export const options = {
     change: 'start',
     summary: 'compression of SSTable blocks: none or lz4',
   }),
+  ...searchOptions,
   ...serviceOptions,
   ...clusterOptions,
   ...tlsOptions,
@@ -491,6 +493,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'maxmemory-policy',
   ],
   'Cluster:': clusterOptionNames,
+  'Search:': searchOptionNames,
   'TLS:': tlsOptionNames,
   'Monitoring:': [
     ...serviceOptionNames,

@@ -28,6 +28,7 @@ import { monitorCommands } from './monitor.ts';
 import { pubsubCommands } from './pubsub.ts';
 import { repairCommands } from './repair.ts';
 import { scriptCommands } from './script.ts';
+import { searchCommands } from './search/search-commands.ts';
 import { serverCommands } from './server.ts';
 import { setCommands } from '../commands/collections/set.ts';
 import { siblingCommands } from './sibling-commands.ts';
@@ -51,6 +52,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...geoCommands,
     ...jsonCommands,
     ...sortCommands,
+    ...about(searchCommands),
     ...about(pubsubCommands),
     ...about(scriptCommands),
     ...about(functionCommands),

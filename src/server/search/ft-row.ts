@@ -1,0 +1,104 @@
+/** What the handlers of the FT.* commands share. */
+
+import type { Args } from '../../commands/args.ts';
+import { CommandError } from '../../commands/errors.ts';
+import { MapReply, type Reply, SimpleString } from '../../commands/reply.ts';
+import type { Sliced } from '../../commands/sliced.ts';
+import { noEvents } from '../../commands/events.ts';
+import { JsonError } from '../../json/value.ts';
+import type { Caller, Index } from '../../run/search/search-service.ts';
+import type { Server } from '../../run/server-state.ts';
+import { type ByteText, encodeText } from '../../search/byte-text.ts';
+import type { QueryOptions } from '../../search/request-parser.ts';
+import { SearchError } from '../../search/search-error.ts';
+import type { ServerCommand } from '../server-command.ts';
+
+/** One call of an FT.* command. */
+export interface Call extends Caller {
+  readonly server: Server;
+}
+
+export interface FtRow {
+  readonly name: string;
+  readonly arity: number;
+  readonly syntax?: string;
+  readonly summary: string;
+  /** The version of Redis's search module that introduced the command. */
+  readonly since: string;
+  readonly complexity?: string;
+  /** It changes definitions. */
+  readonly writes?: true;
+  readonly categories?: readonly string[];
+  /** May throw `SearchError` and `JsonError`, as well as `CommandError`. */
+  readonly run: (call: Call) => Sliced<Reply>;
+}
+
+export function ftRow(row: FtRow): ServerCommand {
+  const { name, arity, syntax, summary, since, complexity = 'O(1)', writes, categories = [], run } = row;
+  return {
+    name,
+    arity,
+    ...(syntax !== undefined && { syntax }),
+    ...(writes
+      ? { flags: ['write', 'module'], access: 'transaction', events: noEvents }
+      : { flags: ['readonly', 'module'], access: 'read' }),
+    categories: ['search', ...categories],
+    doc: { summary, since, group: 'search', complexity },
+    *runSliced(view, args, { client, server }) {
+      try {
+        return yield* run({ view, args, client, server });
+      } catch (error) {
+        if (error instanceof SearchError) throw new CommandError(error.message);
+        throw error instanceof JsonError ? new CommandError(`ERR ${encodeText(error.message)}`) : error;
+      }
+    },
+  };
+}
+
+/** The arguments from `first` on. */
+export function textsOf(args: Args, first: number): ByteText[] {
+  const texts: ByteText[] = [];
+  for (let i = first; i < args.count; i++) texts.push(args.text(i));
+  return texts;
+}
+
+/** The index that argument 1 names. Clients compare the errors, which differ between commands. */
+export function* indexNamed(call: Call, unknown = `${call.args.text(1)}: no such index`): Sliced<Index> {
+  const index = yield* call.server.search.find(call, call.args.text(1));
+  if (index === undefined) throw new CommandError(unknown);
+  return index;
+}
+
+/** The options of a command whose query is argument 2, before its own options are applied. */
+export function defaultOptions({ args, server: { config } }: Call): QueryOptions {
+  return {
+    request: { query: args.text(2), dialect: config.get('search-default-dialect') },
+    timeoutMs: config.get('search-timeout'),
+  };
+}
+
+/** Runs the slices, but fails between two of them once the time is up. A timeout never yields a partial result. */
+export function* withTimeout<T>({ server }: Call, timeoutMs: number, slices: Sliced<T>): Sliced<T> {
+  if (timeoutMs === 0) return yield* slices;
+  const { clock } = server.env;
+  const deadlineUs = clock.monotonicUs() + timeoutMs * 1000;
+  try {
+    for (let step = slices.next(); ; step = slices.next()) {
+      if (step.done === true) return step.value;
+      yield step.value;
+      if (clock.monotonicUs() > deadlineUs) throw new CommandError('Timeout limit was reached');
+    }
+  } finally {
+    slices.return(undefined as T);
+  }
+}
+
+/** A bulk string with these bytes. */
+export function bulk(text: ByteText): Uint8Array {
+  return Buffer.from(text, 'latin1');
+}
+
+/** A map whose keys are simple strings, as in the replies of Redis's search module. */
+export function labeled(entries: readonly (readonly [label: string, value: Reply])[]): MapReply {
+  return new MapReply(entries.map(([label, value]) => [new SimpleString(label), value]));
+}

@@ -1,0 +1,142 @@
+/** FT.SEARCH, and the commands that explain its queries. */
+
+import { CommandError } from '../../commands/errors.ts';
+import { SimpleString, type Reply } from '../../commands/reply.ts';
+import type { Sliced } from '../../commands/sliced.ts';
+import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import type { Index, Load, Page } from '../../run/search/search-service.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { compileSearch, requestedOrder } from '../../search/compile.ts';
+import { explain } from '../../search/explain.ts';
+import { attributeSortValue, distanceIn } from '../../search/match.ts';
+import { parseSearchOptions, type SearchOptions } from '../../search/request-parser.ts';
+import { compareRanked, type Order, type Search } from '../../search/search.ts';
+import type { ServerCommand } from '../server-command.ts';
+import { ContentReader } from './contents.ts';
+import { bulk, type Call, defaultOptions, ftRow, indexNamed, textsOf, withTimeout } from './ft-row.ts';
+import { type Loaded, searchReply } from './search-reply.ts';
+
+interface Prepared {
+  readonly index: Index;
+  readonly options: SearchOptions;
+  readonly search: Search;
+}
+
+function* prepare(call: Call, words: readonly ByteText[]): Sliced<Prepared> {
+  const index = yield* indexNamed(call);
+  const options = parseSearchOptions(defaultOptions(call), words);
+  return { index, options, search: compileSearch(index.definition, options.request) };
+}
+
+function* search(call: Call): Sliced<Reply> {
+  const prepared = yield* prepare(call, textsOf(call.args, 3));
+  const { options, search: compiled } = prepared;
+  const maximum = call.server.config.get('search-max-search-results');
+  if (options.limit > maximum) throw new CommandError(`LIMIT exceeds maximum of ${maximum}`);
+  if (options.offset > maximum) throw new CommandError(`OFFSET exceeds maximum of ${maximum}`);
+  if ((compiled.nearest?.count ?? 0) > maximum) throw new CommandError(`KNN exceeds maximum of ${maximum}`);
+  const page = yield* withTimeout(call, options.timeoutMs, pageOf(call, prepared));
+  return searchReply(call.client.protocol, compiled, options, page);
+}
+
+function* pageOf(call: Call, { index, options, search: compiled }: Prepared): Sliced<Page<Loaded>> {
+  const service = call.server.search;
+  const { offset, limit } = options;
+  const order = requestedOrder(compiled.definition, compiled.request, compiled);
+  const load = loaderOf(compiled, options, order);
+  if (compiled.nearest === undefined) return yield* service.search(call, index, compiled, { offset, limit, load });
+
+  const { count, distanceName } = compiled.nearest;
+  if (order === undefined || (order.by === 'distance' && order.name === distanceName && !order.isDescending)) {
+    const start = Math.min(offset, count);
+    const page = { offset: start, limit: Math.min(limit, count - start), atMost: count, load };
+    return yield* service.search(call, index, compiled, page);
+  }
+  // SORTBY orders the nearest documents, and does not choose them.
+  const { total, hits } = yield* service.search(call, index, compiled, {
+    offset: 0,
+    limit: count,
+    atMost: count,
+    load,
+  });
+  const sorted = hits
+    .map((hit) => ({
+      ...hit,
+      sortValue: order.by === 'distance' ? distanceIn(hit, order.name) : hit.contents.sortValue,
+    }))
+    .sort((a, b) => compareRanked(order, a, b));
+  return { total, hits: sorted.slice(offset, offset + limit) };
+}
+
+function loaderOf(compiled: Search, options: SearchOptions, order: Order | undefined): Load<Loaded> {
+  const { definition, request, nearest } = compiled;
+  const { returned, showsContents, showsPayloads } = options;
+  const reader = new ContentReader(definition, request.dialect);
+  const payloadField = showsPayloads ? definition.payloadField : undefined;
+  const sortedBy = order?.by === 'attribute' ? definition.attributes[order.attribute]?.name : undefined;
+  return (view, row) => {
+    const loaded: Loaded = { fields: [], payload: null, sortValue: null };
+    if (showsContents && returned !== undefined) loaded.fields = reader.some(view, row, returned);
+    else if (showsContents) {
+      // As in Redis, the attribute of SORTBY comes first, even before a whole JSON document.
+      const first = sortedBy === undefined ? [] : reader.some(view, row, [{ source: sortedBy, name: sortedBy }]);
+      loaded.fields = [...first, ...reader.whole(view, row)];
+    }
+    if (payloadField !== undefined) loaded.payload = reader.at(reader.sourceOf(view, row), payloadField) ?? null;
+    if (nearest !== undefined && order?.by === 'attribute') {
+      const document = documentOf(view, row, definition);
+      if (document !== undefined) loaded.sortValue = attributeSortValue(definition, document, order.attribute);
+    }
+    return loaded;
+  };
+}
+
+/** Clients compare the tree with that of Redis, so the way in which this node would read the index is an option. */
+function* explanation(call: Call): Sliced<ByteText[]> {
+  const showsAccess = call.args.count > 3 && call.args.upper(3) === 'WITHACCESS';
+  const { index, search: compiled } = yield* prepare(call, textsOf(call.args, showsAccess ? 4 : 3));
+  const access = showsAccess ? call.server.keyspace.indexes.explain(index.id, compiled) : [];
+  return [...explain(compiled), ...access, ''];
+}
+
+const EXPLAIN_SYNTAX = 'index query [WITHACCESS] [PARAMS count:i (name value)...] [DIALECT dialect:i]';
+
+export const ftSearchCommands: readonly ServerCommand[] = [
+  ftRow({
+    name: 'ft.search',
+    arity: -3,
+    syntax:
+      'index query [NOCONTENT] [VERBATIM] [NOSTOPWORDS] [WITHSCORES] [WITHPAYLOADS] [WITHSORTKEYS] ' +
+      '[(FILTER attribute min:d max:d)].. [(GEOFILTER attribute longitude:d latitude:d radius:d unit)].. ' +
+      '[INKEYS count:i name...] [INFIELDS count:i attribute...] [RETURN count:i identifier...] ' +
+      '[SUMMARIZE [FIELDS count:i attribute...] [FRAGS fragments:i] [LEN words:i] [SEPARATOR separator]] ' +
+      '[HIGHLIGHT [FIELDS count:i attribute...] [TAGS open close]] [SLOP slop:i] [TIMEOUT milliseconds:i] [INORDER] ' +
+      '[LANGUAGE language] [SCORER scorer] [SORTBY attribute [ASC|DESC]] [LIMIT offset:i count:i] ' +
+      '[PARAMS count:i (name value)...] [DIALECT dialect:i]',
+    summary: 'Returns the keys that match a query, with their contents.',
+    since: '1.0.0',
+    complexity: 'O(N) for N index entries that the query reads',
+    run: search,
+  }),
+  ftRow({
+    name: 'ft.explain',
+    arity: -3,
+    syntax: EXPLAIN_SYNTAX,
+    summary: 'Returns the plan of a query.',
+    since: '1.0.0',
+    *run(call) {
+      return bulk((yield* explanation(call)).join('\n'));
+    },
+  }),
+  ftRow({
+    name: 'ft.explaincli',
+    arity: -3,
+    syntax: EXPLAIN_SYNTAX,
+    summary: 'Returns the plan of a query, line by line.',
+    since: '1.0.0',
+    *run(call) {
+      const lines = yield* explanation(call);
+      return lines.map((line) => (/^[ -~]*$/.test(line) ? new SimpleString(line) : bulk(line)));
+    },
+  }),
+];

@@ -1,0 +1,13 @@
+import type { ServerCommand } from '../server-command.ts';
+import { ftConfigCommand } from './ft-config.ts';
+import { ftIndexCommands } from './ft-indexes.ts';
+import { ftInfoCommands } from './ft-info.ts';
+import { ftSearchCommands } from './ft-search.ts';
+
+/** The table entries of all FT.* commands. */
+export const searchCommands: readonly ServerCommand[] = [
+  ...ftIndexCommands,
+  ...ftInfoCommands,
+  ...ftSearchCommands,
+  ftConfigCommand,
+];
