@@ -36,7 +36,7 @@ export interface PieceSizes {
   readonly wholeBytes: number;
 }
 
-export const DEFAULT_PIECE_SIZES: PieceSizes = { pieceBytes: 4096, wholeBytes: 64 * 1024 };
+export const DEFAULT_PIECE_SIZES: PieceSizes = { pieceBytes: 1024, wholeBytes: 512 * 1024 };
 
 const META_BYTES = 9;
 const KEY_BYTES = 4;

@@ -7,6 +7,8 @@ import type { CountedRows } from './row-counts.ts';
 import type { RowScan, ScanOptions } from './row-scan.ts';
 
 export interface RowSource {
+  /** Whether what the view stages is proposed to replicas, instead of being committed locally. */
+  readonly isReplicated?: boolean;
   /** The row counts, if the source covers the whole database. May throw `Miss`. */
   readonly counts?: CountedRows;
   /**

@@ -413,7 +413,7 @@ export class View {
     // cluster only a value that cannot be stored otherwise waits.
     const isCut =
       length > this.keyspace.pieceSizes.wholeBytes &&
-      this.mayHavePieces(row, !this.isGiven || length > MAX_STATE_BYTES);
+      this.mayHavePieces(row, this.source?.isReplicated !== true || length > MAX_STATE_BYTES);
     if (isCut) this.setInPieces(row, value, expiresAtMs);
     else this.setWhole(row, value, expiresAtMs);
   }

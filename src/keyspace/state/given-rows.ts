@@ -33,6 +33,7 @@ import type { Row, RowMark } from '../rows/row.ts';
 const LINEAR_ROWS = 8;
 
 export class GivenRows implements RowSource {
+  readonly isReplicated = true;
   /** Only the first `count` entries are valid. A single leftover entry stays in the array until it is overwritten. */
   private readonly names: RowName[] = [];
   private readonly states: (Uint8Array | undefined)[] = [];
