@@ -9,6 +9,7 @@
  *     types              all data types: redis-benchmark's default run and EVAL; with --nodes 3 updates and transactions
  *     scripts            Lua: loops, strings, sorting, cjson, cmsgpack, many commands
  *     million            collections of a million elements: cost of a step, longest turn of the event loop
+ *     large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
  *     transactions       three nodes: transactions on rows that are shared, and on others
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
@@ -29,6 +30,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   types: () => import('./types.ts'),
   scripts: () => import('./scripts.ts'),
   million: () => import('./million.ts'),
+  'large-strings': () => import('./large-strings.ts'),
   transactions: () => import('./transactions.ts'),
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
@@ -49,6 +51,7 @@ const HELP = `npm run bench -- [MODE] [options]
   types              all data types: redis-benchmark's default run and EVAL
   scripts            Lua scripts
   million            collections of a million elements
+  large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
   transactions       transactions at three nodes, on shared rows and on others
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
