@@ -10,6 +10,7 @@ import { runCompaction, type CompactJob, type CompactResult } from './compaction
 import { runFlush, type FlushJob, type FlushResult } from './compaction/flush.ts';
 import { runTouch, type TouchJob, type TouchResult } from './memtable/memory-ahead.ts';
 import type { Filter } from './compaction/record-sieve.ts';
+import { runSample, type SampleJob, type SampleResult } from './compaction/sample.ts';
 import { fromWire, toWire, type WireTable } from './compaction/table-wire.ts';
 import { isCorruption } from './engine-error.ts';
 import { type LostKeys, salvageTable } from './table/salvage.ts';
@@ -65,8 +66,15 @@ export interface VerifyResult {
   readonly damage: string;
 }
 
-export type EngineJob = FlushJob | CompactJob | RemoveJob | TouchJob | SalvageJob | VerifyJob;
-export type EngineResult = FlushResult | CompactResult | RemoveResult | TouchResult | SalvageResult | VerifyResult;
+export type EngineJob = FlushJob | CompactJob | RemoveJob | TouchJob | SalvageJob | VerifyJob | SampleJob;
+export type EngineResult =
+  | FlushResult
+  | CompactResult
+  | RemoveResult
+  | TouchResult
+  | SalvageResult
+  | VerifyResult
+  | SampleResult;
 
 export interface EngineThreadRules {
   /** Makes the filter for one compaction from the job's `filterState`. */
@@ -88,6 +96,7 @@ export function engineThread(rules: EngineThreadRules): EngineThread {
     if (job.kind === 'salvage') return runSalvage(job, disk, rules.prefix);
     if (job.kind === 'verify') return runVerify(job, disk, stopped);
     const filter = job.filterState === undefined ? undefined : rules.createFilter?.(job.filterState);
+    if (job.kind === 'sample') return runSample(job, disk, filter);
     return runCompaction(job, disk, stopped, filter, rules.prefix);
   };
   return run as EngineThread;

@@ -17,6 +17,7 @@ import { writeCheckpoint } from './checkpoint.ts';
 import { CursorState } from './cursor/cursor-state.ts';
 import { StoreCursor } from './cursor/cursor.ts';
 import { SparseRanges } from './cursor/sparse-ranges.ts';
+import { DeadSpace } from './compaction/dead-space.ts';
 import { DiskSpace } from './disk-space.ts';
 import { EngineError } from './engine-error.ts';
 import { engineMetrics } from './metrics.ts';
@@ -40,7 +41,6 @@ import type {
   Batch,
   Cursor,
   CursorOptions,
-  Found,
   FsyncPolicy,
   Lookup,
   Refusal,
@@ -48,7 +48,7 @@ import type {
   Snapshot,
   Store,
 } from './store.ts';
-import { lookup } from './store.ts';
+import { Found, lookup } from './store.ts';
 import { type SavedTable, Tree } from './compaction/tree.ts';
 import type { TableMeta } from './table/format.ts';
 import type { Wal, WalFile } from './log/wal.ts';
@@ -101,6 +101,7 @@ export class Engine implements Store {
   /** Sequences at which a `getAt` has missed, for the `fetch` that follows. */
   readonly #missedAt = new Set<number>();
   readonly #space: DiskSpace;
+  readonly #deadSpace: DeadSpace;
   #stallStartUs = 0;
   #stallUs = 0;
   #userBytes = 0;
@@ -178,6 +179,18 @@ export class Engine implements Store {
     this.#ahead = new MemoryAhead((job) => this.#tree.touch(job));
     this.#ahead.begin(active.memtable.arena.buffer, options.memtableBytes, false);
     for (const frozen of generations.slice(0, -1)) this.#flusher.add(frozen);
+    this.#deadSpace = new DeadSpace({
+      timers: env.timers,
+      log: env.log,
+      options: options.reclaim,
+      tree: this.#tree,
+      writtenBytes: () => this.#userBytes,
+      oldestSnapshot: () => this.#pins.sequences()[0],
+      isInMemtable: (key, limit) =>
+        this.#memtablesUpTo(limit).some((each) => each.getAt(limit, key, key.length, new Found()) !== answer.UNKNOWN),
+      filterAwaitsFlush: () => env.rules?.filterAwaitsFlush?.() === true,
+      flush: () => this.flush(),
+    });
     this.#space.start();
     this.#tree.compactIfDue();
   }
@@ -567,6 +580,7 @@ export class Engine implements Store {
 
   async #closeAll(): Promise<void> {
     this.#space.close();
+    this.#deadSpace.close();
     this.refusal = CLOSING;
     try {
       await this.#flushForClose();
@@ -603,6 +617,7 @@ export class Engine implements Store {
       writeDelayMs: this.writeDelayMs,
       pins: this.#pins.count,
       lastSequence: this.lastSequence,
+      deadBytes: this.#deadSpace.deadBytes,
       diskNeededBytes: this.#space.neededBytes,
     });
   }

@@ -20,6 +20,7 @@ export type MetricParts = {
   readonly writeDelayMs: number;
   readonly pins: number;
   readonly lastSequence: number;
+  readonly deadBytes: number;
   readonly diskNeededBytes: number;
 };
 
@@ -51,6 +52,7 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     wal_syncs_late: wal.lateSyncCount,
     level0_tables: tree.level0Tables,
     tables_bytes: tableBytes,
+    tables_dead_bytes: parts.deadBytes,
     ...levels,
     tables_damaged: tree.damagedTables.length,
     tables_scrubbed: tree.scrub.counts.tables,

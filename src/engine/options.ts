@@ -1,6 +1,7 @@
 /** What an engine is opened with, and the limits of the engine with their defaults. */
 
 import type { Clock, Disk, Log, Random, Threads, Timers } from '../env/env.ts';
+import { defaultReclaimOptions, type ReclaimOptions } from './compaction/dead-space.ts';
 import { defaultPickerOptions } from './compaction/picker.ts';
 import type { PickerOptions } from './compaction/picker.ts';
 import { defaultSparseLimits, type SparseLimits } from './cursor/sparse-ranges.ts';
@@ -19,6 +20,7 @@ export type EngineOptions = {
   readonly fsync: FsyncPolicy;
   readonly format: TableFormat;
   readonly picker: PickerOptions;
+  readonly reclaim: ReclaimOptions;
   readonly stall: StallLimits;
   readonly sparse: SparseLimits;
   /** Bytes a second that compaction writes at most; 0: no limit. */
@@ -46,6 +48,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
     format: defaultTableFormat,
     // Level 1 takes about what level 0 has when it is due.
     picker: { ...defaultPickerOptions, level1Bytes: defaultPickerOptions.level0Tables * memtableBytes },
+    reclaim: defaultReclaimOptions,
     stall: defaultStallLimits,
     sparse: defaultSparseLimits,
     compactionBytesPerSecond: 0,
@@ -66,6 +69,8 @@ export type ThreadRules = {
    * Returns the structured-cloneable state for `createFilter` before each compaction, or undefined to filter nothing.
    */
   readonly filterState?: () => unknown;
+  /** Whether the filter will drop more records once the memtables are flushed. */
+  readonly filterAwaitsFlush?: () => boolean;
 };
 
 export type EngineOpen = {

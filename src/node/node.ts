@@ -85,7 +85,11 @@ export class Node {
       hooks: state.hooks,
       copiedValues: [CLOCK_CEILING, FEATURES_VALUE],
       frequentValues: [CLOCK_CEILING],
-      rules: { moduleUrl: ROW_THREAD, filterState: () => rowFilterState(state, !purge.isAllowed()) },
+      rules: {
+        moduleUrl: ROW_THREAD,
+        filterState: () => rowFilterState(state, !purge.isAllowed()),
+        filterAwaitsFlush: () => state.hasMarksInMemtable(),
+      },
       options: engineSettings(config),
       ...(options.openManifest === undefined ? {} : { openManifest: options.openManifest }),
       onFatal: (error) => options.onFatal(error),

@@ -95,6 +95,12 @@ function drawOptions(random: Prng): Partial<EngineOptions> {
       tableBytes: random.pick([2, 16]) * 1024,
       maxAgeMs: random.pick([0, 0, 500]),
     },
+    reclaim: {
+      intervalMs: memtableBytes / 8,
+      busyBytes: memtableBytes / 4,
+      quiet: { tablePart: 0.25, minBytes: 1024 },
+      busy: { tablePart: 0.5, minBytes: memtableBytes },
+    },
     sparse: {
       minTombstones: random.pick([1, 3, 16]),
       maxKeys: random.pick([1, 4, 512]),

@@ -4,7 +4,8 @@
  * Leveled compaction, as in LevelDB and RocksDB: level 0 is due by its number of tables, a deeper level by its size
  * against a target that grows tenfold per level. One table at a time moves down, round robin by key, merged with the
  * tables it overlaps. If no level is over its target, tables that are worth rewriting for other reasons are taken:
- * those with many tombstones, or old enough for the caller's filter to see them again.
+ * those that are marked because of dead bytes (dead-space.ts), those with many tombstones, and those old enough for the
+ * caller's filter to see them again.
  *
  * Damaged tables are excluded: nothing may be merged with them, nor end up below a newer one of them. Tables that are
  * stuck for that reason gather in level 0 and are merged within it (RocksDB's "intra-L0"), by similar size, so that
@@ -49,12 +50,14 @@ export interface PickerInput {
   readonly cursors: readonly (Uint8Array | undefined)[];
   /** Tables that must not be touched: damaged ones and those of a running compaction. */
   readonly excluded: ReadonlySet<number>;
+  /** Tables that are to be compacted to reclaim dead bytes. */
+  readonly marked?: ReadonlySet<number>;
   readonly nowMs: number;
   /** Smallest live snapshot. Undefined if there is none. */
   readonly oldestSnapshot: number | undefined;
 }
 
-export type Reason = 'level-0' | 'within-level-0' | 'size' | 'tombstones' | 'age' | 'manual';
+export type Reason = 'level-0' | 'within-level-0' | 'size' | 'dead-bytes' | 'tombstones' | 'age' | 'manual';
 
 /** What to do: merge `runs` (newest first) into `outputLevel`, or `move` the one table there as it is. */
 export interface Choice {
@@ -75,6 +78,12 @@ const MOVE_GRANDPARENT_TABLES = 10;
  * together.
  */
 const WITHIN_LEVEL0_FACTOR = 2;
+
+/** A scan passes fewer tombstones than this in a few milliseconds. */
+const MANY_TOMBSTONES = 10_000;
+
+/** A compaction rewrites about this many bytes in the time in which a scan passes one tombstone. */
+const BYTES_PER_TOMBSTONE = 256;
 
 function targetBytes(level: number, options: PickerOptions): number {
   return options.level1Bytes * options.levelFactor ** (level - 1);
@@ -219,12 +228,16 @@ function pickSingles(input: PickerInput): Choice | undefined {
 
   function reasonFor(from: PickerInput, table: TableMeta, level: number): Reason | undefined {
     if (from.excluded.has(table.number)) return undefined;
+    if (from.marked?.has(table.number) === true) return 'dead-bytes';
     if (options.maxAgeMs > 0 && nowMs - table.createdMs >= options.maxAgeMs) return 'age';
     // As long as a snapshot needs the tombstones, rewriting would not remove them.
     if (from.oldestSnapshot !== undefined && table.maxSequence > from.oldestSnapshot) return undefined;
-    if (level === 0) return killsMoreThanItCosts(from.version, table) ? 'tombstones' : undefined;
-    if (table.rangeTombstones.count > 0) return 'tombstones';
-    if (table.records > 0 && table.tombstones / table.records >= options.tombstonePart) return 'tombstones';
+    const isDense = table.records > 0 && table.tombstones / table.records >= options.tombstonePart;
+    if (level === 0) {
+      const isWorthIt = killsMoreThanItCosts(version, table) || (isDense && slowsScans(version, table));
+      return isWorthIt ? 'tombstones' : undefined;
+    }
+    if (isDense || table.rangeTombstones.count > 0) return 'tombstones';
     return undefined;
   }
 }
@@ -248,6 +261,11 @@ function killsMoreThanItCosts(version: Version, table: TableMeta): boolean {
     }
   }
   return killed > 0 && killed >= rewritten;
+}
+
+/** Whether passing the tombstones of a table in level 0 costs a scan more than it costs to compact that level. */
+function slowsScans(version: Version, { tombstones }: TableMeta): boolean {
+  return tombstones >= MANY_TOMBSTONES && tombstones * BYTES_PER_TOMBSTONE >= version.bytesIn(0) + version.bytesIn(1);
 }
 
 /** A table with nothing below is rewritten in place; another one goes down, towards what its tombstones kill. */

@@ -33,6 +33,7 @@ import type { VersionEdit } from '../manifest/version.ts';
 import { VersionSet } from '../manifest/version-set.ts';
 import type { TableMeta } from '../table/format.ts';
 import type { LostKeys } from '../table/salvage.ts';
+import type { SampledRecord } from './sample.ts';
 import { Scrub } from './scrub.ts';
 
 /** A table is closed before it overlaps more than so many tables two levels down. */
@@ -102,6 +103,7 @@ export class Tree {
   readonly #busy = new Set<number>();
   readonly #damaged = new Set<number>();
   readonly #suspects = new Set<number>();
+  #marked: ReadonlySet<number> = new Set();
   #nextFileNumber: number;
   #flushThread: JobThread | undefined;
   #compactThread: JobThread | undefined;
@@ -253,6 +255,7 @@ export class Tree {
       options: this.#options.picker,
       cursors: this.#cursors,
       excluded: new Set([...this.#busy, ...this.#damaged]),
+      marked: this.#marked,
       nowMs: this.#options.clock.wallMs(),
       oldestSnapshot: pinned[0],
     };
@@ -368,6 +371,35 @@ export class Tree {
       bytesPerSecond: compactionBytesPerSecond,
       cancel: this.#cancel,
     };
+  }
+
+  /**
+   * Has these tables compacted when nothing is more urgent. Resolves when they are gone, or when no compaction can
+   * start. Requires: one call at a time.
+   */
+  async compactTables(numbers: ReadonlySet<number>): Promise<void> {
+    if (numbers.size === 0) return;
+    this.#marked = numbers;
+    this.compactIfDue();
+    while (this.#compacting !== undefined && this.#tables().some(({ number }) => numbers.has(number))) {
+      await this.#compacting;
+    }
+    this.#marked = new Set();
+  }
+
+  /** Reads the records at these offsets of each table. Requires: a version with these tables is retained. */
+  async sample(
+    tables: readonly { readonly table: TableMeta; readonly offsets: readonly number[] }[],
+  ): Promise<readonly (readonly SampledRecord[])[]> {
+    const { directory, pinned, filterState } = this.#options;
+    const { records } = await runJob(this.#startCompactThread(), {
+      kind: 'sample',
+      directory,
+      tables: tables.map(({ table, offsets }) => ({ table: toWire(table), offsets })),
+      snapshots: pinned(),
+      filterState: filterState(),
+    });
+    return records;
   }
 
   /** Compacts everything, level by level. Rejects when a compaction fails. */

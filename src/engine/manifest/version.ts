@@ -88,6 +88,21 @@ export class Version {
     return (this.levels[level] ?? []).filter((table) => overlaps(table, lower, upper));
   }
 
+  /** The tables of a level whose key range includes this key, newest first. Only level 0 can have several. */
+  spanning(level: number, key: Uint8Array): TableMeta[] {
+    const tables = this.levels[level] ?? [];
+    const spans = ({ lower, upper }: TableMeta): boolean =>
+      compareBytes(lower, key) <= 0 && compareBytes(key, upper) < 0;
+    if (level === 0) return tables.filter(spans);
+    let low = 0;
+    for (let high = tables.length; low < high;) {
+      const middle = (low + high) >> 1;
+      if (compareBytes((tables[middle] as TableMeta).upper, key) <= 0) low = middle + 1;
+      else high = middle;
+    }
+    return tables.slice(low, low + 1).filter(spans);
+  }
+
   /** Whether no level deeper than `level` has a table that overlaps [lower, upper). */
   isBottommost(level: number, lower: Uint8Array, upper: Uint8Array): boolean {
     for (let deeper = level + 1; deeper < LEVELS; deeper++) {

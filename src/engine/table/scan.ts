@@ -10,7 +10,7 @@ import { BlockCursor } from './block-reader.ts';
 import { hashKey, mayContain } from './bloom-filter.ts';
 import { KeyIndex } from './key-index.ts';
 import { kind } from '../log/record.ts';
-import { decodeRangeTombstones, openPiece, tableDamage, tablePath, type TableMeta } from './format.ts';
+import { decodeRangeTombstones, openPiece, tableDamage, tablePath, type Handle, type TableMeta } from './format.ts';
 import { parseTail, type TableTail } from './reader.ts';
 
 /** Bytes read at a time; a larger block is read on its own. */
@@ -66,6 +66,24 @@ export class TableScan {
     return true;
   }
 
+  /**
+   * Finds the block that contains this offset of the file, without reading it. Returns undefined beyond the last
+   * block. Requires: the offsets ascend from call to call, and `next` is not used.
+   */
+  skipTo(offset: number): (Handle & { readonly indexKey: Uint8Array }) | undefined {
+    while (offset >= this.#index.offset(this.#index.count)) if (!this.#nextPartition()) return undefined;
+    const index = this.#index;
+    while (offset >= index.offset(this.#next + 1)) this.#next++;
+    const start = index.offset(this.#next);
+    return { offset: start, length: index.offset(this.#next + 1) - start, indexKey: index.key(this.#next) };
+  }
+
+  /** Reads one block without the blocks after it, and returns `cursor`, which is before its first record. */
+  readAlone({ offset, length }: Handle): BlockCursor {
+    this.cursor.open(openPiece(this.#readBytes(offset, length), 0, length, this.#table.number, offset));
+    return this.cursor;
+  }
+
   close(): void {
     this.#file.close();
     if (this.#memory.length === READ_BYTES && spareChunks.length < MAX_SPARE_CHUNKS) spareChunks.push(this.#memory);
@@ -79,11 +97,7 @@ export class TableScan {
   }
 
   #nextBlock(): boolean {
-    if (this.#next === this.#index.count) {
-      if (!this.tail.twoLevel || this.#partition + 1 >= this.tail.index.count) return false;
-      this.#index = this.#readPartition(++this.#partition);
-      this.#next = 0;
-    }
+    if (this.#next === this.#index.count && !this.#nextPartition()) return false;
     const offset = this.#index.offset(this.#next);
     const end = this.#index.offset(this.#next + 1);
     if (offset < this.#chunkOffset || end > this.#chunkOffset + this.#chunk.length) this.#readChunk(offset, end);
@@ -91,6 +105,13 @@ export class TableScan {
     this.cursor.open(openPiece(this.#chunk, start, start + end - offset, this.#table.number, offset));
     this.#next++;
     this.ordinal++;
+    return true;
+  }
+
+  #nextPartition(): boolean {
+    if (!this.tail.twoLevel || this.#partition + 1 >= this.tail.index.count) return false;
+    this.#index = this.#readPartition(++this.#partition);
+    this.#next = 0;
     return true;
   }
 

@@ -66,7 +66,7 @@ const WRITE_BYTES = 1 << 20;
 const BUFFER_BYTES = WRITE_BYTES + 64 * 1024;
 
 /** A value this large gets a block of its own, so that its neighbours can be read without it. */
-const OWN_BLOCK_BYTES = 16 * 1024;
+export const OWN_BLOCK_BYTES = 16 * 1024;
 
 export interface TableFormat {
   readonly blockBytes: number;

@@ -262,6 +262,13 @@ export class KeyspaceState {
     return this.durableMarks.slice();
   }
 
+  /** Whether a flush marker is still in a memtable, so that compaction may not apply it yet. */
+  hasMarksInMemtable(): boolean {
+    const { store } = this;
+    if (store === undefined) return false;
+    return [FLUSH_KEY, ...[...this.freshMarks].map(slotMarkKey)].some((key) => placeOf(store, key) === 'memtable');
+  }
+
   private replay(key: Uint8Array, value: Uint8Array | undefined): void {
     const prefix = slotOfHead(key);
     if (prefix === EXPIRY_PREFIX) this.replayDeadline(key, value !== undefined);
@@ -319,15 +326,20 @@ export class KeyspaceState {
   }
 }
 
-/** Whether the newest record of `key` is in an SSTable, as far as is known without reading the disk. */
 function isInTable(store: Store, key: Uint8Array): boolean {
+  return placeOf(store, key) === 'table';
+}
+
+/** Where the value of `key` is, as far as is known without reading the disk. Returns undefined if it has none. */
+function placeOf(store: Store, key: Uint8Array): 'memtable' | 'table' | undefined {
   const found = new Found();
   try {
     const outcome = store.get(key, key.length, found);
+    if (outcome === lookup.ABSENT) return undefined;
     // A miss means that the record is in an SSTable. A record that is found in one has sequence 0.
-    return outcome === lookup.MISS || (outcome === lookup.FOUND && found.sequence === 0);
+    return outcome === lookup.MISS || found.sequence === 0 ? 'table' : 'memtable';
   } catch (error) {
-    if (error instanceof EngineError) return false;
+    if (error instanceof EngineError) return undefined;
     throw error;
   }
 }
