@@ -34,6 +34,7 @@ import { RenamedCommands } from './renamed-commands.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import { ScriptCache } from './scripts/script-cache.ts';
+import { CursorTable } from './search/cursor-table.ts';
 import { Searches } from './search/searches.ts';
 import type { ScriptTrace } from './scripts/script-trace.ts';
 import { ServerObserver } from './observe/server-observer.ts';
@@ -91,6 +92,7 @@ export class Server {
   readonly functions: FunctionLibraries = new FunctionLibraries(() => this.scripts.lua);
   /** Runs queries, and keeps the definitions of the indexes. */
   readonly search: Searches;
+  readonly cursors: CursorTable;
   readonly pause: Pause;
   readonly opsRate = new RateMeter();
   readonly inputRate = new RateMeter();
@@ -160,6 +162,7 @@ export class Server {
     this.startedMs = env.clock.wallMs();
     this.wallClockUs = new WallClockUs(env.clock);
     this.search = new Searches(this);
+    this.cursors = new CursorTable(this.env);
     this.pause = new Pause(env);
     this.hotKeys = new HotKeys(env);
     this.saves = new Saves({

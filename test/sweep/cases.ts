@@ -153,6 +153,12 @@ const json = [
   'JSON.SET new . [0] ; JSON.MSET {new [0] #}',
 ];
 
+const search = [
+  ...['LOAD % {f#}', 'GROUPBY 0 {REDUCE COUNT 0 AS c#}', '{APPLY 1 AS a#}'].map(
+    (steps) => `! FT.CREATE index SCHEMA f TAG ; FT.AGGREGATE index * ${steps}`,
+  ),
+];
+
 const geo = [
   'GEOADD new {13.# 52.# #}',
   ...each('GEOPOS GEOHASH', '$ geo {#}'),
@@ -259,6 +265,7 @@ export const CASES: readonly string[] = [
   sortedSets,
   geo,
   json,
+  search,
   streams,
   keys,
   scripts,

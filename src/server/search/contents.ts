@@ -31,8 +31,10 @@ export class ContentReader {
   private readonly definition: IndexDefinition;
   private readonly showsArrays: boolean;
   private readonly paths = new Map<ByteText, JsonPath>();
+  private readonly places: ReadonlyMap<ByteText, number>;
 
   constructor(definition: IndexDefinition, dialect: number) {
+    this.places = new Map(definition.attributes.map(({ identifier }, place) => [identifier, place]));
     this.definition = definition;
     this.showsArrays = dialect >= ARRAY_DIALECT;
   }
@@ -45,7 +47,7 @@ export class ContentReader {
 
   /** A JSON document, or the fields of a hash. As in Redis, those that hold its score, language and payload are hidden. */
   whole(view: View, row: Row): Content[] {
-    const { on, scoreField, languageField, payloadField } = this.definition;
+    const { on, attributes, scoreField, languageField, payloadField } = this.definition;
     if (on === 'json') return [{ source: ROOT, name: ROOT, value: this.rootText(view, row) }];
     const contents: Content[] = [];
     eachStep(new HashFields(view.elements(row), view.expiryMs).walk({}), (key, value) => {
@@ -53,7 +55,9 @@ export class ContentReader {
       if (name === scoreField || name === languageField || name === payloadField) return;
       contents.push({ source: name, name, value: latin1(value) });
     });
-    return contents;
+    // A hash does not remember the order in which its fields were written, but applications mostly use that of the schema.
+    const placeOf = ({ name }: Content): number => this.places.get(name) ?? attributes.length;
+    return contents.sort((a, b) => placeOf(a) - placeOf(b));
   }
 
   /** Omits what the key does not have. */

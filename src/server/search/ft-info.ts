@@ -5,6 +5,7 @@ import { DecimalReply, type Reply, SetReply, SimpleString } from '../../commands
 import type { Sliced } from '../../commands/sliced.ts';
 import { documentOf } from '../../keyspace/indexes/view-document.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
+import { MAX_CURSORS } from '../../run/search/cursor-table.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import { type Attribute, attributeNamed, type IndexDefinition } from '../../search/definition.ts';
@@ -34,6 +35,7 @@ function* info(call: Call): Sliced<Reply> {
   const index = yield* indexNamed(call, UNKNOWN_INDEX);
   const { definition } = index;
   const { documents, entries, failures, lastFailure, slots, builtSlots } = yield* call.server.search.info(call, index);
+  const cursors = call.server.cursors.counts(index.id);
   const stopWords: Entry[] =
     definition.stopWords === undefined ? [] : [['stopwords_list', definition.stopWords.map(bulk)]];
   return labeled([
@@ -63,7 +65,15 @@ function* info(call: Call): Sliced<Reply> {
         ...zeros('gc_numeric_trees_missed gc_blocks_denied'),
       ]),
     ],
-    ['cursor_stats', labeled(zeros('global_idle global_total index_capacity index_total', 0))],
+    [
+      'cursor_stats',
+      labeled([
+        ['global_idle', cursors.idle],
+        ['global_total', cursors.all],
+        ['index_capacity', MAX_CURSORS],
+        ['index_total', cursors.ofIndex],
+      ]),
+    ],
     ...stopWords,
     ['dialect_stats', labeled(zeros('dialect_1 dialect_2 dialect_3 dialect_4', 0))],
     [

@@ -1,4 +1,5 @@
 import type { ServerCommand } from '../server-command.ts';
+import { ftAggregateCommands } from './ft-aggregate.ts';
 import { ftConfigCommand } from './ft-config.ts';
 import { ftIndexCommands } from './ft-indexes.ts';
 import { ftInfoCommands } from './ft-info.ts';
@@ -9,5 +10,6 @@ export const searchCommands: readonly ServerCommand[] = [
   ...ftIndexCommands,
   ...ftInfoCommands,
   ...ftSearchCommands,
+  ...ftAggregateCommands,
   ftConfigCommand,
 ];

@@ -1,0 +1,193 @@
+/** FT.AGGREGATE and FT.CURSOR. They feed the matches of a query to a pipeline of src/search/aggregate/. */
+
+import { CommandError, wrongArity } from '../../commands/errors.ts';
+import { MapReply, OK, type Reply, SimpleString } from '../../commands/reply.ts';
+import type { Sliced } from '../../commands/sliced.ts';
+import { type Cursor, MAX_IDLE_MS } from '../../run/search/cursor-table.ts';
+import type { Caller, Hit, Index, Load } from '../../run/search/search-service.ts';
+import type { Server } from '../../run/server-state.ts';
+import { parseAggregation } from '../../search/aggregate/aggregate-parser.ts';
+import { completeRow } from '../../search/aggregate/loads.ts';
+import { Pipeline, type Results } from '../../search/aggregate/pipeline.ts';
+import type { Aggregation } from '../../search/aggregate/plan.ts';
+import { isList, type ResultRow, scalarText, type Value } from '../../search/aggregate/value.ts';
+import { ArgumentReader } from '../../search/argument-reader.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import type { DocumentSource } from '../../search/read-document.ts';
+import type { ServerCommand } from '../server-command.ts';
+import { ContentReader } from './contents.ts';
+import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
+
+/** Rows in each reply of a cursor without COUNT, as in Redis. */
+const DEFAULT_COUNT = 1000;
+
+export const ftAggregateCommands: readonly ServerCommand[] = [
+  ftRow({
+    name: 'ft.aggregate',
+    arity: -3,
+    syntax:
+      'index query [VERBATIM] [LOAD count field...] [TIMEOUT milliseconds:i] ' +
+      '[(GROUPBY count:i property... [(REDUCE function count:i argument... [AS name])]...)]... ' +
+      '[SORTBY count:i {property [ASC|DESC]}... [MAX rows:i]] [(APPLY expression AS name)]... [FILTER expression] ' +
+      '[LIMIT offset:i count:i] [WITHCURSOR [COUNT rows:i] [MAXIDLE milliseconds:i]] ' +
+      '[PARAMS count:i (name value)...] [SCORER scorer] [ADDSCORES] [DIALECT dialect:i]',
+    summary: 'Groups, sorts and transforms the keys that match a query.',
+    since: '1.1.0',
+    complexity: 'O(N) for N matches',
+    run: aggregate,
+  }),
+  {
+    ...ftRow({
+      name: 'ft.cursor',
+      arity: -4,
+      syntax: '(READ|DEL|GC) index cursor:i [COUNT rows:i]',
+      summary: 'Reads further results of FT.AGGREGATE, or deletes its cursor.',
+      since: '1.1.0',
+      run: cursorCommand,
+    }),
+    // EXEC and scripts may run a command again from the start, which would lose the rows of the first run.
+    flags: ['readonly', 'module', 'no_multi', 'noscript'],
+  },
+];
+
+function* aggregate(call: Call): Sliced<Reply> {
+  const { server } = call;
+  const index = yield* indexNamed(call);
+  const aggregation = parseAggregation(index.definition, defaultOptions(call), textsOf(call.args, 3));
+  const options = aggregation.cursor;
+  const cursor: Cursor = {
+    indexId: index.id,
+    pipeline: new Pipeline(aggregation, (bound) => Math.floor(server.env.random.next() * bound)),
+    nextPage: pagesOf(server, index, aggregation),
+    timeoutMs: aggregation.timeoutMs,
+    maxIdleMs: Math.min(options?.maxIdleMs ?? Infinity, MAX_IDLE_MS),
+    count: options === undefined ? Infinity : (options.count ?? DEFAULT_COUNT),
+  };
+  const { reply, isLast } = yield* read(call, cursor);
+  if (options === undefined) return reply;
+  return [reply, isLast ? 0 : server.cursors.open(cursor)];
+}
+
+function* cursorCommand(call: Call): Sliced<Reply> {
+  const { cursors } = call.server;
+  const subcommand = call.args.upper(1);
+  if (!['READ', 'DEL', 'GC'].includes(subcommand)) throw new CommandError('Unknown subcommand');
+  const [name = '', idText = '', ...rest] = textsOf(call.args, 2);
+  if (!/^\d+$/.test(idText)) throw new CommandError('Bad cursor ID');
+  const reader = new ArgumentReader(rest);
+  const count = subcommand === 'READ' && reader.take('COUNT') ? reader.integer('COUNT', 1) : undefined;
+  if (!reader.isAtEnd) throw new CommandError(wrongArity('ft.cursor'));
+  const index = yield* call.server.search.find(call, name);
+  if (index === undefined) throw new CommandError(`${name}: no such index`);
+  // Timers close idle cursors, so there is never one to collect.
+  if (subcommand === 'GC') return 0;
+
+  const id = Number(idText);
+  const cursor = cursors.borrow(id, index.id);
+  if (cursor === undefined) {
+    throw new CommandError(subcommand === 'DEL' ? 'Cursor does not exist' : `Cursor not found, id: ${idText}`);
+  }
+  let staysOpen = false;
+  try {
+    if (subcommand === 'DEL') return OK;
+    cursor.count = count ?? cursor.count;
+    const { reply, isLast } = yield* read(call, cursor);
+    staysOpen = !isLast;
+    return [reply, isLast ? 0 : id];
+  } finally {
+    if (staysOpen) cursors.giveBack(id);
+    else cursors.close(id);
+  }
+}
+
+/** Runs the pipeline until it has the rows for one reply. */
+function* read(call: Call, cursor: Cursor): Sliced<{ reply: Reply; isLast: boolean }> {
+  yield* withTimeout(call, cursor.timeoutMs, fill(call, cursor));
+  const results = cursor.pipeline.take(cursor.count);
+  return { reply: yield* resultsReply(call.client.protocol, results), isLast: results.isLast };
+}
+
+function* fill(caller: Caller, { pipeline, nextPage, count }: Cursor): Sliced<void> {
+  for (let signal = pipeline.advance(count); signal !== 'ready'; signal = pipeline.advance(count)) {
+    if (signal === 'pause') yield undefined;
+    else pipeline.supply(yield* nextPage(caller));
+  }
+}
+
+/** KNN has a single page: its nearest documents. */
+function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor['nextPage'] {
+  const { search, loads } = aggregation;
+  const load = loaderOf(aggregation);
+  const rowOf = (hit: Hit<ResultRow>): ResultRow =>
+    completeRow(hit.contents, hit, loads, search.request.showsScores === true);
+  if (search.nearest === undefined) {
+    const matches = server.search.matches(index, search, load);
+    return function* (caller) {
+      return (yield* matches.next(caller))?.map(rowOf);
+    };
+  }
+  const { count } = search.nearest;
+  const maximum = server.config.get('search-max-search-results');
+  if (count > maximum) throw new CommandError(`KNN exceeds maximum of ${maximum}`);
+  let isRead = false;
+  return function* (caller) {
+    if (isRead) return undefined;
+    const { hits } = yield* server.search.search(caller, index, search, {
+      offset: 0,
+      limit: count,
+      atMost: count,
+      load,
+    });
+    isRead = true;
+    return hits.map(rowOf);
+  };
+}
+
+function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultRow> {
+  const reader = new ContentReader(search.definition, search.request.dialect);
+  return (view, row) => {
+    const fields = new Map<ByteText, Value>();
+    if (loadsAll) for (const { name, value } of reader.whole(view, row)) fields.set(name, value);
+    let source: DocumentSource | undefined;
+    for (const load of loads) {
+      // The key's name is filled in later, but takes its place now.
+      const value = load.read === undefined ? null : load.read((source ??= reader.sourceOf(view, row)));
+      if (value !== undefined) fields.set(load.name, value);
+    }
+    return { fields, stamp: row.dirty ? Number.MAX_SAFE_INTEGER : row.before.modifiedStamp };
+  };
+}
+
+/** Rows that are turned into replies before other commands may run. */
+const REPLY_SLICE_ROWS = 1024;
+
+function* resultsReply(protocol: 2 | 3, { total, rows }: Results): Sliced<Reply> {
+  const replies: Reply[] = [];
+  for (const { fields } of rows) {
+    const map = new MapReply([...fields].map(([name, value]) => [bulk(name), valueReply(value)]));
+    replies.push(
+      protocol === 2
+        ? map
+        : labeled([
+            ['extra_attributes', map],
+            ['values', []],
+          ]),
+    );
+    if (replies.length % REPLY_SLICE_ROWS === 0) yield undefined;
+  }
+  if (protocol === 2) return [total, ...replies];
+  return labeled([
+    ['attributes', []],
+    ['format', new SimpleString('STRING')],
+    ['results', replies],
+    ['total_results', total],
+    ['warning', []],
+  ]);
+}
+
+/** Numbers are sent as text in both protocols. */
+function valueReply(value: Value): Reply {
+  if (isList(value)) return value.map(valueReply);
+  const text = scalarText(value);
+  return text === undefined ? null : bulk(text);
+}
