@@ -1,0 +1,123 @@
+/** Checks an index from outside: its records against each other, and its answers against the rows as commands see them. */
+
+import assert from 'node:assert/strict';
+import { bytesOf, latin1 } from '../../../src/util/bytes.ts';
+import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { lookup, type Store } from '../../../src/engine/store.ts';
+import { slotOfKey } from '../../../src/keyspace/indexes/coverage.ts';
+import {
+  indexStart,
+  RECORD_KEY_AT,
+  recordKey,
+  recordKind,
+  slotOfRecord,
+} from '../../../src/keyspace/indexes/index-keys.ts';
+import { keyHash, type LocalMatches, type LocalSearch, NOT_ASKED } from '../../../src/keyspace/indexes/local-search.ts';
+import { total } from '../../../src/keyspace/indexes/slot-totals.ts';
+import type { StoredIndex } from '../../../src/keyspace/indexes/stored-index.ts';
+import { putEntryChanges, termsKind } from '../../../src/keyspace/indexes/terms-record.ts';
+import { documentOf } from '../../../src/keyspace/indexes/view-document.ts';
+import type { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
+import { Miss } from '../../../src/keyspace/rows/miss.ts';
+import type { IndexDefinition } from '../../../src/search/definition.ts';
+import type { Document } from '../../../src/search/document.ts';
+import { matchDocument } from '../../../src/search/match.ts';
+import { compareRanked, type Ranked } from '../../../src/search/search.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
+
+/** The keys and values in [lower, upper), with one character per byte. */
+export async function recordsIn(store: Store, lower: Uint8Array, upper: Uint8Array): Promise<[string, string][]> {
+  const records: [string, string][] = [];
+  const cursor = store.cursor({ lower, upper });
+  for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
+    if (step === lookup.MISS) await cursor.load();
+    else records.push([latin1(cursor.key), latin1(cursor.value)]);
+  }
+  cursor.close();
+  return records;
+}
+
+/** The entries are those that the terms records list, and the totals count those records. */
+export async function assertRecordsAgree(store: Store, index: StoredIndex): Promise<void> {
+  const { number } = index;
+  const documents = Array.from({ length: SLOT_COUNT }, (_, slot) => index.totals.of(slot, total.DOCUMENTS));
+  const recordCount = index.totals.sum(total.RECORDS);
+  const [entries, records] = await Promise.all([
+    recordsIn(store, indexStart(number), recordKey(number, recordKind.PROGRESS)),
+    recordsIn(store, recordKey(number, recordKind.TERMS), indexStart(number + 1)),
+  ]);
+  const listed = new MemoryStore();
+  const batch = listed.newBatch();
+  const owner = { number, noteSeveralValues: () => {}, noteDue: () => {} };
+  for (const [key, record] of records) {
+    const after = bytesOf(record);
+    putEntryChanges(batch, owner, { key: key.slice(RECORD_KEY_AT), before: undefined, after, document: undefined });
+    const slot = slotOfRecord(bytesOf(key));
+    if (after[0] === termsKind.DOCUMENT) documents[slot] = (documents[slot] as number) - 1;
+  }
+  listed.write(batch);
+  const expected = await recordsIn(listed, indexStart(number), indexStart(number + 1));
+  assert.deepEqual(
+    entries.map(([key]) => key),
+    expected.map(([key]) => key),
+  );
+  assert.equal(recordCount, records.length);
+  assert.equal(
+    documents.findIndex((count) => count !== 0),
+    -1,
+    'a slot has the wrong number of documents',
+  );
+}
+
+/** Reads the documents of these keys through a view, without any index code that a search uses. */
+export async function documentsOf(
+  keyspace: Keyspace,
+  definition: IndexDefinition,
+  keys: readonly string[],
+  nowMs: number,
+): Promise<Map<string, Document>> {
+  const documents = new Map<string, Document>();
+  const view = keyspace.newView();
+  for (const key of keys) {
+    for (;;) {
+      view.begin(0, nowMs);
+      try {
+        const document = documentOf(view, view.row(bytesOf(key)), definition);
+        if (document !== undefined) documents.set(key, document);
+        break;
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        await thrown.load();
+      }
+    }
+  }
+  return documents;
+}
+
+/** Compares an answer with what follows from matching every document. Returns the number of matches. */
+export function assertAnswer(answer: LocalMatches, request: LocalSearch, documents: Map<string, Document>): number {
+  const { search, statistics, buckets, after, limit, watched } = request;
+  const bucketOf = (key: string): number => buckets?.ofSlot[slotOfKey(key)] ?? 0;
+  const all: Ranked[] = [];
+  const counts = new Uint32Array(buckets?.count ?? 1);
+  const hashes = new Uint32Array(counts.length);
+  for (const [key, document] of documents) {
+    const match = matchDocument(search, key, document, statistics);
+    const bucket = bucketOf(key);
+    if (match === undefined || bucket === NOT_ASKED) continue;
+    all.push({ key, sortValue: match.sortValue });
+    counts[bucket] = (counts[bucket] as number) + 1;
+    if (buckets !== undefined) hashes[bucket] = (hashes[bucket] as number) + keyHash(key);
+  }
+  all.sort((a, b) => compareRanked(search.order, a, b));
+  const rest = all.filter((match) => after === undefined || compareRanked(search.order, match, after) > 0);
+  const what = JSON.stringify({ id: request.id, ...search.request, limit, after, counts: request.counts });
+  const plain = (matches: readonly Ranked[]): string[] => matches.map(({ key, sortValue }) => `${key} ${sortValue}`);
+  assert.deepEqual(plain(answer.matches), plain(rest.slice(0, limit)), what);
+  assert.equal(answer.hasMore, rest.length > limit, what);
+  if (request.counts === false) return all.length;
+  assert.deepEqual([answer.counts, answer.hashes], [counts, hashes], what);
+  const watchedMatches = all.map(({ key }) => key).filter((key) => watched?.has(key));
+  assert.deepEqual(answer.watchedMatches.toSorted(), watchedMatches.toSorted(), what);
+  return all.length;
+}

@@ -1,0 +1,133 @@
+/** A standalone keyspace with commands and indexes, over the real engine on a simulated disk. */
+
+import { bytesOf } from '../../../src/util/bytes.ts';
+import { overTurns, type Sliced } from '../../../src/commands/sliced.ts';
+import type { Reply } from '../../../src/commands/reply.ts';
+import type { Engine } from '../../../src/engine/engine.ts';
+import type { EngineOptions } from '../../../src/engine/options.ts';
+import { lookup } from '../../../src/engine/store.ts';
+import { type Env, sleep } from '../../../src/env/env.ts';
+import type { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
+import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
+import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
+import { rowFilterState } from '../../../src/keyspace/rows/row-filter-state.ts';
+import { FIRST_INDEX_PREFIX, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
+import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
+import { Client } from '../../../src/run/client.ts';
+import type { ClientConnection } from '../../../src/run/client-connection.ts';
+import { Dispatcher } from '../../../src/run/dispatch.ts';
+import { PendingReply, whenSettled } from '../../../src/run/pending-reply.ts';
+import { Server } from '../../../src/run/server-state.ts';
+import { allCommands } from '../../../src/server/all-commands.ts';
+import { SimDisk } from '../../sim/disk.ts';
+import { openSimEngine } from '../../sim/engine-open.ts';
+import { EventLoop, type Life } from '../../sim/event-loop.ts';
+import { Prng } from '../../sim/prng.ts';
+import { argsOf, show } from '../../support/command-runner.ts';
+import { silent } from '../../support/silent-log.ts';
+
+const ROW_THREAD = new URL('../../../src/keyspace/rows/row-thread.js', import.meta.url).href;
+
+export class IndexedNode {
+  readonly loop = new EventLoop();
+  engine!: Engine;
+  keyspace!: Keyspace;
+  keysPerSecond = 1_000_000;
+  /** The share of lookups of current index records that miss, as with a cold cache and a slow disk. */
+  coldShare = 0;
+  private readonly random: Prng;
+  private readonly disk: SimDisk;
+  private readonly options: Partial<EngineOptions>;
+  private life!: Life;
+  private dispatcher!: Dispatcher;
+  private client!: Client;
+  private ceiling = 0;
+  private lives = 0;
+
+  private constructor(seed: number, options: Partial<EngineOptions>) {
+    this.random = new Prng(seed).split('node');
+    this.disk = new SimDisk({ loop: this.loop, random: this.random.split('disk') });
+    this.options = options;
+  }
+
+  static async start(seed: number, options: Partial<EngineOptions> = {}): Promise<IndexedNode> {
+    const node = new IndexedNode(seed, { memtableBytes: 1 << 20, ...options });
+    await node.open(false);
+    return node;
+  }
+
+  get indexes(): LocalIndexes {
+    return this.keyspace.indexes;
+  }
+
+  get nowMs(): number {
+    return this.loop.clock.wallMs();
+  }
+
+  /** A power cut may lose the latest writes. With `hasLostRecords` the node starts as it does after `kvorum repair`. */
+  async restart(how: 'stop' | 'kill' | 'power cut', hasLostRecords = false): Promise<void> {
+    if (how === 'stop') await this.loop.settle(this.indexes.stop().then(() => this.engine.close()));
+    else this.engine.flushGroup();
+    this.life.kill();
+    if (how === 'power cut') this.disk.powerCut();
+    else this.disk.kill();
+    await this.open(hasLostRecords);
+  }
+
+  /** Runs a command, whose words have one character per byte, and returns its reply as plain values. */
+  async run(...words: readonly string[]): Promise<unknown> {
+    while (this.engine.writeDelayMs > 0 || this.engine.refusal !== undefined) await this.wait(5);
+    const reply = this.dispatcher.execute(this.client, argsOf(words.map(bytesOf)));
+    if (reply instanceof PendingReply) return show(await this.loop.settle(whenSettled(reply)));
+    return show((reply instanceof Promise ? await this.loop.settle(reply) : reply) as Reply);
+  }
+
+  /** Runs the first slice now, and the others whenever the loop is driven. */
+  begin<T>(slices: Sliced<T>): Promise<T> {
+    const first = slices.next();
+    return first.done === true ? Promise.resolve(first.value) : overTurns(slices, first.value, this.life);
+  }
+
+  finish<T>(slices: Sliced<T>): Promise<T> {
+    return this.loop.settle(this.begin(slices));
+  }
+
+  wait(ms: number): Promise<void> {
+    return this.loop.settle(sleep(this.life, ms));
+  }
+
+  async untilBuilt(): Promise<void> {
+    for (let waitedMs = 0; this.indexes.stored.some((index) => !index.isComplete || index.pending.size > 0); waitedMs += 20) {
+      if (waitedMs > 600_000) throw new Error('the backfill does not end');
+      await this.wait(20);
+    }
+  }
+
+  private async open(hasLostRecords: boolean): Promise<void> {
+    const { loop } = this;
+    const random = this.random.split(`life ${this.lives++}`);
+    const life = (this.life = loop.life());
+    const disk = this.disk.mount(life);
+    const state = new KeyspaceState();
+    const rules = { moduleUrl: ROW_THREAD, filterState: () => rowFilterState(state, false) };
+    const opening = openSimEngine({ loop, life, disk, random, engine: this.options, hooks: state.hooks, rules });
+    const store = (this.engine = await loop.settle(opening));
+    const get = store.get.bind(store);
+    store.get = (key, length, found) =>
+      slotOfHead(key) >= FIRST_INDEX_PREFIX && random.chance(this.coldShare) ? lookup.MISS : get(key, length, found);
+    await loop.settle(state.load(store));
+    const persist = (ceiling: number): void => {
+      this.ceiling = ceiling;
+    };
+    const hlc = new Hlc({ wallMs: () => this.nowMs, ceiling: this.ceiling, persist });
+    const keyspace = (this.keyspace = new Keyspace({ store, state, hlc, actor: 1 }));
+    const env = { clock: loop.clock, timers: life, random, log: silent } as Partial<Env> as Env;
+    const server = new Server({ env, keyspace });
+    this.dispatcher = new Dispatcher(server, allCommands(server));
+    server.setCommands(this.dispatcher.table.rows);
+    const connection = { isOpen: true } as ClientConnection;
+    this.client = new Client({ id: 1, server, connection, nowMs: this.nowMs, authenticated: true });
+    await loop.settle(keyspace.indexes.load(hasLostRecords));
+    keyspace.indexes.start({ env, keysPerSecond: () => this.keysPerSecond });
+  }
+}
