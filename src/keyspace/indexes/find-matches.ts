@@ -33,7 +33,7 @@ export function* findMatches(
   index: StoredIndex | undefined,
   request: LocalSearch,
 ): Sliced<LocalMatches> {
-  const snapshot = new SnapshotSearch(searched, index, request.search.definition, request);
+  const snapshot = new SnapshotSearch(searched, index, request);
   try {
     return yield* new MatchFinder(searched.store, snapshot, request).run(index);
   } finally {

@@ -19,7 +19,7 @@ export function* findStatistics(
   index: StoredIndex | undefined,
   request: StatisticsRequest,
 ): Sliced<Statistics> {
-  const snapshot = new SnapshotSearch(searched, index, request.search.definition, request);
+  const snapshot = new SnapshotSearch(searched, index, request);
   try {
     const built = index === undefined ? undefined : yield* fromEntries(snapshot, index, request);
     const counter = new StatisticsCounter(request.search);

@@ -15,14 +15,12 @@ import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import type { IndexHook, WrittenRow } from '../rows/row-writer.ts';
 import { Backfill, type BackfillOptions } from './backfill.ts';
 import { describePlan } from './describe-plan.ts';
-import { findFigures } from './find-figures.ts';
 import { findMatches } from './find-matches.ts';
 import { findStatistics } from './find-statistics.ts';
 import { catalogKey, INDEX_NUMBERS, indexStart, numberOfCatalogKey } from './index-keys.ts';
 import { IndexWriter } from './index-writer.ts';
 import {
   type Buckets,
-  type FiguresRequest,
   type IdentifiedIndex,
   type IndexFigures,
   type LocalMatches,
@@ -143,10 +141,6 @@ export class LocalIndexes implements IndexHook {
 
   explain(id: string, search: Search): string[] {
     return describePlan(this.find(id), search);
-  }
-
-  *info(request: FiguresRequest): Sliced<IndexFigures> {
-    return yield* findFigures(this, this.find(request.id), request);
   }
 
   figures(id: string, buckets?: Buckets): IndexFigures {

@@ -20,21 +20,14 @@ export interface Buckets {
   readonly ofSlot: Uint16Array;
 }
 
-export interface IndexRequest {
+export interface StatisticsRequest {
   /** If this replica has no entries for the index, it scans the keys instead. */
   readonly id: string;
+  readonly search: Search;
   /** By default all slots are asked, and form one bucket. */
   readonly buckets?: Buckets | undefined;
   /** Keys and hash fields whose deadline is at or before this time do not exist. */
   readonly nowMs: number;
-}
-
-export interface FiguresRequest extends IndexRequest {
-  readonly definition: IndexDefinition;
-}
-
-export interface StatisticsRequest extends IndexRequest {
-  readonly search: Search;
 }
 
 export interface LocalSearch extends StatisticsRequest {
@@ -63,7 +56,7 @@ export interface LocalMatches {
   readonly sequence: number;
 }
 
-/** What FT.INFO reports about the asked slots of one replica. During a large backfill the counts are too low. */
+/** What FT.INFO reports about the asked slots of one replica. During a backfill it covers the keys indexed so far. */
 export interface IndexFigures {
   readonly documents: number;
   /** Keys that are not in the index because a value does not fit its attribute. */

@@ -3,7 +3,6 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import type { IndexDefinition } from '../../search/definition.ts';
 import { type Document, IndexingFailure } from '../../search/document.ts';
 import type { Plan } from '../../search/term.ts';
 import type { FlushMarks } from '../rows/deadline-index.ts';
@@ -11,11 +10,10 @@ import { Coverage, IGNORED } from './coverage.ts';
 import { coveredRowsOf } from './covered-rows.ts';
 import { DocumentReader, DocumentScan } from './document-reader.ts';
 import type { KeyStream } from './key-streams.ts';
-import type { IndexRequest } from './local-search.ts';
+import type { StatisticsRequest } from './local-search.ts';
 import { type PlanLimits, PlanStreams } from './plan-streams.ts';
 import { RangeWalk } from './range-walk.ts';
 import { cost, Reading, type Sliced } from './reading.ts';
-import type { Read } from './row-document.ts';
 import type { StoredIndex } from './stored-index.ts';
 
 export interface SearchedStore {
@@ -36,15 +34,10 @@ export class SnapshotSearch {
   readonly limits: PlanLimits;
   private readonly reader: DocumentReader;
 
-  constructor(
-    searched: SearchedStore,
-    index: StoredIndex | undefined,
-    definition: IndexDefinition,
-    request: IndexRequest,
-  ) {
+  constructor(searched: SearchedStore, index: StoredIndex | undefined, request: StatisticsRequest) {
     const { store, state, database, limits } = searched;
     const reading = (this.reading = new Reading(store));
-    const rows = coveredRowsOf(definition);
+    const rows = coveredRowsOf(request.search.definition);
     this.coverage = new Coverage(index, request.buckets);
     this.limits = limits;
     this.reader = new DocumentReader({ reading, rows, marks: state, database, nowMs: request.nowMs });
@@ -56,11 +49,6 @@ export class SnapshotSearch {
 
   streamsOf(index: StoredIndex): PlanStreams {
     return new PlanStreams(this.reading, index.number, this.limits);
-  }
-
-  /** Throws `Miss`. */
-  read(key: ByteText): Read {
-    return this.reader.read(key);
   }
 
   /** Throws `Miss`. */
@@ -112,15 +100,7 @@ export class SnapshotSearch {
   }
 
   /** Visits the documents of the slots that are scanned. */
-  scan(visit: (key: ByteText, slot: number, document: Document) => void): Sliced<void> {
-    return this.scanRows((key, slot, read) => {
-      if (read !== undefined && !(read instanceof IndexingFailure)) visit(key, slot, read);
-      return true;
-    });
-  }
-
-  /** Visits the covered rows of the slots that are scanned, until `visit` returns false. */
-  *scanRows(visit: (key: ByteText, slot: number, read: Read) => boolean): Sliced<void> {
+  *scan(visit: (key: ByteText, slot: number, document: Document) => void): Sliced<void> {
     const { coverage } = this;
     if (!coverage.scansAnySlot) return;
     let firstSlot = 0;
@@ -130,7 +110,10 @@ export class SnapshotSearch {
     if (firstSlot === endSlot) return;
     const scan = new DocumentScan(this.reader, { firstSlot, endSlot, isWanted: (slot) => coverage.scans(slot) });
     yield* this.reading.run(() => {
-      while (scan.next()) if (!visit(scan.key, scan.slot, scan.read)) return;
+      while (scan.next()) {
+        const { key, slot, read } = scan;
+        if (read !== undefined && !(read instanceof IndexingFailure)) visit(key, slot, read);
+      }
     });
   }
 }
