@@ -11,6 +11,7 @@
  *     million            collections of a million elements: cost of a step, longest turn of the event loop
  *     large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
  *     transactions       three nodes: transactions on rows that are shared, and on others
+ *     search             secondary indexes: queries, writes, backfill, text and vectors, beside Kvrocks
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
  *     order              what the order of pipelined commands costs at three and five nodes
@@ -32,6 +33,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   million: () => import('./million.ts'),
   'large-strings': () => import('./large-strings.ts'),
   transactions: () => import('./transactions.ts'),
+  search: () => import('./search.ts'),
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
   order: () => import('./order.ts'),
@@ -53,6 +55,7 @@ const HELP = `npm run bench -- [MODE] [options]
   million            collections of a million elements
   large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
   transactions       transactions at three nodes, on shared rows and on others
+  search             secondary indexes: queries, writes, backfill, text and vectors
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
   order              what the order of pipelined commands costs at three and five nodes

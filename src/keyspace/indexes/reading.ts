@@ -13,6 +13,9 @@ export const cost = { STEP: 1, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, BYTES_PER_UNIT
 /** The work of one slice, which takes about a millisecond. */
 const SLICE_COST = 4_000;
 
+/** Tombstones that a cursor skips in one tick. */
+const MAX_PASSED = 5_000;
+
 /** Thrown when a slice has done its share of work. */
 const REST = new Miss(() => Promise.resolve());
 
@@ -66,7 +69,7 @@ export class Reading extends StoredRecords {
   }
 
   cursor(lower: Uint8Array, upper: Uint8Array, reverse = false): Cursor {
-    const cursor = this.store.cursor({ lower, upper, reverse, snapshot: this.snapshot });
+    const cursor = this.store.cursor({ lower, upper, reverse, snapshot: this.snapshot, mostPassed: MAX_PASSED });
     this.cursors.add(cursor);
     return cursor;
   }
@@ -126,5 +129,6 @@ export class Reading extends StoredRecords {
 
 function isFound(cursor: Cursor, step: Lookup): boolean {
   if (step !== lookup.MISS) return step === lookup.FOUND;
-  throw new Miss(() => cursor.load());
+  // EXEC starts over after a real miss, and would then skip the same tombstones again and again.
+  throw cursor.isResting ? REST : new Miss(() => cursor.load());
 }

@@ -51,12 +51,9 @@ export function* firstBySortedWalk(options: SortedWalk): Sliced<readonly Ranked[
   const isComplete = yield* reading.run(() => {
     for (; isOnEntry || walk.next(); isOnEntry = false) {
       isOnEntry = true;
-      const sortValue = numberOfTerm(walk.value);
-      const { last } = collector;
-      // In reverse, the keys of equal values come in descending order, so all of them must be seen.
-      if (last !== undefined && (!isDescending || sortValue !== last.sortValue)) return true;
+      if (collector.last !== undefined) return true;
       if (reading.spent > lastCost) return false;
-      if (options.isMatch(walk.key)) collector.rank(walk.key, sortValue);
+      if (options.isMatch(walk.key)) collector.rank(walk.key, numberOfTerm(walk.value));
     }
     // Matches without the attribute have no entry, and sort last.
     return options.isRequired || collector.last !== undefined;

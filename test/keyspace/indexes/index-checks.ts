@@ -40,7 +40,8 @@ export async function recordsIn(store: Store, lower: Uint8Array, upper: Uint8Arr
 /** The entries are those that the terms records list, and the totals count those records. */
 export async function assertRecordsAgree(store: Store, index: StoredIndex): Promise<void> {
   const { number } = index;
-  const documents = Array.from({ length: SLOT_COUNT }, (_, slot) => index.totals.of(slot, total.DOCUMENTS));
+  const documents = new Int32Array(SLOT_COUNT);
+  for (let slot = 0; slot < SLOT_COUNT; slot++) documents[slot] = index.totals.of(slot, total.DOCUMENTS);
   const recordCount = index.totals.sum(total.RECORDS);
   const [entries, records] = await Promise.all([
     recordsIn(store, indexStart(number), recordKey(number, recordKind.PROGRESS)),

@@ -97,7 +97,11 @@ export class IndexedNode {
   }
 
   async untilBuilt(): Promise<void> {
-    for (let waitedMs = 0; this.indexes.stored.some((index) => !index.isComplete || index.pending.size > 0); waitedMs += 20) {
+    for (
+      let waitedMs = 0;
+      this.indexes.stored.some((index) => !index.isComplete || index.pending.size > 0);
+      waitedMs += 20
+    ) {
       if (waitedMs > 600_000) throw new Error('the backfill does not end');
       await this.wait(20);
     }

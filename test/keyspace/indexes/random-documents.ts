@@ -131,7 +131,14 @@ function condition(random: Prng): string {
 function clause(random: Prng, depth: number): string {
   if (depth === 0 || random.chance(0.3)) return condition(random);
   const [a, b] = [clause(random, depth - 1), clause(random, depth - 1)];
-  return random.pick([`(${a} ${b})`, `(${a} ${b})`, `((${a}) | (${b}))`, `(-(${a}))`, `(${a} -(${b}))`, `(${a} ~(${b}))`]);
+  return random.pick([
+    `(${a} ${b})`,
+    `(${a} ${b})`,
+    `((${a}) | (${b}))`,
+    `(-(${a}))`,
+    `(${a} -(${b}))`,
+    `(${a} ~(${b}))`,
+  ]);
 }
 
 export function randomRequest(random: Prng): SearchRequest {

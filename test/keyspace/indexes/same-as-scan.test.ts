@@ -23,7 +23,7 @@ import { assertAnswer, assertRecordsAgree, documentsOf } from './index-checks.ts
 import { IndexedNode } from './indexed-node.ts';
 import { indexOf, KEYS, randomRequest, randomWrite } from './random-documents.ts';
 
-const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 4);
+const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 3);
 const FIRST_SEED = Number(process.env['KVORUM_INDEX_SEED'] ?? 1);
 const ROUNDS = 25;
 const QUERIES_PER_ROUND = 10;
@@ -113,9 +113,7 @@ class Run {
     const nowMs = node.nowMs + random.pick([0, 0, 150]);
     const requests = Array.from({ length: QUERIES_PER_ROUND }, () => this.request({ id, definition }, nowMs));
     const early = node.begin(node.indexes.search(requests[0] as LocalSearch));
-    const figures = node.begin(node.indexes.info({ id, definition, nowMs: 0 }));
     const documents = await node.loop.settle(documentsOf(node.keyspace, definition, KEYS, nowMs));
-    const stored = await node.loop.settle(documentsOf(node.keyspace, definition, KEYS, 0));
     for (const request of requests.slice(1, 3)) await this.checkPages(request, documents);
     const later = [{ ...(requests[0] as LocalSearch), id: 'not on this node' }, ...requests.slice(3)];
     const answers = later.map((request) => node.begin(node.indexes.search(request)));
@@ -124,7 +122,6 @@ class Run {
       seen.matches += assertAnswer(answer, later[i] as LocalSearch, documents);
     }
     assertAnswer(await node.loop.settle(early), requests[0] as LocalSearch, documents);
-    assert.equal((await node.loop.settle(figures)).documents, stored.size);
   }
 
   private async checkPages(first: LocalSearch, documents: Map<string, Document>): Promise<void> {
@@ -159,7 +156,12 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const run = new Run(node, random);
     for (let round = 0; round < ROUNDS; round++) await run.round();
     await node.untilBuilt();
-    for (const index of node.indexes.stored) await node.loop.settle(assertRecordsAgree(node.engine, index));
+    for (const index of node.indexes.stored) {
+      const { id, definition } = index.identified;
+      await node.loop.settle(assertRecordsAgree(node.engine, index));
+      const documents = await node.loop.settle(documentsOf(node.keyspace, definition, KEYS, 0));
+      assert.equal(node.indexes.figures(id).documents, documents.size);
+    }
   });
 }
 

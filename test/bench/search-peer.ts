@@ -1,0 +1,153 @@
+/** A server or cluster under the search benchmark, and the measurements that it takes of one. */
+
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { encodeCommand, RawClient, type Word } from '../support/raw-client.ts';
+import { RespError, type RespValue } from '../support/resp-decoder.ts';
+import type { ServerProcess } from '../support/server-process.ts';
+import { cpuUs, residentBytes } from './process-cpu.ts';
+import { quantile } from './statistics.ts';
+
+export type Command = readonly Word[];
+
+/** Commands in flight while data is loaded. */
+const LOAD_PIPELINE = 200;
+
+/** A query is repeated at most this often and for this long. */
+const MAX_RUNS = 3_000;
+const MAX_QUERY_MS = 1_500;
+
+export interface Latency {
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly maxMs: number;
+}
+
+export class SearchPeer {
+  readonly isKvorum: boolean;
+  readonly servers: ServerProcess[];
+  private client: RawClient;
+
+  private constructor(servers: ServerProcess[], isKvorum: boolean, client: RawClient) {
+    this.servers = servers;
+    this.isKvorum = isKvorum;
+    this.client = client;
+  }
+
+  /** The first server is the one that is asked. */
+  static async over(servers: ServerProcess[], isKvorum: boolean): Promise<SearchPeer> {
+    return new SearchPeer(servers, isKvorum, await connectTo(servers));
+  }
+
+  async reconnect(): Promise<void> {
+    await this.client.close();
+    this.client = await connectTo(this.servers);
+  }
+
+  async stop(): Promise<void> {
+    await this.client.close();
+    await Promise.all(this.servers.map((server) => server.stop()));
+  }
+
+  async call(...words: Command): Promise<RespValue> {
+    return checked(await this.client.call(...words), words);
+  }
+
+  /** The processor time of all servers and their threads so far. */
+  cpuUs(): number {
+    return this.servers.reduce((sum, { pid }) => sum + cpuUs(pid), 0);
+  }
+
+  /** The resident memory of the largest server. */
+  residentBytes(): number {
+    return Math.max(...this.servers.map(({ pid }) => residentBytes(pid)));
+  }
+
+  /** Runs `count` commands, and returns the processor time of each in µs, including the flushes and compactions. */
+  async cost(
+    count: number,
+    commandOf: (i: number) => Command,
+    { clients = 1, pipeline = LOAD_PIPELINE } = {},
+  ): Promise<number> {
+    const connections = await Promise.all(Array.from({ length: clients }, () => connectTo(this.servers)));
+    const before = this.cpuUs();
+    let next = 0;
+    await Promise.all(
+      connections.map(async (client) => {
+        while (next < count) {
+          const commands = Array.from({ length: Math.min(pipeline, count - next) }, () => commandOf(next++));
+          client.send(Buffer.concat(commands.map(encodeCommand)));
+          for (const words of commands) checked(await client.reply(), words);
+        }
+        await client.close();
+      }),
+    );
+    await this.untilQuiet();
+    return (this.cpuUs() - before) / count;
+  }
+
+  /** Waits until the background work that earlier writes have caused is done. */
+  async untilQuiet(): Promise<void> {
+    for (let before = -Infinity; this.cpuUs() - before > 10_000 * this.servers.length; await delay(200)) {
+      before = this.cpuUs();
+    }
+  }
+
+  /** Runs one query after another. The first third warms up the server, and is not counted. */
+  async latency(commandOf: (i: number) => Command): Promise<Latency & { readonly reply: RespValue }> {
+    const times: number[] = [];
+    let reply: RespValue = null;
+    const endMs = performance.now() + MAX_QUERY_MS;
+    while (times.length < 2 || (times.length < MAX_RUNS && performance.now() < endMs)) {
+      const words = commandOf(times.length);
+      const beganMs = performance.now();
+      reply = await this.call(...words);
+      times.push(performance.now() - beganMs);
+    }
+    return { ...latencyOf(times.slice(Math.ceil(times.length / 3))), reply };
+  }
+
+  /** The latency of another client, which sends a command every millisecond until `work` is done. */
+  async latencyDuring(work: Promise<unknown>, commandOf: (i: number) => Command): Promise<Latency> {
+    const client = await connectTo(this.servers);
+    const state = { isDone: false };
+    const ended = work.finally(() => (state.isDone = true));
+    ended.catch(() => undefined);
+    const times: number[] = [];
+    while (!state.isDone) {
+      const words = commandOf(times.length);
+      const beganMs = performance.now();
+      checked(await client.call(...words), words);
+      times.push(performance.now() - beganMs);
+      await delay(1);
+    }
+    await client.close();
+    await ended;
+    return latencyOf(times);
+  }
+
+  async info(index: string, field: string): Promise<string> {
+    const reply = (await this.call('FT.INFO', index)) as readonly RespValue[];
+    return String(reply[reply.indexOf(field) + 1] as string | number);
+  }
+
+  /** Kvrocks builds an index before it replies to FT.CREATE. */
+  async createIndex(index: string, rest: string): Promise<void> {
+    await this.call('FT.CREATE', index, ...rest.split(' '));
+    while (this.isKvorum && (await this.info(index, 'indexing')) !== '0') await delay(250);
+  }
+}
+
+function connectTo(servers: readonly ServerProcess[]): Promise<RawClient> {
+  return RawClient.connect({ port: (servers[0] as ServerProcess).port });
+}
+
+function checked(reply: RespValue, words: Command): RespValue {
+  if (reply instanceof RespError) throw new Error(`${words.slice(0, 3).join(' ')}: ${reply.message}`);
+  return reply;
+}
+
+function latencyOf(times: readonly number[]): Latency {
+  const sorted = times.toSorted((a, b) => a - b);
+  return { p50Ms: quantile(sorted, 0.5), p99Ms: quantile(sorted, 0.99), maxMs: quantile(sorted, 1) };
+}

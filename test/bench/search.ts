@@ -1,0 +1,266 @@
+/** Secondary indexes: queries, the cost of writes, the backfill, memory, restarts, text and vectors. */
+
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { Prng } from '../sim/prng.ts';
+import { startCluster } from '../support/cluster-process.ts';
+import { commandLine, refuse } from '../support/command-line.ts';
+import type { RespValue } from '../support/resp-decoder.ts';
+import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { hasKvrocks, KVROCKS_HELP, startKvrocks } from './kvrocks.ts';
+import { type Command, type Latency, SearchPeer } from './search-peer.ts';
+import { fixed, machine, markdownTable } from './statistics.ts';
+
+const PARTS = ['query', 'write', 'text', 'knn'];
+
+const HELP = `npm run bench -- search [options]
+  --documents N     hashes with three indexed fields (default 1000000). The part write uses a quarter as many,
+                    text a twentieth, and knn up to a tenth
+  --nodes N         nodes (default 1)
+  --only LIST       parts (default ${PARTS.join(',')}). query includes the backfill, memory and a restart
+  --no-kvrocks      leave Kvrocks out. It runs the parts query and write, beside a single node
+  --node-flags TEXT options for the node processes, such as --cpu-prof
+${KVROCKS_HELP}
+`;
+
+const SCHEMA = 'ON HASH PREFIX 1 doc: SCHEMA user TAG status TAG price NUMERIC';
+
+/** A prime that scatters consecutive numbers over the documents. */
+const STRIDE = 7_919;
+
+const MIB = 1 << 20;
+
+type Report = (row: string, figure: string) => void;
+
+/** Each user has ten documents, each status a tenth of all, and each price one. */
+function hset(documents: number, i: number, version = 0): Command {
+  const user = `u${(i + version) % Math.ceil(documents / 10)}`;
+  const price = ((i + version) * STRIDE) % documents;
+  return [
+    'HSET',
+    `doc:${i}`,
+    'user',
+    user,
+    'status',
+    `s${(Math.floor(i / 7) + version) % 10}`,
+    'price',
+    price,
+    'note',
+    'n'.repeat(60),
+  ];
+}
+
+function latencyText({ p50Ms, p99Ms }: Latency): string {
+  return `${fixed(p50Ms, 2)} / ${fixed(p99Ms, 2)}`;
+}
+
+function totalOf(reply: RespValue): number {
+  return Number((reply as readonly RespValue[])[0]);
+}
+
+interface Query {
+  readonly name: string;
+  words(i: number): Command;
+  /** Kvrocks stops at the limit and has no total, so queries that mostly count are not compared. */
+  readonly isInKvrocks?: boolean;
+}
+
+function queriesOver(documents: number): Query[] {
+  const some = (i: number, limit: number): number => (i * STRIDE) % Math.max(1, Math.floor(limit));
+  const user = (i: number): string => `@user:{u${some(i, documents / 10)}}`;
+  const prices = (i: number, count: number): string => {
+    const least = some(i, documents - count);
+    return `@price:[${least} ${least + count - 1}]`;
+  };
+  return [
+    { name: 'TAG, 10 matches', words: (i) => [user(i)], isInKvrocks: true },
+    { name: 'NUMERIC, 100 matches', words: (i) => [prices(i, 100)], isInKvrocks: true },
+    { name: 'NUMERIC, 1,000 matches', words: (i) => [prices(i, 1_000)], isInKvrocks: true },
+    { name: 'selective TAG and wide NUMERIC', words: (i) => [`${user(i)} @price:[10 +inf]`], isInKvrocks: true },
+    { name: 'wide TAG and selective NUMERIC', words: (i) => [`@status:{s1} ${prices(i, 100)}`], isInKvrocks: true },
+    { name: '*', words: () => ['*'] },
+    { name: '* SORTBY price DESC', words: () => ['*', 'SORTBY', 'price', 'DESC'], isInKvrocks: true },
+    { name: 'TAG, a tenth of all', words: (i) => [`@status:{s${i % 10}}`] },
+    { name: 'TAG, a tenth of all, SORTBY price', words: (i) => [`@status:{s${i % 10}}`, 'SORTBY', 'price'] },
+  ];
+}
+
+async function measureQuery(peer: SearchPeer, report: Report, index: string, { name, words }: Query): Promise<void> {
+  const latency = await peer.latency((i) => ['FT.SEARCH', index, ...words(i), 'LIMIT', 0, 10]);
+  if (totalOf(latency.reply) === 0) throw new Error(`the query '${name}' found nothing`);
+  report(`${name}, LIMIT 10: p50 / p99 ms`, latencyText(latency));
+}
+
+async function queries(peer: SearchPeer, report: Report, documents: number): Promise<void> {
+  await peer.cost(documents, (i) => hset(documents, i));
+  report('memory before FT.CREATE, MiB', fixed(peer.residentBytes() / MIB, 0));
+  const other = (i: number): Command =>
+    i % 2 === 0 ? ['HGET', `doc:${(i * STRIDE) % documents}`, 'user'] : ['SET', 'other', i];
+  report('another client without a backfill: p50 / p99 ms', latencyText(await peer.latencyDuring(delay(1_000), other)));
+  const beganMs = performance.now();
+  const during = await peer.latencyDuring(peer.createIndex('docs', SCHEMA), other);
+  report('backfill, s', fixed((performance.now() - beganMs) / 1000, 1));
+  report('another client during the backfill: p50 / p99 ms', latencyText(during));
+  report('another client during the backfill: longest, ms', fixed(during.maxMs, 1));
+  await peer.untilQuiet();
+  const all = queriesOver(documents);
+  for (const query of all)
+    if (peer.isKvorum || query.isInKvrocks === true) await measureQuery(peer, report, 'docs', query);
+  report('memory after the queries, MiB', fixed(peer.residentBytes() / MIB, 0));
+  if (!peer.isKvorum) return;
+  const sizes = (await peer.call('CONFIG', 'GET', 'block-cache-size', 'memtable-size')) as readonly string[];
+  for (let i = 0; i < sizes.length; i += 2) report(`${sizes[i]}, MiB`, fixed(Number(sizes[i + 1]) / MIB, 0));
+  if (peer.servers.length === 1) await restart(peer, report, all[0] as Query);
+}
+
+async function restart(peer: SearchPeer, report: Report, query: Query): Promise<void> {
+  const old = peer.servers[0] as ServerProcess;
+  await old.kill();
+  old.disown();
+  const server = await startKvorum({ directory: old.directory, ownsDirectory: true });
+  peer.servers[0] = server;
+  await peer.reconnect();
+  report('start after kill -9, ms', fixed(server.startMs, 0));
+  const beganMs = performance.now();
+  await peer.call('FT.SEARCH', 'docs', ...query.words(1));
+  report('first query after the start, ms', fixed(performance.now() - beganMs, 1));
+  report('percent_indexed after the start', await peer.info('docs', 'percent_indexed'));
+}
+
+/** Each load runs on a fresh server without an index, and on one with it. */
+async function writes(start: () => Promise<SearchPeer>, report: Report, documents: number): Promise<void> {
+  const changed = (i: number, version: number): Command => hset(documents, (i * STRIDE) % documents, version);
+  const loads: Readonly<Record<string, (peer: SearchPeer) => Promise<number>>> = {
+    'new keys, pipelined': (peer) => peer.cost(documents, (i) => hset(documents, i)),
+    'three fields changed, pipelined': (peer) => peer.cost(documents, (i) => changed(i, 1)),
+    'three fields changed, 50 clients': (peer) =>
+      peer.cost(Math.ceil(documents / 4), (i) => changed(i, 2), { clients: 50, pipeline: 1 }),
+    'another field changed, pipelined': (peer) => peer.cost(documents, (i) => ['HSET', `doc:${i}`, 'note', i]),
+    'keys outside the prefix, pipelined': (peer) =>
+      peer.cost(documents, (i) => ['HSET', `other:${i}`, ...hset(documents, i).slice(2)]),
+  };
+  const plain = new Map<string, number>();
+  for (const hasIndex of [false, true]) {
+    await using(start, async (peer) => {
+      if (hasIndex) await peer.createIndex('docs', SCHEMA);
+      for (const [name, load] of Object.entries(loads)) {
+        const us = await load(peer);
+        const without = plain.get(name);
+        plain.set(name, us);
+        if (without === undefined) continue;
+        report(
+          `HSET, ${name}: CPU µs without / with the index`,
+          `${fixed(without, 1)} / ${fixed(us, 1)} (${fixed(us / without, 1)}×)`,
+        );
+      }
+    });
+  }
+}
+
+/** Texts of 40 words from a vocabulary of 20,000, whose frequencies follow Zipf's law. */
+async function text(peer: SearchPeer, report: Report, documents: number): Promise<void> {
+  const random = new Prng(1);
+  const word = (): string => `w${Math.floor(20_000 ** random.next())}x`;
+  await peer.createIndex('texts', 'PREFIX 1 text: SCHEMA body TEXT');
+  const us = await peer.cost(documents, (i) => [
+    'HSET',
+    `text:${i}`,
+    'body',
+    Array.from({ length: 30 + (i % 21) }, word).join(' '),
+  ]);
+  report(`TEXT, ${documents} documents: HSET of 40 words, CPU µs`, fixed(us, 0));
+  const searches: Readonly<Record<string, (i: number) => string>> = {
+    'a rare word': (i) => `w${1_000 + (i % 500)}x`,
+    'a word in a third of the documents': () => 'w10x',
+    'two common words': () => 'w10x w20x',
+    'a phrase of two common words': () => '"w10x w20x"',
+    'a prefix of 11 rare words': (i) => `w${1_000 + (i % 500)}*`,
+    'a fuzzy word': (i) => `%w${10_000 + (i % 500)}x%`,
+  };
+  for (const [name, query] of Object.entries(searches)) {
+    await measureQuery(peer, report, 'texts', { name: `TEXT, ${name}`, words: (i) => [query(i)] });
+  }
+}
+
+async function knn(peer: SearchPeer, report: Report, most: number): Promise<void> {
+  const random = new Prng(1);
+  for (const [dimensions, largest] of [
+    [128, most],
+    [1536, most / 10],
+  ] as const) {
+    const vector = (): Uint8Array =>
+      new Uint8Array(Float32Array.from({ length: dimensions }, () => random.next()).buffer);
+    const index = `v${dimensions}`;
+    const schema = `SCHEMA group TAG v VECTOR HNSW 6 TYPE FLOAT32 DIM ${dimensions} DISTANCE_METRIC COSINE`;
+    await peer.createIndex(index, `PREFIX 1 ${index}: ${schema}`);
+    let count = 0;
+    const measure = (name: string, filter: string): Promise<void> => {
+      const words = (): Command => [`${filter}=>[KNN 10 @v $q]`, 'PARAMS', 2, 'q', vector(), 'NOCONTENT', 'DIALECT', 2];
+      return measureQuery(peer, report, index, { name: `KNN, ${count} vectors of ${dimensions}${name}`, words });
+    };
+    for (const size of [Math.ceil(largest / 10), Math.ceil(largest)]) {
+      const first = count;
+      await peer.cost(size - first, (i) => ['HSET', `${index}:${first + i}`, 'group', `g${i % 100}`, 'v', vector()]);
+      count = size;
+      await measure('', '*');
+    }
+    await measure(', filtered to 1%', '(@group:{g1})');
+  }
+}
+
+async function using(start: () => Promise<SearchPeer>, work: (peer: SearchPeer) => Promise<void>): Promise<void> {
+  const peer = await start();
+  try {
+    await work(peer);
+  } finally {
+    await peer.stop();
+  }
+}
+
+export async function run(words: readonly string[]): Promise<void> {
+  const options = {
+    documents: { type: 'string', default: '1000000' },
+    nodes: { type: 'string', default: '1' },
+    only: { type: 'string', default: PARTS.join(',') },
+    'no-kvrocks': { type: 'boolean', default: false },
+    'node-flags': { type: 'string' },
+  } as const;
+  const { values } = commandLine(HELP, { args: words, options }, ['documents', 'nodes']);
+  const [documents, nodes] = [Number(values.documents), Number(values.nodes)];
+  const parts = values.only.split(',');
+  for (const part of parts) if (!PARTS.includes(part)) refuse(`no such part: ${part}`);
+  if (documents < 10_000) refuse('--documents must be at least 10000');
+  const nodeFlags = values['node-flags']?.split(' ') ?? [];
+  const peers = new Map<string, () => Promise<SearchPeer>>();
+  peers.set('Kvorum', async () =>
+    SearchPeer.over(
+      nodes === 1 ? [await startKvorum({ nodeFlags })] : (await startCluster({ nodes, nodeFlags })).nodes,
+      true,
+    ),
+  );
+  if (nodes === 1 && !values['no-kvrocks'] && hasKvrocks()) {
+    peers.set('Kvrocks', async () => SearchPeer.over([await startKvrocks()], false));
+  }
+  const rows = new Map<string, Map<string, string>>();
+  for (const [name, start] of peers) {
+    const report: Report = (row, figure) => {
+      rows.set(row, (rows.get(row) ?? new Map<string, string>()).set(name, figure));
+      console.error(`${name}: ${row}: ${figure}`);
+    };
+    if (parts.includes('query')) await using(start, (peer) => queries(peer, report, documents));
+    if (parts.includes('write')) await writes(start, report, Math.ceil(documents / 4));
+    if (name !== 'Kvorum') continue;
+    if (parts.includes('text')) await using(start, (peer) => text(peer, report, Math.ceil(documents / 20)));
+    if (parts.includes('knn')) await using(start, (peer) => knn(peer, report, documents / 10));
+  }
+  const names = [...peers.keys()];
+  console.log(
+    `${documents.toLocaleString('en')} documents, ${nodes === 1 ? 'one node' : `${nodes} nodes`}; ${await machine()}\n`,
+  );
+  console.log(
+    markdownTable(
+      ['', ...names],
+      [...rows].map(([row, figures]) => [row, ...names.map((name) => figures.get(name) ?? '')]),
+    ),
+  );
+}
