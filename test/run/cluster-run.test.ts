@@ -188,7 +188,7 @@ void test('a large value has as much time to reach the other owners as it takes'
   assert.ok(key !== undefined);
   assert.equal(await cluster.run(1, 'SET', key, 'x'), OK);
   wayMs = 700;
-  assert.equal(await cluster.run(1, 'SET', key, Buffer.alloc(5_000_000)), OK);
+  assert.equal(await cluster.run(1, 'SET', key, Buffer.alloc(5_000_000, 'x')), OK);
 });
 
 void test('a node without space takes writes for those who have some', async () => {
@@ -537,8 +537,14 @@ void test('a value that nodes could not send one another is refused, in EXEC too
   assert.equal(await reply('HLEN', 'key'), 1);
 });
 
-void test('an offset beyond what nodes send one another is refused before anything is made of it', async () => {
+void test('without pieces, an offset beyond what nodes send one another is refused before anything is made of it', async () => {
   const cluster = new FakeCluster();
+  const agreement = {
+    has: () => false,
+    obstacle: () => 'a member runs an earlier release',
+    add: () => Promise.resolve(),
+  };
+  for (const id of [1, 2, 3]) cluster.node(id).server.keyspace.features.agreement = agreement;
   const far = String(32 * 1024 * 1024);
   const farBit = String(8 * 32 * 1024 * 1024);
   assert.equal(await cluster.run(1, 'SET', 'key', 'before'), OK);
