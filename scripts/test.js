@@ -45,10 +45,13 @@ if (missing !== undefined && PROGRAMS_ARE_REQUIRED) {
 }
 const notice = missing && `Tests that need these missing programs are skipped: ${missing}`;
 
-/** Runs test files, and resolves to whether all passed. Their report starts once `ahead`, an earlier run, has ended. */
-async function run(paths, ahead) {
+/**
+ * Runs test files with these extra flags for Node.js, and resolves to whether all passed. Their report starts once
+ * `ahead`, an earlier run, has ended.
+ */
+async function run(paths, extra, ahead) {
   if (paths.length === 0) return true;
-  const flags = ['--test', '--test-concurrency=2', '--test-reporter=spec'];
+  const flags = ['--test', '--test-concurrency=2', '--test-reporter=spec', ...extra];
   const stdio = ['inherit', ahead === undefined ? 'inherit' : 'pipe', 'inherit'];
   const child = spawn(process.execPath, [...flags, ...paths], { cwd: root, stdio });
   const closed = once(child, 'close');
@@ -69,7 +72,8 @@ const simulations = files.filter((file) => file.startsWith(join(root, 'dist/test
 const others = files.filter((file) => !simulations.includes(file));
 
 if (notice) console.log(notice);
-const first = others.length === 0 ? undefined : run(others);
-const passed = await Promise.all([first, run(simulations, first)]);
+const first = others.length === 0 ? undefined : run(others, []);
+const fewerSlots = ['--import', './dist/test/sim/node/scenario-slots.js'];
+const passed = await Promise.all([first, run(simulations, fewerSlots, first)]);
 if (notice) console.log(notice);
 process.exitCode = passed.includes(false) ? 1 : 0;

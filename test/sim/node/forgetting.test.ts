@@ -1,6 +1,7 @@
 /** Who takes itself for one that may have forgotten something: who lost its power unclean, and whose repair has lost records. */
 
 import assert from 'node:assert/strict';
+import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -22,7 +23,7 @@ scenario('a process that is killed, and a machine that stopped cleanly, have for
   machine.end('power cut');
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves again');
-  assert.equal(stage.recoveringSlots(1), 16_384);
+  assert.equal(stage.recoveringSlots(1), SLOT_COUNT);
   // Each quick start has put the clock's ceiling three seconds further; the others promise it when their clocks are there.
   await loop.advance(12_000);
   assert.equal(stage.recoveringSlots(1), 0);
@@ -50,11 +51,11 @@ scenario(
     assert.match(await loop.settle(machine.repair()), /lost: /);
     machine.start();
     await stage.until(() => machine.node !== undefined, 'it serves', 1);
-    assert.equal(stage.recoveringSlots(1), 16_384);
+    assert.equal(stage.recoveringSlots(1), SLOT_COUNT);
     machine.end('killed');
     machine.start();
     await stage.until(() => machine.node !== undefined, 'it serves again', 1);
-    assert.equal(stage.recoveringSlots(1), 16_384, 'the mark stays until all is back');
+    assert.equal(stage.recoveringSlots(1), SLOT_COUNT, 'the mark stays until all is back');
     await stage.until(() => stage.recoveringSlots(1) === 0, 'all is back', 10);
     for (const key of keys) assert.equal(await stage.ask(1, 'HGETALL', key), expected, key);
     await loop.advance(1_000);

@@ -35,6 +35,13 @@ async function withJournal(stage: Stage): Promise<{ moved: number; writer: numbe
   return assert.fail('no journal was opened');
 }
 
+/** A node whose disk stalls for 50 ms asks for no learner replies for a second, and is then not offered the lease. */
+async function withFastDisks(seed: number): Promise<Stage> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  for (const { disk } of stage.machines) disk.faults.slowness = 0.1;
+  return stage;
+}
+
 async function expectMoved(stage: Stage, indexes: readonly number[], moved: number): Promise<void> {
   for (const index of indexes) {
     assert.equal(await stage.ask(index, 'GET', LEFT), `$-${moved}`);
@@ -62,7 +69,7 @@ scenario(
 scenario(
   'the node of a client that owns the rows learns the outcome from its own copy, and need not wait for the writer',
   async (seed) => {
-    const stage = await Stage.open({ nodes: 3, seed });
+    const stage = await withFastDisks(seed);
     const { moved, writer } = await withJournal(stage);
     const client = (writer + 1) % 3;
     // An owner whose answer is there before the writer's disk leaves nothing to be foretold.
@@ -137,7 +144,7 @@ scenario(
 );
 
 scenario('the journal goes to the node whose clients send its transactions, and on to another one', async (seed) => {
-  const stage = await Stage.open({ nodes: 3, seed });
+  const stage = await withFastDisks(seed);
   const opened = await withJournal(stage);
   let { moved } = opened;
   for (const client of [(opened.writer + 1) % 3, opened.writer]) {
@@ -157,7 +164,7 @@ scenario('the journal goes to the node whose clients send its transactions, and 
 });
 
 scenario('a key that expires in a journal that was lent does not close it', async (seed) => {
-  const stage = await Stage.open({ nodes: 3, seed });
+  const stage = await withFastDisks(seed);
   const client = ((await withJournal(stage)).writer + 1) % 3;
   for (let i = 0; i < 2 * thresholds.transferLead; i++) await move(stage, client);
   assert.equal(await stage.ask(client, 'SET', '{slot}lock', 'x', 'PX', '100'), '+OK');

@@ -13,15 +13,15 @@ export function applyMutant(name: string, among: Readonly<Record<string, Patch>>
   register<Patch>(new URL('mutant-loader.js', import.meta.url), { data });
 }
 
-/** Has the product divide its keys into fewer slots. Must be called before anything of `src/` is loaded. */
+/** Has the product divide its keys into fewer slots. Must be called before anything of `src/` is loaded. The last call counts. */
 export function useSlots(count: number): void {
   const data: Patch = {
     file: 'cluster/slot.js',
-    find: 'SLOT_COUNT = 16_384',
-    replace: `SLOT_COUNT = ${count}`,
+    find: 'const SLOT_COUNT = ',
+    replace: `const SLOT_COUNT = ${count}; // `,
   };
   // A module of its own, since a mutant may be there too.
-  register<Patch>(new URL('mutant-loader.js?slots', import.meta.url), { data });
+  register<Patch>(new URL(`mutant-loader.js?slots=${count}`, import.meta.url), { data });
 }
 
 /**

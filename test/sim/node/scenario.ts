@@ -1,7 +1,7 @@
 /**
  * Declares a directed scenario as a test. A scenario must pass on every seed, so no test names a seed of its own.
  * `npm test` runs seed 1, and `npm run sim:scenarios` seeds 1 to 20. KVORUM_SCENARIO_SEEDS names another seed ("7") or
- * range ("21-40").
+ * range ("21-40"). scenario-slots.ts says how many slots the nodes have.
  */
 
 import assert from 'node:assert/strict';
