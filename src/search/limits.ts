@@ -14,8 +14,14 @@ export const MAX_DIMENSIONS = 32_768;
 /** Levels of parentheses, negations and attribute names in a query. It bounds the recursion over the query tree. */
 export const MAX_QUERY_DEPTH = 128;
 
-/** Words, tags and ranges in a query. */
+/** Words, tags and ranges in a query. A word counts once for each attribute in which it is looked for. */
 export const MAX_QUERY_CLAUSES = 32_768;
+
+/** Words in a query, as in Lucene. Each is compared with every word of a document. */
+export const MAX_QUERY_WORDS = 1024;
+
+/** The options FILTER and GEOFILTER of a query, and the entries of its RETURN. */
+export const MAX_LISTED = 1024;
 
 /** The length of a wildcard pattern or a fuzzy word. The time to compare it with a word is proportional to it. */
 export const MAX_PATTERN_BYTES = 1024;

@@ -93,7 +93,7 @@ export class FilterParser {
     const position = this.resolve(field, 'TAG');
     const patterns: Pattern[] = [];
     do {
-      scanner.countClause();
+      scanner.countClauses();
       scanner.match(SPACES);
       patterns.push(this.tag());
       scanner.match(SPACES);

@@ -20,7 +20,7 @@
 import { type ByteText, foldCase } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import { soundOf, stemOf } from './languages.ts';
-import { MAX_QUERY_DEPTH } from './limits.ts';
+import { MAX_QUERY_DEPTH, MAX_QUERY_WORDS } from './limits.ts';
 import { parseAttributes, slopOf, withAttributes, withProximity } from './query-attributes.ts';
 import { affixPattern, type Field, FilterParser, NEEDS_INDEXEMPTY, NOTHING } from './query-filters.ts';
 import { QueryScanner } from './query-scanner.ts';
@@ -56,6 +56,7 @@ class QueryParser {
   /** The attributes of the enclosing `@name:`. */
   private scope: readonly number[] | undefined;
   private depth = 0;
+  private words = 0;
 
   constructor(definition: IndexDefinition, request: SearchRequest) {
     this.definition = definition;
@@ -114,7 +115,7 @@ class QueryParser {
     const { scanner } = this;
     const first = scanner.peek();
     if (++this.depth > MAX_QUERY_DEPTH) scanner.fail(`More than ${MAX_QUERY_DEPTH} levels of nesting`);
-    scanner.countClause();
+    scanner.countClauses();
     let node: Clause;
     if ((first === '-' && !scanner.isAtWord) || first === '~') {
       scanner.expect(first);
@@ -166,7 +167,6 @@ class QueryParser {
         scanner.at = start;
         break;
       }
-      scanner.countClause();
       parts.push(this.word(foldCase(word)));
     }
     return this.allOf(parts);
@@ -205,7 +205,6 @@ class QueryParser {
     if (!this.isDialect1 && /^w'.*'$/s.test(text)) return this.wildcard(text.slice(2, -1));
     const children: QueryNode[] = [];
     forEachWord(text, (word, offset) => {
-      scanner.countClause();
       if (!this.isStopWord(word)) children.push(this.text({ kind: 'exact', text: word }));
       // Clients such as redis-om explain this error of Redis to their users.
       else if (this.isDialect1 && children.length === 0) scanner.fail('Syntax error', start + offset);
@@ -241,7 +240,10 @@ class QueryParser {
   }
 
   private text(pattern: Pattern): TextNode {
-    return { kind: 'text', attributes: this.scope ?? this.allTexts, isScoped: this.scope !== undefined, pattern };
+    const attributes = this.scope ?? this.allTexts;
+    if (++this.words > MAX_QUERY_WORDS) this.scanner.fail(`More than ${MAX_QUERY_WORDS} words`);
+    this.scanner.countClauses(attributes.length);
+    return { kind: 'text', attributes, isScoped: this.scope !== undefined, pattern };
   }
 
   /** A plain word also matches its synonyms, the words with its stem, and those that sound like it. */
@@ -261,10 +263,7 @@ class QueryParser {
       ...(sound !== undefined && { sound }),
     };
     const children = [node];
-    for (const text of synonymsOf(definition, word)) {
-      this.scanner.countClause();
-      children.push(this.text({ kind: 'exact', text }));
-    }
+    for (const text of synonymsOf(definition, word)) children.push(this.text({ kind: 'exact', text }));
     return children.length > 1 ? { kind: 'or', children } : node;
   }
 }

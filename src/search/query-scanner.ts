@@ -158,8 +158,9 @@ export class QueryScanner {
     return /^\$\w+$/.test(pattern) ? this.valueOf(pattern.slice(1)) : pattern;
   }
 
-  countClause(): void {
-    if (++this.clauses > MAX_QUERY_CLAUSES) this.fail(`More than ${MAX_QUERY_CLAUSES} clauses`);
+  countClauses(count = 1): void {
+    this.clauses += count;
+    if (this.clauses > MAX_QUERY_CLAUSES) this.fail(`More than ${MAX_QUERY_CLAUSES} clauses`);
   }
 
   /** Throws an error that names the position, and the word there or else the last one before it. */

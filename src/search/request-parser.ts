@@ -4,7 +4,7 @@ import { ArgumentReader, badArguments } from './argument-reader.ts';
 import type { ByteText } from './byte-text.ts';
 import type { Highlight, Summary } from './excerpts.ts';
 import { languageNamed } from './languages.ts';
-import { MAX_MARK_BYTES } from './limits.ts';
+import { MAX_LISTED, MAX_MARK_BYTES } from './limits.ts';
 import { SCORERS } from './scorers.ts';
 import { notSupported, SearchError } from './search-error.ts';
 import type { Scorer, SearchRequest } from './search.ts';
@@ -161,12 +161,13 @@ function parseReplyOption(reader: ArgumentReader, options: SearchOptions): boole
   else if (reader.take('WITHPAYLOADS')) options.showsPayloads = true;
   else if (reader.take('WITHSORTKEYS')) options.showsSortKeys = true;
   else if (reader.take('RETURN'))
-    options.returned = [...(options.returned ?? []), ...returnedOf(reader.list('RETURN'))];
+    options.returned = extended('RETURN', options.returned, returnedOf(reader.list('RETURN')));
   else if (reader.take('HIGHLIGHT')) options.highlight = parseHighlight(reader);
   else if (reader.take('SUMMARIZE')) options.summary = parseSummary(reader);
-  else if (reader.take('FILTER')) request.filters = [...(request.filters ?? []), reader.texts('FILTER', FILTER_WORDS)];
+  else if (reader.take('FILTER'))
+    request.filters = extended('FILTER', request.filters, [reader.texts('FILTER', FILTER_WORDS)]);
   else if (reader.take('GEOFILTER')) {
-    request.filters = [...(request.filters ?? []), reader.texts('GEOFILTER', GEOFILTER_WORDS)];
+    request.filters = extended('GEOFILTER', request.filters, [reader.texts('GEOFILTER', GEOFILTER_WORDS)]);
   } else if (reader.take('SORTBY')) {
     if (request.sortBy !== undefined) throw new SearchError('Multiple SORTBY steps are not allowed');
     request.sortBy = {
@@ -181,6 +182,12 @@ function parseReplyOption(reader: ArgumentReader, options: SearchOptions): boole
     }
   } else return false;
   return true;
+}
+
+function extended<T>(option: string, list: readonly T[] | undefined, more: readonly T[]): T[] {
+  const all = [...(list ?? []), ...more];
+  if (all.length > MAX_LISTED) throw new SearchError(`${option} is limited to ${MAX_LISTED} entries`);
+  return all;
 }
 
 function returnedOf(words: readonly ByteText[]): Returned[] {

@@ -201,7 +201,8 @@ test('errors name their position or cause', () => {
     ['*=>[KNN 1 @v $point AS price]', 'Property `price` already exists in schema'],
     ['('.repeat(100_000), /^More than 128 levels of nesting at offset 128/],
     ['-'.repeat(100_000), /^More than 128 levels of nesting/, 1],
-    ['x '.repeat(40_000), /^More than 32768 clauses/],
+    ['x '.repeat(2_000), /^More than 1024 words/],
+    [`@tags:{${'x|'.repeat(40_000)}y}`, /^More than 32768 clauses/],
   ];
   for (const [query, message, dialect = 2] of cases) {
     assert.throws(() => shop.keys(query, { params, dialect }), { message }, query.slice(0, 40));

@@ -157,6 +157,13 @@ const search = [
   ...['LOAD % {f#}', 'GROUPBY 0 {REDUCE COUNT 0 AS c#}', '{APPLY 1 AS a#}'].map(
     (steps) => `! FT.CREATE index SCHEMA f TAG ; FT.AGGREGATE index * ${steps}`,
   ),
+  ...['INKEYS % {k#}', 'RETURN % {f#}', '{FILTER n 1 #}', 'PARAMS % {p# #}/2'].map(
+    (options) => `! FT.CREATE numbers SCHEMA n NUMERIC ; FT.SEARCH numbers * ${options}`,
+  ),
+  ...each('FT.EXPLAIN FT.EXPLAINCLI', '! $ numbers * PARAMS % {p# #}/2'),
+  ...each('FT.CREATE FT._CREATEIFNX', '! $ wide PREFIX 1 wide: SCHEMA {f# TAG}'),
+  ...each('FT.ALTER FT._ALTERIFNX', '! $ wide SCHEMA ADD {g# TAG}'),
+  '! FT.SYNUPDATE numbers group {w#}',
 ];
 
 const geo = [

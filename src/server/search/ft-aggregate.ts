@@ -1,7 +1,7 @@
 /** FT.AGGREGATE and FT.CURSOR. They feed the matches of a query to a pipeline of src/search/aggregate/. */
 
 import { CommandError, wrongArity } from '../../commands/errors.ts';
-import { MapReply, OK, type Reply, SimpleString } from '../../commands/reply.ts';
+import { MapReply, OK, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { type Cursor, MAX_IDLE_MS } from '../../run/search/cursor-table.ts';
 import type { Caller, Hit, Index, Load } from '../../run/search/search-service.ts';
@@ -17,6 +17,7 @@ import type { DocumentSource } from '../../search/read-document.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { ContentReader } from './contents.ts';
 import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
+import { resultsMap } from './search-reply.ts';
 
 /** Rows in each reply of a cursor without COUNT, as in Redis. */
 const DEFAULT_COUNT = 1000;
@@ -175,14 +176,7 @@ function* resultsReply(protocol: 2 | 3, { total, rows }: Results): Sliced<Reply>
     );
     if (replies.length % REPLY_SLICE_ROWS === 0) yield undefined;
   }
-  if (protocol === 2) return [total, ...replies];
-  return labeled([
-    ['attributes', []],
-    ['format', new SimpleString('STRING')],
-    ['results', replies],
-    ['total_results', total],
-    ['warning', []],
-  ]);
+  return protocol === 2 ? [total, ...replies] : resultsMap(replies, total);
 }
 
 /** Numbers are sent as text in both protocols. */

@@ -36,7 +36,7 @@ function* search(call: Call): Sliced<Reply> {
   if (options.offset > maximum) throw new CommandError(`OFFSET exceeds maximum of ${maximum}`);
   if ((compiled.nearest?.count ?? 0) > maximum) throw new CommandError(`KNN exceeds maximum of ${maximum}`);
   const page = yield* withTimeout(call, options.timeoutMs, pageOf(call, prepared));
-  return searchReply(call.client.protocol, compiled, options, page);
+  return yield* searchReply(call.client.protocol, compiled, options, page);
 }
 
 function* pageOf(call: Call, { index, options, search: compiled }: Prepared): Sliced<Page<Loaded>> {

@@ -1,7 +1,9 @@
 /** The reply of FT.SEARCH, whose shape differs between RESP2 and RESP3. */
 
 import { DecimalReply, MapReply, type Reply, SimpleString } from '../../commands/reply.ts';
+import type { Sliced } from '../../commands/sliced.ts';
 import type { Hit, Page } from '../../run/search/search-service.ts';
+import { numberText } from '../../search/aggregate/value.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { excerptOf } from '../../search/excerpts.ts';
 import type { SearchOptions } from '../../search/request-parser.ts';
@@ -17,17 +19,32 @@ export interface Loaded {
   sortValue: SortValue;
 }
 
-/** Redis shows this many digits of a distance. */
-const DISTANCE_DIGITS = 12;
+/** Results that are turned into replies before other commands may run. */
+const SLICE_RESULTS = 256;
 
-export function searchReply(protocol: 2 | 3, search: Search, options: SearchOptions, page: Page<Loaded>): Reply {
-  const results = page.hits.map((hit) => partsOf(search, options, hit));
-  if (protocol === 2) return [page.total, ...results.flatMap((parts) => parts.map(([, value]) => value))];
+export function* searchReply(
+  protocol: 2 | 3,
+  search: Search,
+  options: SearchOptions,
+  page: Page<Loaded>,
+): Sliced<Reply> {
+  const results: Reply[] = protocol === 2 ? [page.total] : [];
+  for (const [i, hit] of page.hits.entries()) {
+    const parts = partsOf(search, options, hit);
+    if (protocol === 2) for (const [, value] of parts) results.push(value);
+    else results.push(labeled([...parts, ['values', []]]));
+    if ((i + 1) % SLICE_RESULTS === 0) yield undefined;
+  }
+  return protocol === 2 ? results : resultsMap(results, page.total);
+}
+
+/** The reply of FT.SEARCH and FT.AGGREGATE in RESP3. It has no warnings, since a result is never partial. */
+export function resultsMap(results: readonly Reply[], total: number): Reply {
   return labeled([
     ['attributes', []],
     ['format', new SimpleString('STRING')],
-    ['results', results.map((parts) => labeled([...parts, ['values', []]]))],
-    ['total_results', page.total],
+    ['results', results],
+    ['total_results', total],
     ['warning', []],
   ]);
 }
@@ -36,7 +53,7 @@ export function searchReply(protocol: 2 | 3, search: Search, options: SearchOpti
 function partsOf(search: Search, options: SearchOptions, hit: Hit<Loaded>): [string, Reply][] {
   const parts: [string, Reply][] = [['id', bulk(hit.key)]];
   const { payload } = hit.contents;
-  if (search.request.showsScores === true) parts.push(['score', new DecimalReply(numberText(hit.score))]);
+  if (search.request.showsScores === true) parts.push(['score', new DecimalReply(exactText(hit.score))]);
   if (options.showsPayloads) parts.push(['payload', payload === null ? null : bulk(payload)]);
   if (options.showsSortKeys)
     parts.push(['sortkey', search.request.sortBy === undefined ? null : sortKey(hit.sortValue)]);
@@ -44,12 +61,12 @@ function partsOf(search: Search, options: SearchOptions, hit: Hit<Loaded>): [str
   return parts;
 }
 
-function numberText(value: number): string {
+function exactText(value: number): string {
   return Number.isFinite(value) ? String(value) : value > 0 ? 'inf' : '-inf';
 }
 
 function sortKey(value: SortValue): Reply {
-  return value === null ? null : typeof value === 'number' ? `#${numberText(value)}` : bulk(`$${value}`);
+  return value === null ? null : typeof value === 'number' ? `#${exactText(value)}` : bulk(`$${value}`);
 }
 
 /** The distances come first. Of two fields with one name, the first is shown. */
@@ -57,7 +74,7 @@ function fieldsReply(search: Search, options: SearchOptions, { distances, conten
   const { returned, highlight, summary } = options;
   const fields = new Map<ByteText, ByteText | null>();
   for (const [source, distance] of distances) {
-    const text = numberText(Number(distance.toPrecision(DISTANCE_DIGITS)));
+    const text = numberText(distance);
     for (const each of returned ?? [{ source, name: source }]) if (each.source === source) fields.set(each.name, text);
   }
   const hasExcerpts = highlight !== undefined || summary !== undefined;
