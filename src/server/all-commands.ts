@@ -37,6 +37,7 @@ import { sortCommands } from '../commands/keys/sort.ts';
 import { sortedSetCommands } from '../commands/sorted-sets/sorted-set.ts';
 import { streamCommands } from '../commands/streams/stream.ts';
 import { stringCommands } from '../commands/strings/string.ts';
+import { suggestionCommands } from '../commands/sorted-sets/suggestions.ts';
 
 export function allCommands(server: Server): readonly AnyCommand[] {
   const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] => commandsOf(server, rows);
@@ -50,6 +51,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...bitmapCommands,
     ...hyperloglogCommands,
     ...geoCommands,
+    ...suggestionCommands,
     ...jsonCommands,
     ...sortCommands,
     ...about(searchCommands),

@@ -153,6 +153,13 @@ for (const RESP of [2, 3] as const) {
       await assert.rejects(reader.ft.dropIndex('notes'), { message: 'Unknown Index name' });
     });
 
+    test('suggestions', async () => {
+      await writer.ft.sugAdd('words', 'hello', 6, { PAYLOAD: 'greeting' });
+      assert.deepEqual(await reader.ft.sugGetWithScoresWithPayloads('words', 'he'), [
+        { suggestion: 'hello', score: 3, payload: 'greeting' },
+      ]);
+    });
+
     test('the modules are listed, and FT.CONFIG changes the limits of queries', async () => {
       assert.deepEqual(
         (await reader.moduleList()).map(({ name }) => name),

@@ -8,6 +8,7 @@ import { listCommands } from '../../src/commands/collections/list.ts';
 import { setCommands } from '../../src/commands/collections/set.ts';
 import { jsonCommands } from '../../src/commands/json/json.ts';
 import { sortedSetCommands } from '../../src/commands/sorted-sets/sorted-set.ts';
+import { suggestionCommands } from '../../src/commands/sorted-sets/suggestions.ts';
 import { streamCommands } from '../../src/commands/streams/stream.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { loadScript, runBlock, runBlockOn } from '../support/command-script.ts';
@@ -17,7 +18,7 @@ import { startRedis } from '../support/redis-process.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
 /** What redis-server 7.0 does not have, or is written with its source in the file instead of recorded. */
-const NOT_RECORDED = new Set(['json', 'newer', 'range-keys', 'time']);
+const NOT_RECORDED = new Set(['json', 'newer', 'range-keys', 'suggestions', 'time']);
 
 const COLLECTIONS = [
   ...hashCommands,
@@ -26,6 +27,7 @@ const COLLECTIONS = [
   ...sortedSetCommands,
   ...streamCommands,
   ...jsonCommands,
+  ...suggestionCommands,
 ];
 
 const names = readdirSync(new URL('../../../test/commands/scripts', import.meta.url)).map((file) =>
