@@ -75,7 +75,7 @@ interface SourceFile {
 
 function filesUnder(directory: string): string[] {
   if (!existsSync(directory)) return [];
-  const entries = readdirSync(directory, { withFileTypes: true });
+  const entries = readdirSync(directory, { withFileTypes: true }).filter(({ name }) => name !== 'node_modules');
   return entries
     .flatMap((entry) => {
       const path = join(directory, entry.name);
