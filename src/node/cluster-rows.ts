@@ -32,7 +32,6 @@ import { RowCopies } from '../repl/owner/row-copies.ts';
 import { SlotRecovery } from '../repl/recovery/slot-recovery.ts';
 import { isJournalRow, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { ceilingVersion, type Version } from '../keyspace/versions/version.ts';
-import { ExpectedRows } from '../keyspace/rows/expected-rows.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { Server } from '../run/server-state.ts';
@@ -76,7 +75,6 @@ interface ClusterRowsOptions extends NodeStorage {
 export class ClusterRows {
   readonly copies: RowCopies;
   readonly owner: Owner;
-  readonly expected: ExpectedRows;
   readonly runs: RunCheck;
   readonly rollCall: RollCall;
   readonly recovery: SlotRecovery;
@@ -98,7 +96,6 @@ export class ClusterRows {
     this.options = options;
     this.copies = this.newCopies();
     this.owner = this.newOwner();
-    this.expected = new ExpectedRows(this.owner.ahead);
     this.runs = new RunCheck({ ...options, owner: this.owner });
     this.rollCall = this.runs.rollCall;
     this.recovery = this.newRecovery();

@@ -10,7 +10,6 @@ import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import { aboutOf, Membership } from '../cluster/membership.ts';
 import { ClusterWaits } from '../run/blocking/cluster-waits.ts';
-import type { ExpectedRows } from '../keyspace/rows/expected-rows.ts';
 import type { ClusterDeps } from '../run/cluster/cluster-deps.ts';
 import { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
@@ -215,11 +214,6 @@ export class NodeCluster {
     });
     this.connect(run);
     this.listenTo(run);
-  }
-
-  /** Prefetches the replicated rows that pipelined commands are about to use. */
-  get expected(): ExpectedRows {
-    return this.rows.expected;
   }
 
   get isShared(): boolean {

@@ -163,10 +163,7 @@ export class Node {
       limits: followLimits(config),
       port: {
         open: (connection) => admit(server, connection),
-        expect: (client, keys) => {
-          const expected = this.cluster?.isShared === true ? this.cluster.expected : keyspace.expected;
-          expected.expect(keyspace.physicalDatabase(client.database), keys);
-        },
+        expect: (client, keys) => keyspace.expected.expect(keyspace.physicalDatabase(client.database), keys),
         onRequest: (client, args, follows) => transfer.refusal(args) ?? dispatcher.execute(client, args, follows),
         sequenceToAwait: () => dispatcher.sequenceToAwait(),
         leaving: (client) => silence(server, client),

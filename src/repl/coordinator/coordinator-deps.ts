@@ -5,7 +5,6 @@ import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { Env } from '../../env/env.ts';
-import type { RowsAhead } from '../owner/rows-ahead.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import type { LinkRecorder } from '../lineage/link-recorder.ts';
 import type { KeepHint } from './missed-writes.ts';
@@ -75,7 +74,6 @@ export interface CoordinatorOwner {
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude' | 'hidden'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;
-  readonly ahead: Pick<RowsAhead, 'expect' | 'touchExpected'>;
 }
 
 /** The part of this node's lease handling (lease/leases.ts) that the coordinator uses. */

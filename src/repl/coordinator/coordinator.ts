@@ -399,20 +399,6 @@ export class Coordinator {
     return this.hlc.observe(stamp);
   }
 
-  /**
-   * Announces a write of the row whose name is bytes[start, end), so that `touchExpected` prefetches the row's table
-   * entries into the CPU cache (owner/rows-ahead.ts).
-   */
-  expect(bytes: Uint8Array, start: number, end: number): void {
-    this.ballots.expect(bytes, start, end);
-    this.owner.ahead.expect(bytes, end - start, start);
-  }
-
-  touchExpected(): void {
-    this.ballots.touchExpected();
-    this.owner.ahead.touchExpected();
-  }
-
   private coordinate(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.leases?.take(row, task, deadlineMs) === true) return;
     const nowMs = this.nowMs();

@@ -40,10 +40,9 @@ import type { Timers } from '../../env/env.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
-import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
 import { RowTable } from '../register/row-table.ts';
-import { ACCEPTED_BYTES, markFollowing, nameStartOf } from '../register/owner-codec.ts';
+import { ACCEPTED_BYTES, markFollowing } from '../register/owner-codec.ts';
 import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
@@ -350,23 +349,11 @@ export class FastPath implements BatchListener {
   private accepted(changes: readonly Proposal[], from: MemberId): void {
     const group = { sequence: 0 };
     const taken: Proposal[] = [];
-    for (let i = 0; i < changes.length; i++) {
-      if (i % EXPECTED_ROWS === 0 && changes.length - i >= EXPECTED_MIN) this.expect(changes, i);
-      const proposal = changes[i] as Proposal;
+    for (const proposal of changes) {
       if (proposal.builtOn !== undefined && this.acceptAfterPeer(proposal, group)) taken.push(proposal);
       this.countVote(proposal, from);
     }
     if (taken.length > 0) this.voteWhenDurable(taken, group);
-  }
-
-  /** Prefetches the memory of the rows that the local replica is about to accept. */
-  private expect(changes: readonly Proposal[], from: number): void {
-    const { ahead } = this.options.owner;
-    for (let i = from; i < Math.min(from + EXPECTED_ROWS, changes.length); i++) {
-      const { builtOn, route, start, row } = changes[i] as Proposal;
-      if (builtOn !== undefined) ahead.expect(route.batch.bytes, row.length, nameStartOf(start));
-    }
-    ahead.touchExpected();
   }
 
   /**

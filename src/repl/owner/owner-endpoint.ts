@@ -28,7 +28,6 @@ import type { Env } from '../../env/env.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { ACCEPTED_BYTES, decodeRequest, encodeAnswer, isFollowing } from '../register/owner-codec.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
-import { EXPECTED_MIN, EXPECTED_ROWS } from '../register/row-records.ts';
 import type { OwnerRequest } from '../register/owner-message.ts';
 import type { Answered, Owner } from './owner.ts';
 import { answerMove } from './move-message.ts';
@@ -146,7 +145,6 @@ export class OwnerEndpoint {
     // once.
     let served: number | undefined;
     for (let place = 0; place < count; place++) {
-      if (place % EXPECTED_ROWS === 0 && count - place >= EXPECTED_MIN) this.expect(payload, batch, place);
       reply.push(undefined);
       const start = batch.start(place);
       const end = batch.end(place);
@@ -183,14 +181,6 @@ export class OwnerEndpoint {
       }
     });
   };
-
-  /** Prefetches the next rows of a batch into the CPU cache (rows-ahead.ts). */
-  private expect(payload: Uint8Array, batch: ArrivedBatch, from: number): void {
-    const { ahead } = this.owner;
-    const to = Math.min(from + EXPECTED_ROWS, batch.count);
-    for (let place = from; place < to; place++) ahead.expectRequest(payload, batch.start(place), batch.end(place));
-    ahead.touchExpected();
-  }
 
   private noteEpoch(arrival: Arrival): void {
     const { epoch } = arrival.message;

@@ -57,7 +57,6 @@ import type { Held } from '../register/register-deps.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
 import { RowRequests } from './row-requests.ts';
-import { RowsAhead } from './rows-ahead.ts';
 import { wholeState } from '../../keyspace/state/row-whole.ts';
 import type { SlotRange } from './slot-list.ts';
 import {
@@ -125,7 +124,6 @@ export class Owner {
   readonly recall: OwnerRecall;
   readonly proposals: OwnProposals;
   readonly remembered: HeldRows;
-  readonly ahead: RowsAhead;
   /** The replica's side of leases: the journals that are open for its slots. */
   readonly journals: OwnerJournals;
   /** Streams large collections to other nodes. */
@@ -149,7 +147,6 @@ export class Owner {
     this.hlc = hlc;
     this.view = view;
     this.promises = new PromiseTable({ promisedBefore: options.promisedBefore });
-    this.ahead = new RowsAhead(store, this.promises);
     const newGeneration = (): number => hlc.next();
     const remembered = (this.remembered = new HeldRows(store, this.promises.rows));
     const { cells: memory } = options;

@@ -121,18 +121,6 @@ export class BallotCache {
     if (at >= 0) this.rows.numbers[at + field.OWNERS] = 0;
   }
 
-  /**
-   * Queues the cache entry of the row whose name is bytes[start, end), so that `touchExpected` prefetches the entry
-   * into the CPU cache.
-   */
-  expect(bytes: Uint8Array, start: number, end: number): void {
-    this.rows.expect(bytes, start, end);
-  }
-
-  touchExpected(): void {
-    this.rows.touchExpected();
-  }
-
   clear(): void {
     this.rows.clear();
   }

@@ -133,11 +133,6 @@ export class PromiseTable {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
-  /** Prefetches into the CPU cache the slot's entry that `raiseAt` will write. The result has no meaning. */
-  touch(slot: number): number {
-    return this.slots[slot * SLOT_FIELDS + slotField.HIGHEST] as number;
-  }
-
   private ownOf(at: number): Version | undefined {
     return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }

@@ -29,18 +29,6 @@ const USED = 0x1_0000;
 /** One eviction skips at most this many recently used records, which takes about 20 µs. */
 const MAX_PASSED = 4_096;
 
-/** The smallest number of lookups for which prefetching their records (`RowRecords.expect`) is worth its cost. */
-export const EXPECTED_MIN = 4;
-
-/**
- * The best number of rows to prefetch at once. With more rows, the first records would be evicted from the L1 cache
- * before they are used.
- */
-export const EXPECTED_ROWS = 32;
-
-/** The capacity of the prefetch queue. Further rows are not prefetched. */
-const MAX_EXPECTED = 512;
-
 /**
  * The bits of an index entry that hold the record's number. The other bits come from the hash, so that a lookup rarely
  * fetches a wrong record.
@@ -158,10 +146,6 @@ export class RowRecords {
   private count = 0;
   /** The next record to consider for eviction once the table is full. */
   private oldest = 0;
-  private readonly expected = new Int32Array(MAX_EXPECTED);
-  private expectedCount = 0;
-  /** Receives the sum of the prefetched values, so that the compiler cannot optimize the reads away. */
-  seen = 0;
   private lastFound: RowName = '';
   private lastAt = -1;
 
@@ -191,37 +175,6 @@ export class RowRecords {
   findBytes(bytes: Uint8Array, start: number, end: number): number {
     hashBytes(bytes, start, end);
     return this.findHashed();
-  }
-
-  /** Queues the row whose name is bytes[start, end) for prefetching by `touchExpected`. */
-  expect(bytes: Uint8Array, start: number, end: number): void {
-    if (this.expectedCount === MAX_EXPECTED) return;
-    hashBytes(bytes, start, end);
-    this.expected[this.expectedCount++] = lastHash();
-  }
-
-  /**
-   * Prefetches the records of all rows that `expect` has queued. Loading them together lets their CPU cache misses
-   * overlap.
-   */
-  touchExpected(): void {
-    const { expected, expectedCount, index, numbers, width } = this;
-    const mask = index.length - 1;
-    let sum = 0;
-    // The first pass has no branches, so that the processor can issue all its loads at once.
-    for (let i = 0; i < expectedCount; i++) sum += index[(expected[i] as number) & mask] as number;
-    for (let i = 0; i < expectedCount; i++) {
-      const wanted = expected[i] as number;
-      let at = wanted & mask;
-      while (index[at] !== 0 && !mayBe(index[at] as number, wanted)) at = (at + 1) & mask;
-      expected[i] = (index[at] as number) & PLACE_MASK;
-    }
-    for (let i = 0; i < expectedCount; i++) {
-      const place = expected[i] as number;
-      if (place !== 0) sum += (numbers[(place - 1) * width] as number) + (numbers[place * width - 1] as number);
-    }
-    this.seen = sum;
-    this.expectedCount = 0;
   }
 
   private findHashed(): number {

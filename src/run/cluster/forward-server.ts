@@ -38,14 +38,7 @@ import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
-import {
-  decodeForward,
-  NOT_BEGUN,
-  type ForwardedCommand,
-  forwardedNameEnd,
-  forwardedNameStart,
-  type ForwardedRequest,
-} from './codecs/forward-codec.ts';
+import { decodeForward, NOT_BEGUN, type ForwardedCommand, type ForwardedRequest } from './codecs/forward-codec.ts';
 import { SEVERAL_FORMAT } from './codecs/transaction-codec.ts';
 import { type ForwardedReads, READ_FORMAT } from './forwarded-reads.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
@@ -99,21 +92,13 @@ export class ForwardServer implements ServedDeps {
     this.serveRequest(payload, 0, payload.length, answer);
   };
 
-  /** Serves a batch of requests, after prefetching the memory that their keys will need. */
+  /** Serves a batch of requests. */
   readonly serveAll = (arrival: Arrival, batch: ArrivedBatch): void => {
     if (arrival.isLate) {
       batch.answerAll(NOT_BEGUN);
       return;
     }
-    const { coordinator } = this.options;
     const payload = pooledCopy(arrival.message.payload);
-    for (let place = 0; place < batch.count; place++) {
-      const first = batch.start(place);
-      const start = isTracked(payload, first, batch.end(place)) ? first + ENVELOPE_BYTES : first;
-      const nameEnd = forwardedNameEnd(payload, start);
-      if (nameEnd <= batch.end(place)) coordinator.expect(payload, forwardedNameStart(start), nameEnd);
-    }
-    coordinator.touchExpected();
     for (let place = 0; place < batch.count; place++) {
       const answer: Answer = (said, method) => batch.answer(place, said, method);
       this.serveRequest(payload, batch.start(place), batch.end(place), answer);

@@ -21,7 +21,6 @@
 
 import { unreachable } from '../../../util/assert.ts';
 import { pooledCopy } from '../../../util/bytes.ts';
-import { readU32 } from '../../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../../cluster/member.ts';
 import { isRowName, type RowName } from '../../../keyspace/rows/row-name.ts';
@@ -38,9 +37,6 @@ const answerTag = { NOT_NOW: 0, DONE: 1, NO_QUORUM: 2, UNCERTAIN: 3, OVERLOADED:
 
 /** The most commands in a forwarded EXEC. */
 export const MAX_FORWARDED_COMMANDS = 0xffff;
-
-/** The offset of the row name in a request. */
-const NAME_AT = 14;
 
 export interface ForwardedCommand {
   readonly database: number;
@@ -89,15 +85,6 @@ export function encodeForward({
 export function writeMarks(out: ByteWriter, marks: readonly RowMark[]): void {
   out.u16(marks.length);
   for (const { live, stamp, actor } of marks) out.u8(Number(live)).u64(stamp).u32(actor);
-}
-
-/** Returns the offset of the row name in a request that begins at `start`. The request is not validated. */
-export function forwardedNameStart(start: number): number {
-  return start + NAME_AT;
-}
-
-export function forwardedNameEnd(payload: Uint8Array, start: number): number {
-  return start + NAME_AT + readU32(payload, start + NAME_AT - 4);
 }
 
 /**
