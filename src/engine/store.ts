@@ -8,7 +8,7 @@
  * Requires: one writer, on one event loop. Keys of at least one byte.
  */
 
-import type { Bytes } from '../util/bytes.ts';
+import { type Bytes, EMPTY } from '../util/bytes.ts';
 import type { Placed } from './manifest/version.ts';
 
 /** The result of a look-up or a cursor step. */
@@ -26,7 +26,7 @@ export type FsyncPolicy = 'always' | 'everysec' | 'no';
  * is written by a `replaceLast`.
  */
 export class Found {
-  bytes: Bytes = new Uint8Array(0);
+  bytes: Bytes = EMPTY;
   start = 0;
   end = 0;
   /**
@@ -72,6 +72,9 @@ export interface Cursor {
   /** The current pair after FOUND: `key[0, keyEnd)`-style slices valid until the next step. */
   readonly key: Bytes;
   readonly value: Bytes;
+  /** The key or value without its first bytes. That creates one view, where `subarray` would create a second. */
+  keyFrom(start: number): Bytes;
+  valueFrom(start: number): Bytes;
   /** Steps to the first or next pair. After MISS: `await load()`, then step again. */
   next(): Lookup;
   /**

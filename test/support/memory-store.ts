@@ -283,6 +283,14 @@ class MemoryCursor implements Cursor {
     this.next_ = this.reverse ? this.end - 1 : this.first;
   }
 
+  keyFrom(start: number): Uint8Array {
+    return this.key.subarray(start);
+  }
+
+  valueFrom(start: number): Uint8Array {
+    return this.value.subarray(start);
+  }
+
   next(): Lookup {
     const at = this.next_;
     if (at < this.first || at >= this.end) return lookup.ABSENT;

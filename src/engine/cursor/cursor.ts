@@ -76,17 +76,26 @@ export class StoreCursor implements Cursor {
   }
 
   get key(): Bytes {
-    if (!this.#isOnKey) return EMPTY;
-    if (this.#leg === leg.SPARSE) return this.#listedKey as Bytes;
-    const source = (this.#merged as MergedKeys).current;
-    return keys.view(source.keyBytes, source.keyStart, source.keyEnd);
+    return this.keyFrom(0);
   }
 
   get value(): Bytes {
+    return this.valueFrom(0);
+  }
+
+  keyFrom(start: number): Bytes {
     if (!this.#isOnKey) return EMPTY;
-    if (this.#leg === leg.SPARSE) return values.view(this.#found.bytes, this.#found.start, this.#found.end);
-    const source = (this.#merged as MergedKeys).current;
-    return values.view(source.valueBytes, source.valueStart, source.valueEnd);
+    if (this.#leg === leg.SPARSE) return (this.#listedKey as Bytes).subarray(start);
+    const { keyBytes, keyStart, keyEnd } = (this.#merged as MergedKeys).current;
+    return keys.view(keyBytes, Math.min(keyStart + start, keyEnd), keyEnd);
+  }
+
+  valueFrom(start: number): Bytes {
+    if (!this.#isOnKey) return EMPTY;
+    const found = this.#found;
+    if (this.#leg === leg.SPARSE) return values.view(found.bytes, Math.min(found.start + start, found.end), found.end);
+    const { valueBytes, valueStart, valueEnd } = (this.#merged as MergedKeys).current;
+    return values.view(valueBytes, Math.min(valueStart + start, valueEnd), valueEnd);
   }
 
   next(): Lookup {
@@ -201,8 +210,8 @@ export class StoreCursor implements Cursor {
     this.#range = range;
     this.#changes = range.changes;
     const back = Number(this.#reverse);
-    this.#index = range.indexOf(position, 0, position.length) - back;
-    this.#endIndex = range.indexOf(stop, 0, stop.length) - back;
+    this.#index = range.indexAt(position) - back;
+    this.#endIndex = range.indexAt(stop) - back;
   }
 
   #nextListed(): Lookup {

@@ -9,7 +9,7 @@
  *   again.
  */
 
-import { type Bytes, compareRanges, copyInto, copyOf } from '../../util/bytes.ts';
+import { type Bytes, compareRanges, copyInto, copyOf, equalBytes } from '../../util/bytes.ts';
 
 /** Estimated memory of a range, and of a listed key, besides the bytes of the keys. */
 const RANGE_OVERHEAD_BYTES = 900;
@@ -72,14 +72,38 @@ export class SparseRange {
     return (this.#deletedAt[this.#order[index] as number] as number) > sequence;
   }
 
+  /** The number of listed keys below a position (position.ts) within the bounds. That is mostly one of the bounds. */
+  indexAt(position: Bytes): number {
+    if (position === this.upper) return this.#order.length;
+    return equalBytes(position, this.lower) ? 0 : this.indexOf(position, 0, position.length);
+  }
+
   /** Index of the first listed key that is not below bytes[start, end). */
   indexOf(bytes: Bytes, start: number, end: number): number {
+    const own = this.#bytes;
+    const offsets = this.#offsets;
     let low = 0;
     let high = this.#order.length;
+    // The keys of a range mostly have a long prefix in common. What the key shares with its neighbours on both sides, it
+    // shares with all keys between them.
+    let sharedBelow = 0;
+    let sharedAbove = 0;
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (this.#compare(middle, bytes, start, end) < 0) low = middle + 1;
-      else high = middle;
+      const number = this.#order[middle] as number;
+      const at = offsets[number] as number;
+      const length = Math.min((offsets[number + 1] as number) - at, end - start);
+      let shared = Math.min(sharedBelow, sharedAbove);
+      while (shared < length && own[at + shared] === bytes[start + shared]) shared++;
+      const isBelow =
+        shared < length ? (own[at + shared] as number) < (bytes[start + shared] as number) : length < end - start;
+      if (isBelow) {
+        low = middle + 1;
+        sharedBelow = shared;
+      } else {
+        high = middle;
+        sharedAbove = shared;
+      }
     }
     return low;
   }
@@ -202,12 +226,10 @@ export class SparseRange {
   }
 
   #isAt(index: number, bytes: Bytes, start: number, end: number): boolean {
-    return index < this.#order.length && this.#compare(index, bytes, start, end) === 0;
-  }
-
-  #compare(index: number, bytes: Bytes, start: number, end: number): number {
-    const number = this.#order[index] as number;
-    const offsets = this.#offsets;
-    return compareRanges(this.#bytes, offsets[number] as number, offsets[number + 1] as number, bytes, start, end);
+    const number = this.#order[index];
+    if (number === undefined) return false;
+    const at = this.#offsets[number] as number;
+    if ((this.#offsets[number + 1] as number) - at !== end - start) return false;
+    return compareRanges(this.#bytes, at, at + end - start, bytes, start, end) === 0;
   }
 }

@@ -178,19 +178,24 @@ export class SparseRanges {
   #catchUp(range: SparseRange, opened: ArenaPlace): void {
     const arena = this.#options.arena();
     if (arena.lastSequence === opened.sequence) return;
+    const { bytes, words } = arena;
     for (const [start, end] of arena.recordsAfter(opened)) {
-      for (let at = start; at < end; at = recordEnd(arena.words, at))
+      for (let at = start; at < end; at = recordEnd(words, at)) {
+        const keyStart = at + RECORD_HEADER_BYTES;
+        const keyEnd = keyStart + ((words[at >> 2] as number) & KEY_LENGTH_MASK);
+        if (compareRanges(bytes, keyStart, keyEnd, range.upper, 0, range.upper.length) >= 0) continue;
         this.#applyTo(range, arena, at, arena.lastSequence);
+      }
     }
   }
 
-  /** Applies the record at `at`. Returns false if it lies outside the range. */
+  /** Applies the record at `at`. Returns false if it lies below the range. Requires: its key is below `upper`. */
   #applyTo(range: SparseRange, { bytes, words }: Records, at: number, sequence: number): boolean {
     const first = words[at >> 2] as number;
     const keyStart = at + RECORD_HEADER_BYTES;
     const keyEnd = keyStart + (first & KEY_LENGTH_MASK);
     const valueEnd = keyEnd + (words[(at >> 2) + 1] as number);
-    const { lower, upper } = range;
+    const { lower } = range;
     if (first >>> KIND_SHIFT === kind.DELETE_RANGE) {
       if (compareRanges(bytes, keyEnd, valueEnd, lower, 0, lower.length) <= 0) return false;
       const end = range.indexOf(bytes, keyEnd, valueEnd);
@@ -198,7 +203,6 @@ export class SparseRanges {
       return true;
     }
     if (compareRanges(bytes, keyStart, keyEnd, lower, 0, lower.length) < 0) return false;
-    if (compareRanges(bytes, keyStart, keyEnd, upper, 0, upper.length) >= 0) return false;
     if (
       first >>> KIND_SHIFT === kind.DELETE ||
       this.#options.isTombstone?.(bytes, keyStart, keyEnd, bytes, keyEnd) === true

@@ -26,7 +26,7 @@ import type { ExpectedHashes } from './expected-hashes.ts';
 import { type HashSecret, KeyHash } from './key-hash.ts';
 import { kind, KEY_LENGTH_MASK, KIND_SHIFT, RECORD_HEADER_BYTES, recordBytes } from '../log/record.ts';
 import type { StoredRecord } from '../log/record.ts';
-import { OmittedKeys } from './omitted-keys.ts';
+import { BitSet } from './bit-set.ts';
 import { sortByKey } from './record-order.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import type { Found } from '../store.ts';
@@ -130,7 +130,11 @@ export class Memtable {
   /** By prefix: the pending key added last (ordinal + 1; 0: none). */
   readonly #pendingHeads = new Uint32Array(PREFIXES);
   #pendingCount = 0;
-  #omitted: OmittedKeys | undefined;
+  /** The first records of keys that have been written again, by `placeOf`. A scan finds the others without a lookup. */
+  readonly #rewritten = new BitSet();
+  /** The deletions of omitted keys, by `placeOf`, and the prefixes of these keys. */
+  readonly #omitted = new BitSet();
+  readonly #omittedPrefixes = new BitSet();
 
   /**
    * `softBytes`: see `hasRoom`. `expectedKeys`: initial size of the hash table. It should be no larger than needed,
@@ -290,10 +294,9 @@ export class Memtable {
     const last = this.#lastOffset;
     // A key that is written was usually just looked up.
     if (last !== 0 && this.#sameKeyWords(last, words, word)) {
-      words[word + 3] = last;
+      this.#link(at, last);
       this.#slots[this.#lastSlot + 1] = at;
       this.#lastOffset = at;
-      if (this.#omitted?.has(words[(last >> 2) + 2] as number) === true) this.#addPending(at, keyStart, keyLength);
       return end;
     }
     const hash = this.#hashes.ofWords(words, keyStart >> 2, keyLength);
@@ -303,9 +306,8 @@ export class Memtable {
       const offset = slots[slot + 1] as number;
       if (offset === 0) break;
       if (slots[slot] === hash && this.#sameKeyWords(offset, words, word)) {
-        words[word + 3] = offset;
+        this.#link(at, offset);
         slots[slot + 1] = at;
-        if (this.#omitted?.has(words[(offset >> 2) + 2] as number) === true) this.#addPending(at, keyStart, keyLength);
         return end;
       }
       slot = (slot + 2) & ((this.#slotMask << 1) | 1);
@@ -314,6 +316,17 @@ export class Memtable {
     slots[slot + 1] = at;
     this.#addPending(at, keyStart, keyLength);
     return end;
+  }
+
+  /** Makes the record at `at` the successor of `older`, the newest record of its key so far. */
+  #link(at: number, older: number): void {
+    const { words } = this.arena;
+    words[(at >> 2) + 3] = older;
+    if (words[(older >> 2) + 3] === 0) this.#rewritten.add(placeOf(older));
+    const first = words[older >> 2] as number;
+    if (first >>> KIND_SHIFT === kind.DELETE && this.#omitted.has(placeOf(older))) {
+      this.#addPending(at, at + RECORD_HEADER_BYTES, first & KEY_LENGTH_MASK);
+    }
   }
 
   #addPending(at: number, keyStart: number, keyLength: number): void {
@@ -419,7 +432,7 @@ export class Memtable {
     if (this.rangeDeletes.length > 0 && this.coveringSequence(keyBytes, keyStart, keyEnd, limit, sequence) >= 0)
       return true;
     const length = keyEnd - keyStart;
-    if (sequence >= this.firstSequence || this.#omitted?.hasPrefix(prefixOf(keyBytes, keyStart, length)) !== true)
+    if (sequence >= this.firstSequence || !this.#omittedPrefixes.has(prefixOf(keyBytes, keyStart, length)))
       return false;
     const offset = this.#visible(
       this.#newest(this.hash(keyBytes, keyStart, length), keyBytes, keyStart, length),
@@ -431,6 +444,7 @@ export class Memtable {
   /** Offset of the newest record, up to `limit`, of the key of the record at `offset`; 0: none. */
   visibleOf(offset: number, limit: number): number {
     const { bytes, words } = this.arena;
+    if (words[(offset >> 2) + 3] === 0 && !this.#rewritten.has(placeOf(offset))) return this.#visible(offset, limit);
     const keyLength = (words[offset >> 2] as number) & KEY_LENGTH_MASK;
     const start = offset + RECORD_HEADER_BYTES;
     return this.#visible(this.#newest(this.hash(bytes, start, keyLength), bytes, start, keyLength), limit);
@@ -542,7 +556,8 @@ export class Memtable {
     const number = words[(newest >> 2) + 2] as number;
     const firstStripe = stripeOf(snapshots, this.firstSequence + (words[(first >> 2) + 2] as number));
     if (firstStripe !== stripeOf(snapshots, this.firstSequence + number)) return false;
-    (this.#omitted ??= new OmittedKeys(PREFIXES)).add(prefix, number);
+    this.#omitted.add(placeOf(newest));
+    this.#omittedPrefixes.add(prefix);
     return true;
   }
 
@@ -599,6 +614,11 @@ export class Memtable {
     this.#pendingNext = NO_INDEX.pendingNext;
     return { arena: this.arena.release(), index };
   }
+}
+
+/** A small number that differs for all records of an arena. */
+function placeOf(offset: number): number {
+  return (offset / RECORD_HEADER_BYTES) | 0;
 }
 
 /** First two bytes of a key as a number; a missing one counts as zero. */

@@ -4,6 +4,7 @@
  * ```
  * keys     u32 length | key, one after another, including deleted ones
  * places   the offset in `keys` of the key with this number
+ * hashes   the hash of the key with this number
  * index    open addressing by the key's hash: its number, counted from 1; 0: free. At most half full
  * ```
  *
@@ -11,7 +12,7 @@
  * valid.
  */
 
-import { compareRanges, EMPTY } from '../../util/bytes.ts';
+import { compareRanges, copyInto, EMPTY } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { hashKey } from '../../engine/table/bloom-filter.ts';
 import { ElementGathering } from './element-gathering.ts';
@@ -30,13 +31,14 @@ export class ElementBag {
   /** Bytes of deleted keys. */
   private gone = 0;
   private places = new Uint32Array(FIRST_KEYS);
+  private hashes = new Int32Array(FIRST_KEYS);
   private index = new Uint32Array(2 * FIRST_KEYS);
   private gathering: ElementGathering | undefined = undefined;
   private finish: () => void = () => {};
 
   /** Memory in use, estimated. */
   get bytes(): number {
-    return this.keys.length + this.places.byteLength + this.index.byteLength;
+    return this.keys.length + this.places.byteLength + this.hashes.byteLength + this.index.byteLength;
   }
 
   /** Whether the bag has been filled with all elements. */
@@ -78,36 +80,43 @@ export class ElementBag {
   }
 
   private add(key: Uint8Array): void {
-    if (this.find(key) >= 0) return;
+    const hash = hashOf(key);
+    if (this.find(key, hash) >= 0) return;
     if (this.count === this.places.length) this.growPlaces();
     if (this.end + LENGTH_BYTES + key.length > this.keys.length) this.growKeys(LENGTH_BYTES + key.length);
     const place = this.end;
     writeU32(this.keys, place, key.length);
-    this.keys.set(key, place + LENGTH_BYTES);
+    copyInto(this.keys, place + LENGTH_BYTES, key);
     this.end += LENGTH_BYTES + key.length;
+    this.hashes[this.count] = hash;
     this.places[this.count++] = place;
-    this.enter(this.count, hashKey(key, 0, key.length));
+    this.enter(this.count, hash);
   }
 
   /** Removes a key, and gives its number to the last key. */
   private remove(key: Uint8Array): void {
-    const at = this.find(key);
+    const at = this.find(key, hashOf(key));
     if (at < 0) return;
     const number = (this.index[at] as number) - 1;
     this.free(at);
     this.count--;
     this.gone += LENGTH_BYTES + key.length;
     if (number === this.count) return;
-    const last = this.at(this.count);
-    this.index[this.find(last)] = number + 1;
+    const { index, hashes, count } = this;
+    const mask = index.length - 1;
+    let last = (hashes[count] as number) & mask;
+    while (index[last] !== count + 1) last = (last + 1) & mask;
+    index[last] = number + 1;
+    hashes[number] = hashes[count] as number;
     this.places[number] = this.places[this.count] as number;
   }
 
   /** Returns the key's position in the index, or -1. */
-  private find(key: Uint8Array): number {
-    const { index, keys, places } = this;
+  private find(key: Uint8Array, hash: number): number {
+    const { index, keys, places, hashes } = this;
     const mask = index.length - 1;
-    for (let at = hashKey(key, 0, key.length) & mask; index[at] !== 0; at = (at + 1) & mask) {
+    for (let at = hash & mask; index[at] !== 0; at = (at + 1) & mask) {
+      if (hashes[(index[at] as number) - 1] !== hash) continue;
       const start = (places[(index[at] as number) - 1] as number) + LENGTH_BYTES;
       const end = start + readU32(keys, start - LENGTH_BYTES);
       if (end - start === key.length && compareRanges(keys, start, end, key, 0, key.length) === 0) return at;
@@ -130,8 +139,7 @@ export class ElementBag {
     let hole = at;
     index[hole] = 0;
     for (let i = (hole + 1) & mask; index[i] !== 0; i = (i + 1) & mask) {
-      const key = this.at((index[i] as number) - 1);
-      const home = hashKey(key, 0, key.length) & mask;
+      const home = (this.hashes[(index[i] as number) - 1] as number) & mask;
       if (((i - home) & mask) < ((i - hole) & mask)) continue;
       index[hole] = index[i] as number;
       index[i] = 0;
@@ -143,11 +151,11 @@ export class ElementBag {
     const places = new Uint32Array(2 * this.places.length);
     places.set(this.places);
     this.places = places;
+    const hashes = new Int32Array(places.length);
+    hashes.set(this.hashes);
+    this.hashes = hashes;
     this.index = new Uint32Array(2 * places.length);
-    for (let number = 0; number < this.count; number++) {
-      const key = this.at(number);
-      this.enter(number + 1, hashKey(key, 0, key.length));
-    }
+    for (let number = 0; number < this.count; number++) this.enter(number + 1, hashes[number] as number);
   }
 
   /** Makes room for more keys, dropping deleted ones. */
@@ -158,7 +166,7 @@ export class ElementBag {
     for (let number = 0; number < this.count; number++) {
       const start = this.places[number] as number;
       const next = start + LENGTH_BYTES + readU32(before, start);
-      keys.set(before.subarray(start, next), end);
+      copyInto(keys, end, before, start, next);
       this.places[number] = end;
       end += next - start;
     }
@@ -166,4 +174,8 @@ export class ElementBag {
     this.end = end;
     this.gone = 0;
   }
+}
+
+function hashOf(key: Uint8Array): number {
+  return hashKey(key, 0, key.length) | 0;
 }

@@ -28,11 +28,11 @@ import type { ListBlocks } from './list-blocks.ts';
 import { Miss } from '../rows/miss.ts';
 import { RangeSizes, rangeWithout } from './range-sizes.ts';
 
-/** A bag is built after one draw per this many elements, since a draw without it costs about a hundred scan steps. */
-const DRAWS_SHARE = 128;
+/** A bag is built after one draw per this many elements, since a draw without it costs a few hundred scan steps. */
+const DRAWS_SHARE = 256;
 
 /** Elements that a draw adds to a bag that is not ready: they take about as long as the draw itself. */
-const HASTENED_ELEMENTS = 50;
+const HASTENED_ELEMENTS = 128;
 
 /** Bytes of a cell's key between the head of the row and the element's. */
 const CELL_PREFIX_BYTES = 10;
@@ -363,11 +363,11 @@ class CellSteps implements ElementSteps {
   }
 
   get key(): Uint8Array {
-    return this.cursor.key.subarray(this.prefix);
+    return this.cursor.keyFrom(this.prefix);
   }
 
   get value(): Uint8Array {
-    return this.cursor.value.subarray(ELEMENT_HEADER);
+    return this.cursor.valueFrom(ELEMENT_HEADER);
   }
 
   /** After a `Miss`, await its `load` and call this again. */
