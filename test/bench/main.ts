@@ -9,6 +9,7 @@
  *     types              all data types: redis-benchmark's default run and EVAL; with --nodes 3 updates and transactions
  *     scripts            Lua: loops, strings, sorting, cjson, cmsgpack, many commands
  *     million            collections of a million elements: cost of a step, longest turn of the event loop
+ *     aged               used collections: the cost of a step after up to a million past changes
  *     large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
  *     transactions       three nodes: transactions on rows that are shared, and on others
  *     search             secondary indexes: queries, writes, backfill, text and vectors, beside Kvrocks
@@ -31,6 +32,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   types: () => import('./types.ts'),
   scripts: () => import('./scripts.ts'),
   million: () => import('./million.ts'),
+  aged: () => import('./aged.ts'),
   'large-strings': () => import('./large-strings.ts'),
   transactions: () => import('./transactions.ts'),
   search: () => import('./search.ts'),
@@ -53,6 +55,7 @@ const HELP = `npm run bench -- [MODE] [options]
   types              all data types: redis-benchmark's default run and EVAL
   scripts            Lua scripts
   million            collections of a million elements
+  aged               used collections: the cost of a step by the number of past changes
   large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
   transactions       transactions at three nodes, on shared rows and on others
   search             secondary indexes: queries, writes, backfill, text and vectors

@@ -21,7 +21,7 @@ import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store, type StoreHooks } from '../../engine/store.ts';
 import { type FirstDue, rowDeadlines } from './deadline-index.ts';
 import { countExpiring } from './expiring-counts.ts';
-import { Head, headFlag, readHead, rowType } from './head.ts';
+import { Head, headFlag, isDeletedHead, readHead, rowType } from './head.ts';
 import { LockedRows, LOCKS_KEY } from './locked-rows.ts';
 import { readNow } from './read-now.ts';
 import {
@@ -110,6 +110,7 @@ export class KeyspaceState {
   readonly hooks: StoreHooks = {
     onReplay: (key, value) => this.replay(key, value),
     onFreeze: (batch) => this.putCounts(batch),
+    isTombstone: isDeletedHead,
   };
 
   listen(listener: RowListener): void {
