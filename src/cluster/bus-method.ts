@@ -80,6 +80,10 @@ export const busMethod = {
   SEARCH: 64,
   /** Asks which of the rows that the sender subscribes to with WANT_ROWS have been written. */
   CHECK_ROWS: 67,
+  /** Sends a part of a large new value to a replica. */
+  UPLOAD: 70,
+  /** Fetches a part of a long string in the reply to a forwarded read. */
+  STREAM: 71,
 } as const;
 
 /** The method of a successful answer. */

@@ -23,8 +23,13 @@ const doubleBytes = new Uint8Array(8);
 const double = new DataView(doubleBytes.buffer);
 
 export class ByteWriter {
-  private bytes = pooledBytes(FIRST_BYTES);
+  private bytes: Uint8Array;
   private end = 0;
+
+  /** `capacity` is the room to begin with, in bytes. */
+  constructor(capacity = FIRST_BYTES) {
+    this.bytes = pooledBytes(capacity);
+  }
 
   get length(): number {
     return this.end;

@@ -1,9 +1,9 @@
 /**
  * Errors of commands that need other nodes, all in one place.
  *
- * The texts of NOT_JOINED, NO_QUORUM, UNREAD, UNCERTAIN, OVERLOADED, DAMAGED_ROW, TOO_LARGE, TOO_LARGE_TO_READ and
- * OTHER_ROWS must not change. A node compares the reply to a forwarded command with them, and the two nodes may run
- * different releases.
+ * The texts of NOT_JOINED, NO_QUORUM, UNREAD, UNCERTAIN, OVERLOADED, DAMAGED_ROW, TOO_LARGE, TOO_LARGE_TO_READ,
+ * TOO_LONG_TO_SEND, IN_PARTS and OTHER_ROWS must not change. A node compares the reply to a forwarded command with
+ * them, and the two nodes may run different releases.
  */
 
 export const NOT_JOINED = 'CLUSTERDOWN this node has not joined its cluster yet';
@@ -28,6 +28,12 @@ export const DAMAGED_ROW = 'ERR the row cannot be read: its owners hold what is 
 
 export const TOO_LARGE =
   'ERR the value would be larger than 31 MiB, which nodes of a cluster do not send one another; nothing was changed';
+
+export const ELEMENT_TOO_LARGE =
+  'ERR an element of a collection in a cluster must be smaller than 31 MiB; nothing was changed';
+
+/** Sent between nodes: the write is too large for one message, and must run in parts at the client's node. */
+export const IN_PARTS = 'ERR the write must be sent to its replicas in parts; nothing was changed';
 
 export const TOO_LARGE_TO_READ =
   'ERR a collection is larger than 31 MiB, which nodes of a cluster do not send one another whole; nothing was changed';

@@ -116,7 +116,7 @@ export class NodeRepair implements RepairControl {
     const isThere = (slot: number): boolean => owner.isThere(slot);
     this.builder = new TreeBuilder({ env, view: keeper, walk, trees, isThere, writeDelayMs });
     state.listen(trees);
-    const isFilling = (slot: number): boolean => coordinator.copies?.isBehind(slot) === true;
+    const isFilling = (slot: number): boolean => coordinator.copies?.isFilling(slot) === true;
     const flushes = (this.flushes = new SharedFlush({ env, store: engine }));
     this.gone = new GoneRows({
       env,

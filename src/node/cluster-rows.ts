@@ -39,6 +39,10 @@ import type { MemberCalls } from './cluster-calls.ts';
 import { newLostWrites } from './cluster-ledger.ts';
 import { newOutcomes } from './cluster-outcomes.ts';
 import { NodeRepair } from './cluster-repair.ts';
+import { newRemoteStreams, newTransfers, newUploads } from './cluster-large-values.ts';
+import type { RemoteStreams } from '../run/cluster/remote-streams.ts';
+import type { Uploads } from '../repl/owner/uploads.ts';
+import type { TransferDeps } from '../run/cluster/value-transfers.ts';
 import type { Identity } from './identity.ts';
 import { RunCheck } from './run-check.ts';
 
@@ -73,6 +77,9 @@ interface ClusterRowsOptions extends NodeStorage {
 }
 
 export class ClusterRows {
+  readonly uploads: Uploads;
+  readonly transfers: TransferDeps;
+  readonly streams: RemoteStreams;
   readonly copies: RowCopies;
   readonly owner: Owner;
   readonly runs: RunCheck;
@@ -94,6 +101,7 @@ export class ClusterRows {
 
   constructor(options: ClusterRowsOptions) {
     this.options = options;
+    this.uploads = newUploads({ ...options, store: options.engine, keyspace: options.server.keyspace }, this);
     this.copies = this.newCopies();
     this.owner = this.newOwner();
     this.runs = new RunCheck({ ...options, owner: this.owner });
@@ -103,6 +111,8 @@ export class ClusterRows {
     this.outcomes = newOutcomes(options);
     this.coordinator = this.newCoordinator();
     const { coordinator, ledger } = this;
+    this.transfers = newTransfers(options, this);
+    this.streams = newRemoteStreams(options, coordinator);
     this.lostWrites = newLostWrites({ ...options, coordinator, ledger });
     this.repair = this.newRepair();
     this.parked = this.newParked();
@@ -135,6 +145,7 @@ export class ClusterRows {
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (ahead) => keyspace.endCellsAhead(ahead),
       settle: (row) => this.coordinator.repairByNoOpWrite(row),
+      uploads: this.uploads,
     });
   }
 

@@ -146,6 +146,7 @@ export class NodeCluster {
     });
     made.membership = membership;
     made.cluster = new NodeCluster(options, { bus, keeper, membership, entry });
+    await made.cluster.rows.uploads.load();
     return made.cluster;
   }
 
@@ -337,6 +338,8 @@ export class NodeCluster {
     this.coordinator.close();
     this.topology.register.close();
     this.keeper.close();
+    this.rows.uploads.close();
+    this.rows.streams.close();
     await this.bus.close();
     await this.owner.close();
     if (this.isShared) await this.rows.repair.save(this.options.identity.hlc.next());
@@ -456,7 +459,7 @@ export class NodeCluster {
   private newRun(host: ClusterDeps): ClusterRun {
     const { keeper } = this;
     const { register } = this.topology;
-    const { coordinator, forwarder, levelRun } = this.rows;
+    const { coordinator, forwarder, levelRun, transfers, streams } = this.rows;
     const { config, env } = this.options;
     return new ClusterRun({
       host,
@@ -464,6 +467,8 @@ export class NodeCluster {
       coordinator,
       forwarder,
       levelRun,
+      transfers,
+      streams,
       lists: new RowLists({
         timers: env.timers,
         view: keeper,

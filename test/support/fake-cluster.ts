@@ -7,6 +7,7 @@ import { allCommands } from '../../src/server/all-commands.ts';
 import { Args } from '../../src/commands/args.ts';
 import { Client } from '../../src/run/client.ts';
 import { HiddenRows } from '../../src/repl/owner/hidden-rows.ts';
+import { RemoteStreams } from '../../src/run/cluster/remote-streams.ts';
 import { ClusterRun } from '../../src/run/cluster/cluster-run.ts';
 import { whenSettled } from '../../src/run/pending-reply.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
@@ -182,7 +183,6 @@ export class FakeNode {
       baseFor: () => undefined,
       proposals: { promise: () => undefined, conclude: () => undefined, hidden: new HiddenRows() },
       refusesAll: () => false,
-      ahead: { expect: () => undefined, touchExpected: () => undefined },
       whole: (_row: RowName, state: Uint8Array) => state,
     };
     const bus = { request: this.request.bind(this), ask: this.ask.bind(this), sendTogether: () => false };
@@ -199,6 +199,12 @@ export class FakeNode {
       mayCoordinate: (slot) => this.coordinator.mayCoordinate(slot),
     });
     const keyspace = new Keyspace({ store: new MemoryStore(), state: new KeyspaceState(), hlc, actor: id });
+    // The fake replicas store whole states, so they stand for a release without values in parts.
+    keyspace.features.agreement = {
+      has: (feature) => feature !== 'string-pieces',
+      obstacle: () => 'a member runs an earlier release',
+      add: () => Promise.resolve(),
+    };
     this.server = new Server({ env, keyspace });
     this.dispatcher = new Dispatcher(this.server, allCommands(this.server));
     this.server.setCommands(this.dispatcher.table.rows);
@@ -228,6 +234,16 @@ export class FakeNode {
           whenKept: (run) => run(),
           centreOf: (member) => cluster.centres[member] ?? '',
         }),
+        transfers: {
+          env,
+          view,
+          nowMs: () => coordinator.nowMs(),
+          limit: () => Infinity,
+          ask: (_to, _payload, _epoch, answered) => answered(false),
+          fetch: () => Promise.resolve(false),
+          fetched: () => undefined,
+        },
+        streams: new RemoteStreams({ timers: env.timers, self: () => id, firstNumber: 0, ask: () => {} }),
         changePolicies: async (change) => {
           cluster.policies = change(cluster.policies);
         },

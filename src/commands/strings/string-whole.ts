@@ -11,11 +11,9 @@ import type { Reply } from '../reply.ts';
 import { StreamedBulk } from '../streamed-bulk.ts';
 import { SLICE_BYTES } from './string-slices.ts';
 
-/** A string is sent or written in one tick up to this many times `string-max-whole-size`. */
-const LONG_FACTOR = 4;
-
+/** Whether so many bytes take too long for one tick. A string that fits into one record never does. */
 function isLong(view: View, bytes: number): boolean {
-  return bytes > LONG_FACTOR * view.keyspace.pieceSizes.wholeBytes;
+  return bytes > view.keyspace.pieceSizes.wholeBytes;
 }
 
 /** Returns the reply with the value of a live string row, as it is now. Throws `Miss`. */

@@ -19,6 +19,7 @@ import { readCollectionHead } from './element-pack.ts';
 import { type Elements, keyAfter } from './elements.ts';
 import { firstKeys } from '../rows/first-keys.ts';
 import { type Head, rowType } from '../rows/head.ts';
+import { INSTALLED, readLock } from '../state/row-lock.ts';
 import { localKey, readStamp, writeStamp } from '../rows/row-key.ts';
 
 const PREFIX = localKey('cells');
@@ -47,7 +48,9 @@ const NOTHING = new Uint8Array(0);
  */
 export function endCells(batch: Batch, before: Head, head: Uint8Array, headLength: number, emptied?: Elements): void {
   const { generation } = before;
-  if (before.type === rowType.PIECED_STRING && countOf(before) >= DELETED_AT_ONCE_PIECES) {
+  // The row may have to adopt an upload's cells again (repl/owner/uploads.ts), so only the collector may delete them.
+  const isUpload = before.lock !== undefined && readLock(before.lock, 0).deadlineMs === INSTALLED;
+  if (!isUpload && before.type === rowType.PIECED_STRING && countOf(before) >= DELETED_AT_ONCE_PIECES) {
     const [lower, upper] = cellRange(head, headLength, generation);
     batch.deleteRange(lower, upper);
     return;

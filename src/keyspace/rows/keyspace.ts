@@ -219,8 +219,13 @@ export class Keyspace {
     return cells;
   }
 
+  /** Protects cells that an earlier run has written ahead from the garbage collector, until `endCellsAhead`. */
+  spareCells({ generation }: Pick<CellsAhead, 'generation'>): void {
+    this.garbage.spare(generation);
+  }
+
   /** Called once a head refers to the cells, or never will. */
-  endCellsAhead({ generation }: CellsAhead): void {
+  endCellsAhead({ generation }: Pick<CellsAhead, 'generation'>): void {
     this.garbage.spareNoLonger(generation);
   }
 

@@ -5,7 +5,7 @@
  * ```
  * u64 stamp  u32 actor     the transaction
  * u16 slot   u16 lane      where its transaction record is: see `transactionRecordRow`
- * u64 deadline in ms since 1970, after which other nodes may abort it
+ * u64 deadline in ms since 1970, after which other nodes may abort it; or INSTALLED
  * ```
  *
  * A **lane** is the register that holds a transaction record. It belongs to the node that runs the transaction, which
@@ -24,6 +24,12 @@ import { readStamp, SYSTEM_DATABASE, writeStamp } from '../rows/row-key.ts';
 import { compareVersions, type Version } from '../versions/version.ts';
 
 export const LOCK_BYTES = 24;
+
+/**
+ * The deadline in the lock of a row that already has the value which its transaction uploaded (row-upload.ts). The
+ * transaction has committed, so nobody needs to wait for it.
+ */
+export const INSTALLED = 0;
 
 export interface RowLock {
   readonly id: Version;

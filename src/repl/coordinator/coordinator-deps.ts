@@ -109,7 +109,10 @@ export interface CoordinatorOptions {
    * Copies the large collections that this node lacks from other replicas, in parts. If this option is omitted, a
    * collection is always sent complete in one message.
    */
-  readonly copies?: Pick<RowCopies, 'counts' | 'lacking' | 'isCopied' | 'isBehind' | 'at' | 'missed' | 'want'>;
+  readonly copies?: Pick<
+    RowCopies,
+    'counts' | 'lacking' | 'isCopied' | 'isBehind' | 'isFilling' | 'at' | 'missed' | 'want'
+  >;
   /** Whether the member's current process is known to support the fast path. By default no member is. */
   readonly takesDirect?: (member: MemberId) => boolean;
   /**

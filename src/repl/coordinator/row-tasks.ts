@@ -6,6 +6,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Receipted } from '../lineage/link-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
+import { lacksCells } from '../../keyspace/state/row-upload.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
 /** Expands a delta against this node's copy into the complete state. Throws `Miss`. */
@@ -160,6 +161,8 @@ export function runTasks(
 
 function runTask(task: RowTask, state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
   if (task.elements !== 'whole' || !isDelta(state)) return task.nextState(state, ballot, whole);
+  // An earlier write of the batch has installed an upload. The row is locked, so the task will not read its elements.
+  if (lacksCells(state)) return task.nextState(state, ballot, whole);
   const given = whole(state);
   const after = task.nextState(given, ballot, whole);
   return after === given ? state : after;

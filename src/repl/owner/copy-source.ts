@@ -3,7 +3,7 @@
  * with the collection. The receiving side is row-copies.ts.
  *
  * ```
- * open ─▶ this replica has the wanted version or a newer one
+ * open ─▶ this replica has the wanted version or a newer one, or an upload that stands in for it (uploads.ts)
  *           ─▶ if the peer has missed only a few deltas, it gets those (delta-log.ts)
  *           ─▶ otherwise a cursor is opened on a snapshot of the elements
  * next ─▶ the following elements; the cursor is closed after the last part, or when it has been idle too long
@@ -40,6 +40,7 @@ import {
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { type DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { OwnerRows } from './owner-rows.ts';
+import type { Uploads } from './uploads.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
@@ -48,7 +49,7 @@ import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
  * millisecond of work for the sender and for the receiver.
  */
 const PART_ELEMENTS = 500;
-const PART_BYTES = 64 * 1024;
+const PART_BYTES = 256 * 1024;
 
 const MAX_OPEN_COPIES = 16;
 
@@ -162,6 +163,7 @@ export interface SourceDeps {
   readonly store: Store;
   readonly rows: OwnerRows;
   readonly deltas: DeltaLog | undefined;
+  readonly uploads?: Pick<Uploads, 'at'> | undefined;
   /**
    * The number from which this node counts the copies that it sends. It must be above every copy number that this node
    * used before it restarted. Otherwise a peer that asks for the next part of an old copy could receive the elements of
@@ -211,9 +213,11 @@ export class CopySource {
     version: wanted,
     have,
   }: Extract<CopyRequest, { kind: 'open' }>): Promise<Uint8Array | Failed> {
-    const { rows, store, deltas } = this.deps;
+    const { rows, deltas, uploads } = this.deps;
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
     if (!this.deps.isThere(slotOfRow(row))) return { failed: 'this node is not a replica of the key' };
+    const upload = uploads?.at(row, wanted);
+    if (upload !== undefined) return await this.openElements(row, { ...upload, version: wanted, sequence: 0 });
     const { held: version, sequence, stateRead: state } = rows;
     const generation = isDelta(state) ? decodeRowState(state).cells?.generation : undefined;
     if (state === undefined || generation === undefined) return { failed: 'the key is not a large collection' };
@@ -226,6 +230,20 @@ export class CopySource {
       for (const change of changes) writer.raw(versionBytes(change.version)).block(change.state);
       return writer.finish();
     }
+    return await this.openElements(row, { version, state, generation, sequence });
+  }
+
+  /** Opens a cursor on the elements in this tick, and answers once `sequence` is durable. */
+  private async openElements(
+    row: RowName,
+    {
+      version,
+      state,
+      generation,
+      sequence,
+    }: { version: Version; state: Uint8Array; generation: number; sequence: number },
+  ): Promise<Uint8Array | Failed> {
+    const { store } = this.deps;
     if (this.shown.size >= MAX_OPEN_COPIES) return { failed: 'too many collection copies are in progress' };
     const head = Buffer.from(row, 'latin1');
     const steps = new CellElements(store, head, head.length, generation, () => {}).everyStep();

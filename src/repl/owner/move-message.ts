@@ -58,6 +58,8 @@ export interface MoveOwner {
   /** `votes` is false for a slot in which this replica may have lost writes. */
   readonly recall: { votes(slot: number): boolean };
   readonly journals: { endWide(): boolean };
+  /** Whether these slots have an upload (uploads.ts) from before the epoch, which a transaction may still need. */
+  hasUploadBefore(slots: readonly SlotRange[], epoch: number): boolean;
   /** Returns the highest ballot that is promised for any row of these slots. */
   highestPromise(slots: readonly SlotRange[]): Version;
   /**
@@ -80,6 +82,8 @@ export function answerMove(payload: Uint8Array, epoch: number, epochInForce: num
     for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
   }
   if (!owner.journals.endWide()) return NOT_YET;
+  // A move copies only rows, so the incoming replicas could not finish a transaction that refers to an upload.
+  if (owner.hasUploadBefore(request.slots, epoch)) return NOT_YET;
   const answer = new Uint8Array(1 + VERSION_BYTES);
   answer[0] = YES;
   writeVersion(answer, 1, owner.highestPromise(request.slots));

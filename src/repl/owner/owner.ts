@@ -171,7 +171,7 @@ export class Owner {
       promises: this.promises,
       rows: this.rows,
       // Recovery and collection copies write to a slot without raising its promises first.
-      isFilling: (slot) => this.recall.isSlotRecovering(slot) || this.copies?.isBehind(slot) === true,
+      isFilling: (slot) => this.recall.isSlotRecovering(slot) || this.copies?.isFilling(slot) === true,
     });
     this.copies = options.copies;
     const isThere = (slot: number): boolean => this.isThere(slot);
@@ -216,6 +216,7 @@ export class Owner {
       store,
       rows: this.rows,
       deltas: this.copies?.deltas,
+      uploads: this.copies?.uploads,
       firstNumber: hlc.newest,
       isThere,
       whenDurable,
@@ -408,7 +409,8 @@ export class Owner {
     return this.journals.isFree(slot) && this.votesOn(slot, epoch);
   }
 
-  private votesOn(slot: number, epoch: number): boolean {
+  /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
+  votesOn(slot: number, epoch: number): boolean {
     const { topology } = this.view;
     if (topology === undefined || !this.slots.isReady(slot) || !this.recall.votes(slot)) return false;
     return isCurrent(topology, slot, epoch);
@@ -481,6 +483,10 @@ export class Owner {
       for (let slot = from; slot < end; slot++) highest = maxVersion(highest, this.promises.highestIn(slot));
     }
     return highest;
+  }
+
+  hasUploadBefore(slots: readonly SlotRange[], epoch: number): boolean {
+    return this.copies?.uploads?.holdsUp(slots, epoch) === true;
   }
 
   /**

@@ -40,6 +40,8 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../.
 import { type CopyPart, decodeOpened, decodePart, encodeCopyRequest, type OpenedCopy } from './copy-source.ts';
 import { DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { BaseSource } from './owner-rows.ts';
+import type { Uploads } from './uploads.ts';
+import type { Held } from '../register/register-deps.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
@@ -88,6 +90,8 @@ export interface CopiesOptions {
   endCellsAhead(cells: CellsAhead): void;
   /** Starts a no-op write of the row after the missing data has arrived, so that this replica accepts the row. */
   settle(row: RowName): void;
+  /** The values that transactions have uploaded, each of which serves like a copy of the base of one delta. */
+  readonly uploads?: Pick<Uploads, 'at' | 'isInSlot' | 'holdsUp'>;
 }
 
 /** The elements of one version of a row, in this node's store. */
@@ -164,6 +168,23 @@ export class RowCopies {
     return this.copies.size > 0 && this.inSlot.has(slot);
   }
 
+  get uploads(): CopiesOptions['uploads'] {
+    return this.options.uploads;
+  }
+
+  /** Whether the slot may have cells that no head refers to yet. It must not be emptied with a range delete then. */
+  isFilling(slot: number): boolean {
+    return this.isBehind(slot) || this.uploads?.isInSlot(slot) === true;
+  }
+
+  /** Returns the complete copy of the row that this node has fetched, at whatever version, if there is one. */
+  fetched(row: RowName): Held<Uint8Array> | undefined {
+    const copy = this.copies.get(row);
+    if (copy?.copied === undefined) return undefined;
+    copy.isUsed = true;
+    return { version: copy.copied.version, value: copy.copied.state };
+  }
+
   /**
    * Adds a delta that this replica has received to the delta log, if the collection is being fetched or is too large to
    * be sent whole. A replica that is behind may need the delta to catch up.
@@ -204,11 +225,13 @@ export class RowCopies {
   }
 
   /**
-   * Finds a way to reach `base`, the base version of the delta that produces `version`: either logged deltas or a
-   * fetched copy. Returns undefined if neither is available. `held` is the local version. The caller passes undefined
+   * Finds a way to reach `base`, the base version of the delta that produces `version`: an upload, logged deltas or a
+   * fetched copy. Returns undefined if none is available. `held` is the local version. The caller passes undefined
    * for it if the row is not stored in cells, because logged deltas can be applied only to cells. Throws `EngineError`.
    */
   wayTo(row: RowName, held: Version | undefined, base: Version, version: Version): BaseSource | undefined {
+    const upload = this.uploads?.at(row, base);
+    if (upload !== undefined) return { generation: upload.generation };
     const changes = held === undefined ? undefined : this.changesTo(row, held, base);
     if (changes !== undefined) return { changes };
     // The replica that sent the copy may already have applied the delta, so a copy at `version` will do too. Applying

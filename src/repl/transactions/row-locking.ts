@@ -19,6 +19,7 @@ import type { ChangeOutcome, Held } from '../register/register-deps.ts';
 import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { RowOp, RowOpResult } from './row-op.ts';
 import { isDelta, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
+import { withoutCells } from '../../keyspace/state/row-upload.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 
@@ -142,19 +143,28 @@ class LockedRows {
    * collection without its elements, this node's copy is used in its place. If such a copy is unusable, the result is
    * that row's name instead of the states. A copy is usable if it carries `lock` and is at least as new as the version
    * under which the row was locked. An older copy may carry an earlier, released lock of the same transaction.
+   *
+   * With `fetched`, a copy that was fetched for the transaction is usable too. A row without a usable copy is then given
+   * without its cells, which the handlers may not need.
    */
-  given(deps: LockingDeps, lock: RowLock): States | RowName {
-    const { states, versions } = this;
+  given(deps: LockingDeps, lock: RowLock, fetched?: LockingDeps['copyOf']): States | RowName {
+    const { states } = this;
     let given: Map<RowName, Uint8Array | undefined> | undefined;
     for (const [row, state] of states) {
       if (!isDelta(state)) continue;
-      const copy = deps.copyOf(row);
-      if (copy === undefined || compareVersions(copy.version, versions.get(row) as Version) < 0) return row;
-      if (!isLockedState(copy.value) || !isSameLock(lockOfState(copy.value), lock)) return row;
+      const usable = this.usable(row, deps.copyOf(row), lock) ?? this.usable(row, fetched?.(row), lock);
+      if (usable === undefined && fetched === undefined) return row;
       given ??= new Map(states);
-      given.set(row, unlockedState(copy.value));
+      given.set(row, usable ?? withoutCells(state));
     }
     return given ?? states;
+  }
+
+  /** Returns the state of the copy without its lock, or undefined if the copy is unusable. */
+  private usable(row: RowName, copy: Held<Uint8Array> | undefined, lock: RowLock): Uint8Array | undefined {
+    if (copy === undefined || compareVersions(copy.version, this.versions.get(row) as Version) < 0) return undefined;
+    if (!isLockedState(copy.value) || !isSameLock(lockOfState(copy.value), lock)) return undefined;
+    return unlockedState(copy.value);
   }
 }
 

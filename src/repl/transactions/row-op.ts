@@ -5,7 +5,8 @@
  * lock     a row      unlocked, or locked by the same transaction: set the lock and return the state
  *                     locked by another transaction: busy          changed since WATCH: stale
  * apply    a row      if it has the transaction's lock: write the new state, if any, and remove the lock;
- *                     the new state may be a delta against a copy with that lock (row-rebase.ts)
+ *                     the new state may be a delta against a copy with that lock; an uploaded value is written
+ *                     without removing the lock (row-rebase.ts)
  * decide   a record   if only earlier transactions have used it: store the decision; otherwise return its content
  * look     a row      a no-op write, for a read whose replicas disagree
  * ```
@@ -32,7 +33,8 @@ import {
   lockOfState,
   unlockedState,
 } from '../../keyspace/state/row-state.ts';
-import { writtenState } from './row-rebase.ts';
+import { isUploaded } from '../../keyspace/state/row-upload.ts';
+import { installedState, writtenState } from './row-rebase.ts';
 import { readWrites, type Writes, writeWrites } from '../register/row-writes.ts';
 import type { Whole } from '../coordinator/row-tasks.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -108,6 +110,8 @@ export function applyRowOp(
       if (!isLockedState(state) || !isSameLock(lockOfState(state), op.lock)) return { state, result: APPLIED };
       const { write } = op;
       if (write === undefined) return { state: unlockedState(state), result: APPLIED };
+      if (isUploaded(write.state, op.lock))
+        return { state: installedState(state, write.state, ballot), result: APPLIED };
       const written = write.state === undefined ? undefined : writtenState(state, write.state, ballot, whole);
       return { state: written, result: APPLIED };
     }

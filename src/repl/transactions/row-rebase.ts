@@ -2,6 +2,10 @@
  * Applies a transaction's write to a large collection that it has locked. The write is a delta against the copy on the
  * node that ran the transaction (row-delta.ts). A locked row's content does not change, even if no-op writes, repair or
  * moves give it new versions. So a delta against one locked copy applies to every copy with that lock.
+ *
+ * The exception is a value that the transaction has uploaded (row-upload.ts), which is applied in two writes. The first
+ * *installs* it and keeps the lock, and the second removes the lock once the first is chosen. Until then the replicas
+ * may need the uploaded cells again, so no other write may change them.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -13,12 +17,22 @@ import {
   decodeRowState,
   encodeRowState,
   isDelta,
+  lockedState,
+  lockOfState,
   modifiedOfState,
   modifiedState,
 } from '../../keyspace/state/row-state.ts';
+import { INSTALLED } from '../../keyspace/state/row-lock.ts';
 import { packWhole } from '../../keyspace/state/row-whole.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { Row } from '../../keyspace/rows/row.ts';
+
+/** Returns the locked state `current` with an uploaded value, or `current` itself if it already has that value. */
+export function installedState(current: Uint8Array, write: Uint8Array, ballot: Version): Uint8Array {
+  const lock = lockOfState(current);
+  if (lock.deadlineMs === INSTALLED) return current;
+  return lockedState(modifiedState(write, ballot), { ...lock, deadlineMs: INSTALLED });
+}
 
 /**
  * Returns the locked state `current` with `write` applied and the lock removed. The row's modification version becomes

@@ -3,6 +3,7 @@
 import type { MemberId } from '../../cluster/member.ts';
 import type { RunReceipt } from '../lineage/link-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { Held } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Guess } from './row-guesses.ts';
@@ -58,6 +59,24 @@ export interface TransactionRun {
    * attempt is aborted and `body` runs again.
    */
   readonly mayCommit?: ((lock: RowLock) => Promise<boolean>) | undefined;
+  /** Set if the transaction may read and write values that are too large for a message. */
+  readonly inParts?: InParts | undefined;
+}
+
+/**
+ * The transfers of a transaction that moves large values in parts (docs/design/large-values.md). Such a transaction
+ * runs alone and with locks. `body` may be given a large value without its cells, and lacks them if it reads them.
+ */
+export interface InParts {
+  /** The time that completed transfers have taken, which does not count against the deadline. */
+  readonly spentMs: number;
+  /** Returns the copy of a row that was fetched for the transaction, if there is one. */
+  fetched(row: RowName): Held<Uint8Array> | undefined;
+  /**
+   * Uploads the large values among the writes, and resolves to writes that refer to the uploads. Resolves to undefined
+   * if an upload has failed. Requires: `body` has returned the writes in this tick.
+   */
+  upload(writes: Writes, lock: RowLock): Promise<Writes | undefined>;
 }
 
 /**

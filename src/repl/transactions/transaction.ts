@@ -6,6 +6,7 @@
  * LOCK     lock the rows (row-locking.ts); stop if a watched row has changed
  * RUN      run the handlers on the locked states, unless the speculative run proves valid;
  *          if they need more rows, continue on guesses, then lock those rows and check the guesses
+ * UPLOAD   only if it runs in parts: send new values that are too large for a message to their replicas (uploader.ts)
  * DECIDE   write COMMITTED and the new states to the transaction record: this is the commit point
  * APPLY    write each row's new state and remove its lock; any node can do this from the record
  * REPLY    after APPLY, or after a short wait if a row is unreachable
@@ -34,7 +35,7 @@
  * - A node's transactions on the same rows run one after another (row-queue.ts), or as a batch (transaction-batch.ts).
  *   A transaction's lock requests reach the rows' coordinators after the previous transaction's writes, so they rarely
  *   find a row locked.
- * - A locked row keeps its content, although no-op writes and slot moves may change its version.
+ * - A locked row keeps its content until the commit, although no-op writes and slot moves may change its version.
  * - A read returns the value under a lock only if the record did not say COMMITTED, and the row still had the same lock
  *   and version afterwards.
  */
@@ -50,6 +51,7 @@ import { RecordPool, type RecordPoolDeps, type TransactionRecord } from './recor
 import type { Ticket } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
 import { isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
+import { isUploaded } from '../../keyspace/state/row-upload.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
@@ -70,6 +72,9 @@ const MAX_LOCK_MS = 32 * LOCK_MS;
 /** The backoff between retries of a step that must eventually succeed. It doubles up to the maximum. */
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
+
+/** The pause after a failed upload. It is long because the next attempt reads and sends the whole value again. */
+const UPLOAD_RETRY_MS = 250;
 
 /** The timeout of one write that finishes a transaction in the background, such as the removal of a lock. */
 const BACKGROUND_MS = 2_000;
@@ -171,6 +176,10 @@ export class Transactions {
   /** Runs a transaction. Resolves at the latest a few seconds after its deadline. */
   async run(transaction: TransactionRun): Promise<TransactionOutcome> {
     this.counts.transactions++;
+    if (transaction.inParts !== undefined) {
+      transaction.takesLocks?.();
+      return await this.runOne(transaction);
+    }
     const journaled = this.deps.inJournal?.(transaction);
     const outcome = journaled === undefined ? 'elsewhere' : await journaled;
     if (outcome !== 'elsewhere') return outcome;
@@ -185,7 +194,7 @@ export class Transactions {
   private async runOne(transaction: TransactionRun, entered?: Ticket): Promise<TransactionOutcome> {
     const { deps } = this;
     const rows = new Map(transaction.rows);
-    let lockMs = LOCK_MS;
+    let lockMs = transaction.inParts === undefined ? LOCK_MS : MAX_LOCK_MS;
     let ticket = entered;
     let mayScout = transaction.scouts === true || rows.size === 0;
     for (let round = 0; round < MAX_ROUNDS;) {
@@ -258,7 +267,8 @@ export class Transactions {
     scouted: Ran | undefined,
   ): Promise<TransactionOutcome | 'aborted' | { readonly missed: ReadonlySet<RowName> }> {
     const { deps } = this;
-    const { rows, deadlineMs } = known;
+    const { rows, inParts } = known;
+    let { deadlineMs } = known;
     const leave = (): void => known.ticket.leave();
     const names = [...rows.keys()].sort(compareNames);
     if (names.length === 0) {
@@ -292,19 +302,21 @@ export class Transactions {
       await this.waitBriefly(this.unlock(locked, lock, record));
       return outcome;
     };
-    const wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked: known.lacked };
+    let wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked: known.lacked };
     const held = await this.locking.lockAll(names, wanted);
     if (held === 'aborted') return again(held);
     if (typeof held === 'string') return giveUp(held);
     let ran = scouted;
     for (let rounds = 0; ;) {
-      const given = held.given(deps, lock);
+      const given = held.given(deps, lock, inParts && ((row) => inParts.fetched(row)));
       if (typeof given === 'string') {
         const failure = await this.locking.refetch(given, wanted, held);
         if (failure === 'aborted') return again(failure);
         if (failure !== undefined) return giveUp(failure);
         continue;
       }
+      // Values to upload refer to memory of the tick in which the commands ran, so an earlier run is of no use.
+      if (inParts !== undefined) ran = undefined;
       // The result of a speculative run can be kept if every row that it read, now that the row is locked, has the
       // state that was guessed. Otherwise the commands run on the locked states.
       if (ran?.guesses.hold(held.states) !== true) {
@@ -319,11 +331,22 @@ export class Transactions {
       if ('load' in result) {
         ran = undefined;
         await result.load();
+        deadlineMs = known.deadlineMs + (inParts?.spentMs ?? 0);
+        wanted = { ...wanted, deadlineMs };
         if (deps.nowMs() >= deadlineMs) return giveUp('no-quorum');
         continue;
       }
       const missed = [...needed].filter((row) => !rows.has(row));
       const isWhole = !('missed' in result);
+      if (isWhole && missed.length === 0 && inParts !== undefined) {
+        const writes = await inParts.upload(result, lock);
+        if (writes === undefined) {
+          await again(undefined);
+          await deps.sleep(UPLOAD_RETRY_MS);
+          return 'aborted';
+        }
+        return this.decide({ names: locked, lock, record, leave }, writes, known.deadlineMs + inParts.spentMs);
+      }
       if (isWhole && missed.length === 0) {
         if (known.mayCommit !== undefined && !(await known.mayCommit(lock))) return again('aborted');
         return this.decide({ names: locked, lock, record, leave }, result, deadlineMs);
@@ -453,7 +476,9 @@ export class Transactions {
     const write =
       decision.kind === 'committed' && decision.writes.has(row) ? { state: decision.writes.get(row) } : undefined;
     const outcome = await this.deps.change(row, { kind: 'apply', lock, write }, deadlineMs);
-    return outcome.kind === 'done';
+    if (outcome.kind !== 'done' || !isUploaded(write?.state, lock)) return outcome.kind === 'done';
+    // The uploaded value is installed, and the row is still locked (row-rebase.ts).
+    return (await this.deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs)).kind === 'done';
   }
 
   // --- lock resolution -----------------------------------------------------------------------------------------------

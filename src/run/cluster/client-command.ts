@@ -32,7 +32,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isStandIn } from '../no-connection.ts';
-import type { CommandObserver } from '../observe/observer.ts';
+import { type CommandObserver, TOLD } from '../observe/observer.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
 import { failureText, notEverywhere, readFailureText, type Failure } from '../../commands/errors-cluster.ts';
@@ -40,12 +40,13 @@ import { encodeForward, outcomeOf } from './codecs/forward-codec.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
+import { asksForParts } from './large-values.ts';
+import type { TransferDeps } from './value-transfers.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import { mayBeOvertaken, type Order, type OrderedCommand } from './pipeline-order.ts';
 import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
 import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
-import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 
 /** How many times a read of a frequently changing large collection is retried before it goes to the coordinator. */
@@ -61,6 +62,7 @@ export interface RunDeps {
   readonly transactions: ClusterTransactions;
   readonly levels: ClusterLevels;
   readonly routeView: RouteView;
+  readonly transfers: TransferDeps;
   readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
   /** Counts the writes of this node's clients that are not answered yet. */
   readonly writes: { underWay: number };
@@ -77,6 +79,8 @@ export interface RunDeps {
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void;
   /** Forwards the read to the key's coordinator. Resolves to undefined if this node is the coordinator. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
+  /** Runs the command as a transaction that moves large values in parts (large-values.ts). Never rejects. */
+  runInParts(run: ClientCommand): Promise<Reply>;
 }
 
 export class ClientCommand
@@ -113,6 +117,8 @@ export class ClientCommand
   private workUs = 0;
   /** Whether the caller accepts a reply that is built over several ticks (long-read.ts). */
   mayBeLong = false;
+  /** Whether the caller accepts a streamed reply (commands/streamed-bulk.ts) from a read. */
+  mayStream = false;
   private readonly deps: RunDeps;
   /** The reply from the handler's last run. */
   private result: Reply = null;
@@ -153,6 +159,7 @@ export class ClientCommand
     const { deps, client, isRead } = this;
     this.startUs = startUs;
     this.mayBeLong = true;
+    this.mayStream = client.connection.takesStreams === true;
     if (!isRead) deps.writes.underWay++;
     this.level = deps.levels.levelOf(client, this.row, isRead);
     client.cluster.pipeline.add(this, order);
@@ -230,9 +237,18 @@ export class ClientCommand
   private overwrite(): void {
     const { deps } = this;
     // This trial run finds invalid arguments before anything is sent.
-    const reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION);
+    let reply: Reply;
+    try {
+      reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION, true);
+    } catch (thrown) {
+      if (!(thrown instanceof Miss)) throw thrown;
+      // The value needs a feature that is being switched on.
+      void thrown.load().then(() => this.overwrite());
+      return;
+    }
     const { level, client } = this;
-    if (reply instanceof ErrorReply) this.finish(reply);
+    if (asksForParts(reply)) void this.runInParts();
+    else if (reply instanceof ErrorReply) this.finish(reply);
     // The session may have seen a stamp from a node whose clock is ahead. The new write must get a higher stamp, so
     // advance this node's clock first, and fail if that is not possible.
     else if (level.name === 'session' && !deps.levelRun.follow(client.cluster.session.highest))
@@ -266,8 +282,15 @@ export class ClientCommand
         else this.forward(forwardTo);
         return;
       case 'two-phase-commit':
-        assert(false, 'a write of one key is not routed to two-phase commit');
+        void this.runInParts();
     }
+  }
+
+  /** Requires: the write has had no effect so far. */
+  private async runInParts(): Promise<void> {
+    const reply = await this.deps.runInParts(this);
+    this.workUs = TOLD;
+    this.finish(reply);
   }
 
   /** Routes the write again, without the fast path. Requires: the write has had no effect so far. */
@@ -468,6 +491,10 @@ export class ClientCommand
   /** Replies to a write that a majority has accepted. At a level above quorum, first waits for the further replicas. */
   private acknowledge(version: Version, reply: Reply): void {
     const { deps, row, level } = this;
+    if (asksForParts(reply)) {
+      void this.runInParts();
+      return;
+    }
     deps.noteChange(this.client, row, version, false);
     const isEnough = level === QUORUM || this.command.access === 'read' || !deps.levels.isAbove(level, row);
     if (isEnough || reply instanceof ErrorReply) {
@@ -483,7 +510,7 @@ export class ClientCommand
 
   stateFor(version: Version): Uint8Array | undefined {
     const { handler } = this.deps;
-    this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version);
+    this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version, true);
     // If the key expires at once, the handler returns no state. A tombstone is then written instead.
     this.notes = handler.notes;
     return handler.state ?? deletedRowState(version);

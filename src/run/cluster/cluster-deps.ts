@@ -6,6 +6,7 @@ import type { ErrorReply, Reply } from '../../commands/reply.ts';
 import type { Server } from '../server-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunDeps } from './client-command.ts';
+import type { RemoteStreams } from './remote-streams.ts';
 import type { SystemRows } from './system/system-rows.ts';
 import type { CommandTable } from '../../commands/table.ts';
 
@@ -22,6 +23,7 @@ export interface ClusterDeps {
 
 export interface SeveralRowsDeps extends RunDeps {
   readonly systemRows: SystemRows;
+  readonly streams: RemoteStreams;
   /** Counts the writes in flight, and the transactions since the node started. */
   readonly writes: { underWay: number; transactions: number };
   part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand;

@@ -74,6 +74,9 @@ import { keyIndexes } from '../../commands/table.ts';
 import { forgetTransaction } from '../transaction.ts';
 import { route, type RouteView, type Write } from './route.ts';
 import { NodeRouteView } from './route-view.ts';
+import { NO_MARKS } from './transaction-runner.ts';
+import type { RemoteStreams } from './remote-streams.ts';
+import type { TransferDeps } from './value-transfers.ts';
 import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 
 /** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
@@ -87,6 +90,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   readonly levelRun: LevelRun;
   readonly transactions: ClusterTransactions;
   readonly routeView: RouteView;
+  readonly transfers: TransferDeps;
+  readonly streams: RemoteStreams;
   readonly systemRows: SystemRows;
   private readonly systemChanges: SystemChanges;
   readonly server: Server;
@@ -119,6 +124,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     /** Lists and counts the keys of the whole cluster. */
     lists: RowLists;
     levelRun: LevelRun;
+    transfers: TransferDeps;
+    streams: RemoteStreams;
     changePolicies: ChangePolicies;
     /** How long a client waits for a quorum, in ms. */
     requestTimeoutMs(): number;
@@ -136,7 +143,11 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     const { forwarder } = options;
     this.levels = new ClusterLevels({ view, runs, config: server.config, changePolicies });
     const affinity = new RowAffinity();
-    const routeView = new NodeRouteView({ view, coordinator, forwarder, affinity, levels: this.levels, server });
+    this.transfers = options.transfers;
+    this.streams = options.streams;
+    this.handler = new RowHandler(server, () => options.transfers.limit());
+    const { large } = this.handler;
+    const routeView = new NodeRouteView({ view, coordinator, forwarder, affinity, levels: this.levels, large, server });
     this.routeView = routeView;
     const transactions = new ClusterTransactions({
       env: server.env,
@@ -165,7 +176,6 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     });
     server.rows = this;
     if (server.cluster !== undefined) followLayouts(server.cluster);
-    this.handler = new RowHandler(server);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });
     this.scripts = new PipelinedScripts<Client, AnyCommand, Beyond>({
       bodyOf: (sha) => server.scripts.find(sha)?.body,
@@ -298,9 +308,20 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return tally.isQuorum(healthy);
   }
 
+  async runInParts(run: ClientCommand): Promise<Reply> {
+    const { client, row, level } = run;
+    if (isWrite(run.command)) client.cluster.noteUnlistedWrite();
+    const isAbove = run.command.access !== 'read' && this.levels.isAbove(level, row);
+    const beyond = isAbove ? () => level : NOTHING_BEYOND;
+    const replies = await this.host.orError(
+      this.several.runner.transact(client, new Map([[row, NO_MARKS]]), [run], beyond, true),
+    );
+    return Array.isArray(replies) ? (replies[0] as Reply) : replies;
+  }
+
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined> {
     const { client, row, level, deadlineMs } = run;
-    const lacked = { row, isAlone: true, takesAnyCopy: level.takesAnyCopy === true };
+    const lacked = { row, isAlone: true, takesAnyCopy: level.takesAnyCopy === true, mayStream: run.mayStream };
     return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
   }
 

@@ -23,7 +23,10 @@ import { encodeForwardAnswer, NOT_BEGUN, type ForwardedRequest } from './codecs/
 import { type LongRead, readInSlices } from './long-read.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { areTraces } from '../scripts/script-trace.ts';
-import { ownBytes, type Reply } from '../../commands/reply.ts';
+import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
+import { IN_PARTS } from '../../commands/errors-cluster.ts';
+import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
+import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import type { Answer } from '../../cluster/bus.ts';
 
@@ -120,6 +123,12 @@ export class ForwardedChange implements DirectTask {
       single === undefined
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
         : handler.runOnRow(single, standIn.context, row, state, ballot);
+    if (isDelta(state) && replyBytes(reply) > MAX_CARRIED_BYTES && handler.large.isOn) {
+      // No message could carry the reply, so the client's node must run the command itself.
+      this.reply = new ErrorReply(IN_PARTS);
+      this.notes = NO_NOTES;
+      return state;
+    }
     // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
     // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;

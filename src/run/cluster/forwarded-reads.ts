@@ -3,9 +3,10 @@
  * its own client had sent it. Numbers are big-endian.
  *
  * ```
- * request   u8 format (5) | u8 flags: 1 RESP3, 2 reads only this key, 4 level `one` | u32 length, the collection's row name
- *           the command, as in codecs/forward-codec.ts
- * answer    as in codecs/forward-codec.ts; the version in "done" is the highest that the read has seen
+ * request   u8 format (5) | u8 flags: 1 RESP3, 2 reads only this key, 4 level `one`, 8 takes streams
+ *           u32 length, the collection's row name | the command, as in codecs/forward-codec.ts
+ * answer    as in codecs/forward-codec.ts; the version in "done" is the highest that the read has seen;
+ *           with flag 8, which needs the feature `string-pieces`, the reply is wrapped as in remote-streams.ts
  * ```
  *
  * A request is valid if and only if its format and flags are known and no bytes remain. Otherwise decoding throws
@@ -30,6 +31,7 @@ import {
 } from './codecs/forward-codec.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import { discardStreams } from '../../commands/streamed-bulk.ts';
 import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { Client } from '../client.ts';
@@ -40,7 +42,7 @@ import type { Server } from '../server-state.ts';
 /** The first byte of a forwarded read. */
 export const READ_FORMAT = 5;
 
-const flag = { RESP3: 1, ALONE: 2, ONE: 4 } as const;
+const flag = { RESP3: 1, ALONE: 2, ONE: 4, STREAMS: 8 } as const;
 
 export interface ForwardedRead {
   readonly isResp3: boolean;
@@ -48,14 +50,17 @@ export interface ForwardedRead {
   readonly isAlone: boolean;
   /** Whether any copy will do: the level is `one` or `available`. */
   readonly takesAnyCopy: boolean;
+  /** Whether the reply may have streamed strings. */
+  readonly mayStream: boolean;
   /** The large collection that the client's node lacks. */
   readonly row: RowName;
   readonly command: ForwardedCommand;
 }
 
-function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, row, command }: ForwardedRead): Uint8Array {
+function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, mayStream, row, command }: ForwardedRead): Uint8Array {
   const out = new ByteWriter();
-  out.u8(READ_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (isAlone ? flag.ALONE : 0) | (takesAnyCopy ? flag.ONE : 0));
+  const flags = (isResp3 ? flag.RESP3 : 0) | (isAlone ? flag.ALONE : 0) | (takesAnyCopy ? flag.ONE : 0);
+  out.u8(READ_FORMAT).u8(flags | (mayStream ? flag.STREAMS : 0));
   out.name(row);
   writeCommandTo(out, command);
   return out.finish();
@@ -69,24 +74,32 @@ function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
   const from = new ByteReader(payload);
   if (from.u8() !== READ_FORMAT) throw new DamagedError('forwarded read has an unknown format');
   const flags = from.u8();
-  if (flags > (flag.RESP3 | flag.ALONE | flag.ONE)) throw new DamagedError('forwarded read has unknown flags');
+  if (flags > (flag.RESP3 | flag.ALONE | flag.ONE | flag.STREAMS))
+    throw new DamagedError('forwarded read has unknown flags');
   const row = from.name();
   if (!isRowName(row)) throw new DamagedError('forwarded read has an invalid key');
   const command = readCommand(from, payload);
   from.finish();
   const has = (one: number): boolean => (flags & one) !== 0;
-  return { isResp3: has(flag.RESP3), isAlone: has(flag.ALONE), takesAnyCopy: has(flag.ONE), row, command };
+  return {
+    isResp3: has(flag.RESP3),
+    isAlone: has(flag.ALONE),
+    takesAnyCopy: has(flag.ONE),
+    mayStream: has(flag.STREAMS),
+    row,
+    command,
+  };
 }
 
 export class ForwardedReads {
   private readonly runs: SeveralRowsDeps;
   private readonly server: Server;
-  private readonly readSeveral: (client: Client, call: RowCommand) => Promise<Reply>;
+  private readonly readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Reply>;
 
   constructor(
     runs: SeveralRowsDeps,
     server: Server,
-    readSeveral: (client: Client, call: RowCommand) => Promise<Reply>,
+    readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Reply>,
   ) {
     this.runs = runs;
     this.server = server;
@@ -97,11 +110,13 @@ export class ForwardedReads {
   async forward(
     client: Client,
     command: ForwardedCommand,
-    { row, isAlone, takesAnyCopy }: Pick<ForwardedRead, 'row' | 'isAlone' | 'takesAnyCopy'>,
+    read: Omit<ForwardedRead, 'isResp3' | 'command'>,
     deadlineMs: number,
   ): Promise<Reply | undefined> {
-    const { coordinator, forwarder, self } = this.runs;
-    const payload = encodeForwardedRead({ isResp3: client.protocol === 3, isAlone, takesAnyCopy, row, command });
+    const { coordinator, forwarder, handler, streams, self } = this.runs;
+    const { row, isAlone, takesAnyCopy } = read;
+    const mayStream = read.mayStream && handler.large.isOn;
+    const payload = encodeForwardedRead({ ...read, isResp3: client.protocol === 3, mayStream, command });
     for (;;) {
       const target = forwarder.coordinatorOf(slotOfRow(row));
       if (target === self) return undefined;
@@ -119,7 +134,7 @@ export class ForwardedReads {
       if (outcome.kind === 'done') {
         if (isAlone) client.cluster.noteRead(row, outcome.version, takesAnyCopy);
         else client.cluster.noteSeen(outcome.version);
-        return outcome.reply;
+        return mayStream ? streams.restore(outcome.reply) : outcome.reply;
       }
       // A read is safe to repeat, so an uncertain one is retried until the deadline.
       const isLast = outcome.kind !== 'uncertain' || coordinator.nowMs() >= deadlineMs;
@@ -133,23 +148,26 @@ export class ForwardedReads {
     resolve: (commands: readonly ForwardedCommand[]) => readonly RowCommand[] | undefined,
     answer: Answer,
   ): void {
-    const { isResp3, isAlone, takesAnyCopy, row, command } = decodeForwardedRead(payload);
+    const read = decodeForwardedRead(payload);
+    const { isResp3, isAlone, mayStream, command } = read;
     const [call] = resolve([command]) ?? [];
     if (call === undefined || call.command.access !== 'read')
       throw new DamagedError('forwarded read is not a read command that this node knows');
     const standIn = standInFor(this.server, { isResp3, database: call.database });
-    const made = isAlone ? this.readAlone(standIn, call, row, takesAnyCopy) : this.readSeveral(standIn, call);
+    const made = isAlone ? this.readAlone(standIn, call, read) : this.readSeveral(standIn, call, mayStream);
     void made.then((told) => {
       const isTooLong = replyBytes([told]) > MAX_CARRIED_BYTES;
-      const reply = isTooLong ? new ErrorReply(TOO_LONG_TO_SEND) : told;
+      if (isTooLong) discardStreams(told);
+      const reply = isTooLong ? new ErrorReply(TOO_LONG_TO_SEND) : mayStream ? this.runs.streams.keep(told) : told;
       answer(encodeForwardAnswer({ kind: 'done', version: standIn.cluster.session.highest, reply }));
     });
   }
 
-  private readAlone(client: Client, call: RowCommand, row: RowName, takesAnyCopy: boolean): Promise<Reply> {
+  private readAlone(client: Client, call: RowCommand, { row, takesAnyCopy, mayStream }: ForwardedRead): Promise<Reply> {
     const run = this.runs.part(client, call.command, call.args, row);
     run.level = takesAnyCopy ? ONE : QUORUM;
     run.mayBeLong = true;
+    run.mayStream = mayStream;
     run.read();
     return whenSettled(run);
   }

@@ -24,6 +24,7 @@ import {
 import { findOwnOutcome } from './own-outcome.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';
+import { ValueTransfers } from './value-transfers.ts';
 
 /** The result of running the transaction's commands once. */
 interface Produced {
@@ -43,6 +44,8 @@ export interface LocalTransactionOptions {
   /** Set if another node has forwarded the transaction. If the reply is too long to send, nothing is changed. */
   readonly told: ServedTransaction | undefined;
   readonly lacked: TransactionRun['lacked'];
+  /** Whether the transaction may move values that are too large for a message (large-values.ts). */
+  readonly isInParts: boolean;
 }
 
 export class LocalTransaction {
@@ -54,11 +57,13 @@ export class LocalTransaction {
    * journal's recent history is searched for them.
    */
   private journaled: OwnRun<Produced> | undefined = undefined;
+  private readonly transfers: ValueTransfers | undefined;
   private usesLocks = false;
   private hasWritten = false;
 
   constructor(options: LocalTransactionOptions) {
     this.options = options;
+    this.transfers = options.isInParts ? new ValueTransfers(options.deps.transfers, this.versions) : undefined;
   }
 
   /**
@@ -104,6 +109,7 @@ export class LocalTransaction {
       locked: (row, version) => this.versions.set(row, version),
       deadlineMs,
       lacked,
+      inParts: this.transfers,
       learner: told?.learner,
       tellLearner: (version, home, written) => {
         if (told?.hasRun === true && areTraces(this.last.notes))
@@ -129,10 +135,13 @@ export class LocalTransaction {
     this.last = NOTHING;
     if (told?.mayRun() === false) return NOTHING.changed;
     deps.levels.applyPolicies(handler);
-    const ran = handler.runRows(calls, client, states, ZERO_VERSION, guess);
+    const { transfers } = this;
+    const fetch = transfers && ((row: RowName) => transfers.fetch(row));
+    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, fetch });
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (!('writes' in ran)) return ran;
+    if (transfers !== undefined) transfers.uploads = ran.uploads;
     if (told !== undefined) told.isTooLong = !fitsInAnswer(ran.replies, ran.writes.keys());
     if (told?.isTooLong !== true) this.last = { replies: ran.replies, changed: ran.writes, notes: handler.notes };
     this.hasWritten ||= this.last.changed.size > 0;

@@ -2,13 +2,14 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { isInSystem, type RowName } from '../../keyspace/rows/row-name.ts';
 import { isPast } from '../../keyspace/state/given-rows.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../../repl/forwarding/forward.ts';
 import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
-import type { RouteView } from './route.ts';
+import type { LargeValues } from './large-values.ts';
+import type { CommandWrite, RouteView } from './route.ts';
 import type { HandlingServer } from './row-handler.ts';
 
 export interface RouteViewDeps {
@@ -17,6 +18,7 @@ export interface RouteViewDeps {
   readonly forwarder: Forwarder;
   readonly affinity: RowAffinity;
   readonly levels: ClusterLevels;
+  readonly large: LargeValues;
   readonly server: Pick<HandlingServer, 'notify' | 'env'>;
 }
 
@@ -53,6 +55,10 @@ export class NodeRouteView implements RouteView {
 
   keepsSiblings(row: RowName): boolean {
     return this.deps.levels.keepsSiblings(row);
+  }
+
+  isLarge(write: CommandWrite): boolean {
+    return !isInSystem(write.row) && this.deps.large.isLargeRequest([write]);
   }
 
   mayNotify(row: RowName): boolean {

@@ -75,6 +75,8 @@ export interface RouteView {
    */
   affinityOf(rows: readonly RowName[]): MemberId | undefined;
   keepsSiblings(row: RowName): boolean;
+  /** Whether the command's arguments are so large that it must run in parts (large-values.ts). */
+  isLarge(write: CommandWrite): boolean;
   /** Whether a write of the key could publish a keyspace notification. */
   mayNotify(row: RowName): boolean;
 }
@@ -117,6 +119,8 @@ export function route(write: Write, view: RouteView): Route {
   const slot = slotOfRow(write.row);
   const replicas = view.replicasOf(slot);
   if (write.kind === 'command' && isWeakOverwrite(write, replicas.length, view)) return EVENTUAL;
+  if (write.kind === 'command' && spanOf(write.args) > MAX_FAST_PATH_BYTES && view.isLarge(write))
+    return twoPhase(view, view.self, 'its value is sent to the replicas in parts');
   const leaseholder = view.leaseholderOf(slot);
   if (leaseholder !== undefined) return leased(view, leaseholder, "one node holds a lease on the key's slot");
   if (write.kind !== 'command') return coordinated(view, slot, 'it is an EXEC or a step of a transaction');

@@ -24,7 +24,9 @@ import type { Guess } from '../../repl/transactions/row-guesses.ts';
 import type { Lacking } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { WholeDatabase } from '../../keyspace/rows/row-source.ts';
-import { View } from '../../keyspace/rows/view.ts';
+import { CellsElsewhere, GivenView } from '../../keyspace/state/given-view.ts';
+import { scanToUpload, stateToUpload, type Upload } from '../../keyspace/state/row-upload.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
 import { isRowChanged, type Row, type RowMark } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
@@ -32,22 +34,50 @@ import type { Following } from '../following.ts';
 import { asFault, checkArguments, checkReply, HandlerFault } from '../handler-faults.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import { CommandError } from '../../commands/errors.ts';
-import { DAMAGED_ROW, NO_QUORUM, NOT_WHOLE, notAtomic, OTHER_ROWS, TOO_LARGE } from '../../commands/errors-cluster.ts';
+import {
+  DAMAGED_ROW,
+  IN_PARTS,
+  NO_QUORUM,
+  NOT_WHOLE,
+  notAtomic,
+  OTHER_ROWS,
+  TOO_LARGE,
+} from '../../commands/errors-cluster.ts';
 import { ErrorReply, NULL_ARRAY, OK, ownBytes, type Reply } from '../../commands/reply.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { expiredNote, type NotifyFeed } from '../pubsub/notify-feed.ts';
 import { WholeWanted } from '../scripts/script-wholes.ts';
 import { inOneGo } from '../../commands/sliced.ts';
+import { LargeValues } from './large-values.ts';
+import { NO_UPLOADS } from './value-transfers.ts';
 
 /** A command with its arguments and the logical database that it runs in. */
 export interface RowCommand {
   readonly command: AnyCommand;
   readonly args: Args;
   readonly database: number;
+  /** Whether the reply of a read may be streamed (commands/streamed-bulk.ts). */
+  readonly mayStream?: boolean;
 }
 
 /** States of rows by their names. */
 export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
+
+/** What the commands of a transaction have produced. */
+export interface RanRows {
+  readonly replies: readonly Reply[];
+  readonly writes: Writes;
+  /** The values among the writes that must be uploaded (large-values.ts). */
+  readonly uploads: ReadonlyMap<RowName, Upload>;
+}
+
+/** How the commands of a transaction run. */
+export interface RowsOptions {
+  /** Supplies the presumed states of keys that are not given. */
+  readonly guess?: Guess | undefined;
+  /** Set if the transaction runs in parts. Fetches the cells of a large value that was given without them. */
+  readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
+}
 
 /** The smallest state of a collection that may be read in slices. A smaller state has too few elements to need that. */
 const MIN_LARGE_BYTES = 8192;
@@ -94,7 +124,8 @@ export interface HandlingServer {
 }
 
 export class RowHandler {
-  readonly view: View;
+  readonly view: GivenView;
+  readonly large: LargeValues;
   readonly given = new GivenRows();
   /** Set if the last command queried a whole database, as KEYS in a script does. This node cannot answer that alone. */
   wanted: WholeWanted | undefined = undefined;
@@ -123,9 +154,11 @@ export class RowHandler {
   private replyBytes = 0;
   readonly server: HandlingServer;
 
-  constructor(server: HandlingServer) {
+  /** `copyThreshold` returns the value of `cluster-copy-threshold`. */
+  constructor(server: HandlingServer, copyThreshold = (): number => Infinity) {
     const { keyspace } = server;
-    this.view = new View(keyspace, keyspace.store, this.given);
+    this.view = new GivenView(keyspace, keyspace.store, this.given);
+    this.large = new LargeValues(keyspace.features, copyThreshold);
     this.server = server;
   }
 
@@ -146,7 +179,7 @@ export class RowHandler {
    * Resets the view for a new run of one or more commands. The caller then puts the keys' states into `given`, and
    * calls `reply` for each command.
    */
-  begin(database: number): void {
+  begin(database: number, mayStream = false): void {
     this.given.clear();
     this.wanted = undefined;
     this.notes = NO_NOTES;
@@ -154,6 +187,7 @@ export class RowHandler {
     this.replyBytes = 0;
     heapGuard.begin();
     this.view.begin(database, this.server.env.clock.wallMs());
+    this.view.mayStream = mayStream;
   }
 
   /** Runs the handler on the given rows. Errors are returned as replies. Missing rows are listed in `given.missed`. */
@@ -199,6 +233,7 @@ export class RowHandler {
       return reply;
     } catch (thrown) {
       this.threw = true;
+      this.view.closeStreams();
       if (thrown instanceof WholeDatabase) return new ErrorReply(NOT_WHOLE);
       if (thrown instanceof WholeWanted) {
         this.wanted = thrown;
@@ -238,7 +273,8 @@ export class RowHandler {
   /**
    * Runs one command on one row. The state of a large collection may be a delta against this node's copy
    * (keyspace/state/row-delta.ts). The call may then throw `Miss`, and the caller must repeat it once the data is
-   * loaded. If `ballot` is given, the row's new state is left in `this.state`.
+   * loaded. If `ballot` is given, the row's new state is left in `this.state`. `isEventual` says that the write must
+   * do without a transaction if it can.
    */
   runOnRow(
     call: RowCommand,
@@ -246,14 +282,15 @@ export class RowHandler {
     row: RowName,
     state: Uint8Array | undefined,
     ballot?: Version,
+    isEventual = false,
   ): Reply {
     if (ballot !== undefined && this.isPlainSet(call)) return this.runPlainSet(call.args, ballot);
-    this.begin(call.database);
+    this.begin(call.database, ballot === undefined && call.mayStream === true);
     this.given.give(row, state);
     const reply = this.reply(call.command, call.args, context);
     this.state = state;
     if (this.wanted !== undefined) return new ErrorReply(OTHER_ROWS);
-    return ballot === undefined || this.threw ? reply : this.become(row, state, ballot, reply);
+    return ballot === undefined || this.threw ? reply : this.become(row, state, ballot, reply, isEventual);
   }
 
   /**
@@ -273,7 +310,18 @@ export class RowHandler {
   }
 
   /** Applies the staged changes to `state`. Returns the reply, or an error if the new state cannot be built or sent. */
-  private become(row: RowName, state: Uint8Array | undefined, ballot: Version, reply: Reply): Reply {
+  private become(
+    row: RowName,
+    state: Uint8Array | undefined,
+    ballot: Version,
+    reply: Reply,
+    isEventual = false,
+  ): Reply {
+    const large = this.large.toUpload(this.view, this.given, isEventual);
+    if (large instanceof ErrorReply || large.length > 0) {
+      this.notes = NO_NOTES;
+      return large instanceof ErrorReply ? large : new ErrorReply(IN_PARTS);
+    }
     let after: Uint8Array | undefined;
     try {
       after = this.after(row, state, ballot);
@@ -324,19 +372,21 @@ export class RowHandler {
   /**
    * Runs the commands of a transaction. Returns copies of their replies and the new states of the keys. If the commands
    * first need further keys or data from disk, returns what they lack instead. The new states carry `ballot` as a
-   * placeholder version, which is replaced when they are written. `guess` supplies the presumed states of keys that are
-   * not in `states`. Throws `WholeWanted` if a script queries a whole database.
+   * placeholder version, which is replaced when they are written. Throws `WholeWanted` if a script queries a whole
+   * database.
    */
   runRows(
     calls: readonly RowCommand[],
     client: Client,
     states: States,
     ballot: Version,
-    guess?: Guess,
-  ): { readonly replies: readonly Reply[]; readonly writes: Writes } | Lacking {
+    options: RowsOptions = {},
+  ): RanRows | Lacking {
     try {
-      return this.ranRows(calls, client, states, ballot, guess);
+      return this.ranRows(calls, client, states, ballot, options);
     } catch (thrown) {
+      const { fetch } = options;
+      if (thrown instanceof CellsElsewhere && fetch !== undefined) return { load: () => fetch(thrown.row) };
       const missed = this.missIfDamaged(thrown);
       if (!(missed instanceof Miss)) throw thrown;
       const { load } = missed;
@@ -350,8 +400,8 @@ export class RowHandler {
     client: Client,
     states: States,
     ballot: Version,
-    guess: Guess | undefined,
-  ): { readonly replies: readonly Reply[]; readonly writes: Writes } | { readonly missed: ReadonlySet<RowName> } {
+    { guess, fetch }: RowsOptions,
+  ): RanRows | { readonly missed: ReadonlySet<RowName> } {
     this.begin(calls[0]?.database ?? 0);
     const { view, given } = this;
     for (const [row, state] of states) given.give(row, state);
@@ -362,26 +412,33 @@ export class RowHandler {
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) return { missed: given.missed };
       const { fault } = this;
-      if (fault !== undefined) return { replies: calls.map(() => fault), writes: new Map() };
+      if (fault !== undefined) return this.refused(calls, fault);
     }
     const writes = new Map<RowName, Uint8Array | undefined>();
-    if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes };
+    if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes, uploads: NO_UPLOADS };
+    const large = this.large.toUpload(view, given);
+    if (large instanceof ErrorReply) return this.refused(calls, large);
+    if (large.length > 0 && fetch === undefined) return this.refused(calls, new ErrorReply(IN_PARTS));
+    const uploads = large.length === 0 ? NO_UPLOADS : uploadsOf(large, calls);
     let bytes = 0;
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
       if (!row.dirty && !row.expired) continue;
       const name = recurringText(row.head, 0, row.headLength);
       const before = given.stateOf(name);
-      const after = this.afterRow(row, name, before, ballot);
+      const after = this.afterRow(row, name, before, ballot, uploads.has(name));
       if (after === before) continue;
       writes.set(name, after);
       bytes += after?.length ?? 0;
     }
-    if (bytes > MAX_STATE_BYTES) {
-      this.notes = NO_NOTES;
-      return { replies: calls.map(() => new ErrorReply(TOO_LARGE)), writes: new Map() };
-    }
-    return { replies: replies.map(ownBytes), writes };
+    if (bytes > MAX_STATE_BYTES) return this.refused(calls, new ErrorReply(TOO_LARGE));
+    return { replies: replies.map(ownBytes), writes, uploads };
+  }
+
+  /** Discards the changes of a transaction, and gives each of its commands this error. */
+  private refused(calls: readonly RowCommand[], error: ErrorReply): RanRows {
+    this.notes = NO_NOTES;
+    return { replies: calls.map(() => error), writes: new Map(), uploads: NO_UPLOADS };
   }
 
   /**
@@ -408,7 +465,13 @@ export class RowHandler {
   }
 
   /** Returns the new state of a row. Any command that finds an expired key deletes it and publishes `expired`. */
-  private afterRow(row: Row, name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  private afterRow(
+    row: Row,
+    name: RowName,
+    state: Uint8Array | undefined,
+    ballot: Version,
+    isUploaded = false,
+  ): Uint8Array | undefined {
     const { view, ttlMsOf } = this;
     if (!row.dirty) {
       const { following, notify } = this.server;
@@ -420,8 +483,29 @@ export class RowHandler {
       const ttlMs = ttlMsOf(name);
       if (ttlMs > 0) row.expiresAtMs = view.nowMs + ttlMs;
     }
+    if (isUploaded)
+      return stateToUpload(
+        { type: row.storedType, expiresAtMs: row.expiresAtMs, modified: ballot },
+        row.elements as Elements,
+      );
+    view.detach(row);
     return stateAfter(view, row, state, ballot, this.dotOf?.(name));
   }
+}
+
+/** Values that are shorter are copied without asking whether they are part of an argument. */
+const MIN_SHARED_BYTES = 64;
+
+/** Returns the uploads of these rows. They refer to the commands' arguments instead of copying them. */
+function uploadsOf(rows: readonly Row[], calls: readonly RowCommand[]): ReadonlyMap<RowName, Upload> {
+  const buffers = new Set(calls.map(({ args }) => args.bytes.buffer));
+  const isArgument = (bytes: Uint8Array): boolean => bytes.length >= MIN_SHARED_BYTES && buffers.has(bytes.buffer);
+  return new Map(
+    rows.map(({ head, headLength, elements }) => [
+      recurringText(head, 0, headLength),
+      () => scanToUpload(elements as Elements, isArgument),
+    ]),
+  );
 }
 
 /**

@@ -14,6 +14,7 @@ import { decodeRowOpResult, encodeRowOpResult } from '../../repl/transactions/ro
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
+import { lacksCells } from '../../keyspace/state/row-upload.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { encodeForwardAnswer, outcomeOf } from './codecs/forward-codec.ts';
 
@@ -82,6 +83,7 @@ export class OpTask implements RowTask, ForwardTask {
     // elements.
     const isWhole =
       isTold &&
+      !lacksCells(result.state) &&
       wholeLength(result.state) <= MAX_STATE_BYTES &&
       (mayBeLarge || !this.coordinator.isCopied(result.state));
     this.result = isWhole ? { kind: 'locked', state: whole(result.state) } : result;

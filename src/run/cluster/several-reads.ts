@@ -128,7 +128,7 @@ export class SeveralReads {
   private run(client: Client, call: RowCommand, states: States): Ran | Promise<LongRead> {
     const { handler } = this.runs;
     if (handler.isLong(call, states)) return readInSlices(handler.server, call, client.context, states);
-    handler.begin(call.database);
+    handler.begin(call.database, call.mayStream);
     for (const [row, state] of states) handler.given.give(row, state);
     const reply = handler.reply(call.command, call.args, client.context);
     const { wanted, given, notes } = handler;

@@ -16,12 +16,14 @@ import { type Beyond, NOTHING_BEYOND } from './cluster-levels.ts';
 import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import {
   DAMAGED_ROW,
+  ELEMENT_TOO_LARGE,
   NO_QUORUM,
   notAtomic,
   OTHER_ROWS,
   OVERLOADED,
   TOO_LARGE,
   TOO_LARGE_TO_READ,
+  TOO_LONG_TO_SEND,
   TOO_MANY_KEYS,
   UNCERTAIN,
   UNREAD,
@@ -33,6 +35,7 @@ import { isFaultText } from '../handler-faults.ts';
 import { isStandIn } from '../no-connection.ts';
 import { TOLD } from '../observe/observer.ts';
 import { ForwardedReads } from './forwarded-reads.ts';
+import { asksForParts } from './large-values.ts';
 import { isScript } from './local-transaction.ts';
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
@@ -59,7 +62,7 @@ const AT_QUORUM = (): Level => QUORUM;
  * apply to every script. Those in `OF_ONE` may be caused by a single script, so each script is then retried alone.
  */
 const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
-const OF_ONE: ReadonlySet<string> = new Set([TOO_LARGE, DAMAGED_ROW]);
+const OF_ONE: ReadonlySet<string> = new Set([TOO_LARGE, ELEMENT_TOO_LARGE, DAMAGED_ROW]);
 
 /** How many times a read may run again with further keys, if its keys depend on the values that it reads. */
 const MAX_ROUNDS = 64;
@@ -91,10 +94,10 @@ export class SeveralRows {
       roaming: this.roaming,
       sent: this.sent,
     });
-    this.forwardedReads = new ForwardedReads(runs, host.server, (client, { command, args }) =>
+    this.forwardedReads = new ForwardedReads(runs, host.server, (client, { command, args }, mayStream) =>
       // A forwarded read can run at quorum, because the client's node has already heard from as many replicas as the
       // client's level requires.
-      this.read(client, command, args, AT_QUORUM),
+      this.read(client, command, args, AT_QUORUM, mayStream),
     );
   }
 
@@ -102,23 +105,34 @@ export class SeveralRows {
    * Reads the command's keys in parallel, each at its level, then runs the handler. A script that reads several keys
    * runs as a transaction instead, so that it sees a snapshot.
    */
-  async read(client: Client, command: Command, args: Args, asked = this.runs.levels.ofReads(client)): Promise<Reply> {
+  async read(
+    client: Client,
+    command: Command,
+    args: Args,
+    asked = this.runs.levels.ofReads(client),
+    mayStream = client.connection.takesStreams === true,
+  ): Promise<Reply> {
     const levelOf = isScript(command) || command.marksClient === true ? AT_QUORUM : asked;
     try {
       await this.prepare(client, [{ command, args }]);
-      return await this.readRows(client, command, args, levelOf);
+      return await this.readRows(client, command, args, { levelOf, mayStream: mayStream && !isScript(command) });
     } finally {
       client.wholeAnswers = undefined;
     }
   }
 
-  private async readRows(client: Client, command: Command, args: Args, levelOf: Fetch['levelOf']): Promise<Reply> {
+  private async readRows(
+    client: Client,
+    command: Command,
+    args: Args,
+    { levelOf, mayStream }: { levelOf: Fetch['levelOf']; mayStream: boolean },
+  ): Promise<Reply> {
     const { database } = client;
     if (callsFunctions(command)) await this.runs.systemRows.followFunctions();
     const rows = new Set(keyIndexes(command, args).map((i) => this.runs.rowAt(database, args, i)));
     if (rows.size > MAX_ROWS) return new ErrorReply(TOO_MANY_KEYS);
     if (isScript(command) && rows.size > 1) return this.transactOne(client, command, args, rows);
-    const call = { command, args, database };
+    const call = { command, args, database, mayStream };
     const deadlineMs = this.runs.deadlineMs();
     const states = new Map<RowName, Uint8Array | undefined>();
     let wanted = [...rows];
@@ -136,9 +150,11 @@ export class SeveralRows {
         return this.transactOne(client, command, args, new Set([...states.keys(), ...wanted]));
       }
       if ('lacked' in ran) {
-        const lacked = { row: ran.lacked, isAlone: false, takesAnyCopy: false };
+        const lacked = { row: ran.lacked, isAlone: false, takesAnyCopy: false, mayStream };
         const reply = await this.forwardedReads.forward(client, this.sent.whole(call), lacked, deadlineMs);
-        if (reply !== undefined) return reply;
+        // If the reply does not fit into a message, this node must fetch the values and make the reply itself.
+        const isTooLong = reply instanceof ErrorReply && reply.message === TOO_LONG_TO_SEND;
+        if (reply !== undefined && !isTooLong) return reply;
         mayForward = false;
         continue;
       }
@@ -271,7 +287,7 @@ export class SeveralRows {
     // A script that must run at this node is run as a transaction even on one key, because a write of one key could be
     // forwarded to another node.
     const hasScripts = calls.some(({ command }) => isScript(command));
-    if (rows.size > 1 || (hasScripts && mustRunHere(client, calls))) {
+    if (rows.size > 1 || (hasScripts && mustRunHere(client, calls)) || this.runs.handler.large.isLargeRequest(calls)) {
       return this.runner.transact(client, rows, calls, beyond);
     }
     const [row] = rows.keys();
@@ -284,7 +300,8 @@ export class SeveralRows {
         // transaction.
         if (reply instanceof ErrorReply && reply.message === OTHER_ROWS) {
           ended(this.runner.transact(client, rows, calls, beyond));
-        } else if (isWritten && Array.isArray(reply))
+        } else if (asksForParts(reply)) ended(this.runner.transact(client, rows, calls, beyond, true));
+        else if (isWritten && Array.isArray(reply))
           ended(this.runner.confirmed(reply, rows.keys(), beyond, deadlineMs));
         else ended(reply);
       };

@@ -21,6 +21,7 @@ import {
   type Failure,
   failureText,
   notEverywhere,
+  TOO_LARGE_TO_READ,
   TOO_MANY_KEYS,
   TOO_MANY_ROUNDS,
   UNCERTAIN,
@@ -35,6 +36,7 @@ import {
   type TransactionReply,
 } from './codecs/transaction-codec.ts';
 import { standInFor } from '../no-connection.ts';
+import { asksForParts } from './large-values.ts';
 import { isScript, LocalTransaction } from './local-transaction.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
@@ -60,6 +62,8 @@ interface Request {
   readonly rows: MarkedRows;
   readonly calls: readonly RowCommand[];
   readonly deadlineMs: number;
+  /** Set if the commands are known to need values that are too large for a message (large-values.ts). */
+  readonly isInParts?: boolean;
 }
 
 export interface TransactionRunnerDeps {
@@ -89,15 +93,21 @@ export class TransactionRunner {
    * Runs commands on several keys atomically. Returns their replies, a null array if a watched key has changed, or an
    * error.
    */
-  async transact(client: Client, rows: MarkedRows, calls: readonly RowCommand[], beyond: Beyond): Promise<Reply> {
+  async transact(
+    client: Client,
+    rows: MarkedRows,
+    calls: readonly RowCommand[],
+    beyond: Beyond,
+    isInParts = false,
+  ): Promise<Reply> {
     const deadlineMs = this.runs.deadlineMs();
-    const { reply, written } = await this.run({ client, rows, calls, deadlineMs });
-    return this.confirmed(reply, written.keys(), beyond, deadlineMs);
+    const { reply, written, wasInParts } = await this.run({ client, rows, calls, deadlineMs, isInParts });
+    return this.confirmed(reply, written.keys(), beyond, wasInParts ? this.runs.deadlineMs() : deadlineMs);
   }
 
   /** Runs a transaction at level `quorum`. Returns its reply and the keys that it has written. */
-  async run(request: Request): Promise<TransactionReply> {
-    const { client, rows, calls } = request;
+  async run(request: Request): Promise<TransactionReply & { readonly wasInParts?: boolean }> {
+    const { client, calls } = request;
     const { writes } = this.runs;
     // A backup waits for the writes in flight (run/backups.ts), but not for transactions that only read.
     const isWrite = !this.onlyReads(calls);
@@ -106,15 +116,9 @@ export class TransactionRunner {
       writes.underWay++;
     }
     try {
-      const write = transactionWrite(client, rows, calls);
-      let missingRow: RowName | undefined;
-      const lacked = (row: RowName): void => {
-        missingRow = row;
-      };
-      let done = await this.followRoute(write, request, write.isForwardable ? lacked : undefined);
-      // If `missingRow` is set, the attempt stopped without effect, because this node has no copy of that large
-      // collection. Route the transaction again, to a node that has a copy.
-      if (missingRow !== undefined) done = await this.followRoute({ ...write, missingRow }, request);
+      const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
+      const routed = isLarge ? undefined : await this.runRouted(request);
+      const done = routed === undefined || needsParts(routed) ? await this.runInParts(request) : routed;
       // Record the writes, so that the client's session reads its own writes. The version under which each key was
       // locked is enough for that, because any state that replaces the locked one is newer.
       for (const [row, version] of done.written) client.cluster.noteRead(row, version, false);
@@ -122,6 +126,24 @@ export class TransactionRunner {
     } finally {
       if (isWrite) writes.underWay--;
     }
+  }
+
+  private async runRouted(request: Request): Promise<TransactionReply> {
+    const write = transactionWrite(request.client, request.rows, request.calls);
+    let missingRow: RowName | undefined;
+    const lacked = (row: RowName): void => {
+      missingRow = row;
+    };
+    const done = await this.followRoute(write, request, write.isForwardable ? lacked : undefined);
+    // If `missingRow` is set, the attempt stopped without effect, because this node has no copy of that large
+    // collection. Route the transaction again, to a node that has a copy.
+    return missingRow === undefined ? done : await this.followRoute({ ...write, missingRow }, request);
+  }
+
+  /** Runs the transaction at this node, with a new deadline, because finding out that it is large may have been slow. */
+  private async runInParts({ client, rows, calls }: Request): Promise<TransactionReply & { wasInParts: true }> {
+    const done = await this.transactHere(client, rows, calls, this.runs.deadlineMs(), { isInParts: true });
+    return { ...done, wasInParts: true };
   }
 
   onlyReads(calls: readonly RowCommand[]): boolean {
@@ -254,12 +276,21 @@ export class TransactionRunner {
     rows: MarkedRows,
     calls: readonly RowCommand[],
     deadlineMs: number,
-    { told, lacked }: { told?: ServedTransaction; lacked?: Lacked } = {},
+    { told, lacked, isInParts = false }: { told?: ServedTransaction; lacked?: Lacked; isInParts?: boolean } = {},
   ): Promise<TransactionReply> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
     const { roaming } = this;
-    const local = new LocalTransaction({ deps: this.runs, roaming, client, calls, deadlineMs, told, lacked });
+    const local = new LocalTransaction({
+      deps: this.runs,
+      roaming,
+      client,
+      calls,
+      deadlineMs,
+      told,
+      lacked,
+      isInParts,
+    });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
       const ended = await local.run(rows);
       // If a script has queried a whole database and still lacks keys, retry with all keys that the query returned.
@@ -283,6 +314,12 @@ export class TransactionRunner {
         return { reply: new ErrorReply(failureText(outcome)), written: NOTHING };
     }
   }
+}
+
+/** Whether the transaction had no effect, because it reads or writes a value that is too large for a message. */
+function needsParts({ reply, written }: TransactionReply): boolean {
+  if (reply instanceof ErrorReply) return reply.message === TOO_LARGE_TO_READ;
+  return written.size === 0 && Array.isArray(reply) && asksForParts(reply[0] as Reply | undefined);
 }
 
 /** Describes a transaction for `route`. */

@@ -1,0 +1,85 @@
+/**
+ * The view of a command in a cluster, whose rows are given (given-rows.ts). It avoids touching the elements of large
+ * values for as long as it can, because this node may not have them, or they may not fit into memory.
+ */
+
+import { type Bytes, latin1 } from '../../util/bytes.ts';
+import { CutValue } from '../cells/cut-value.ts';
+import { piecesMeta } from '../cells/string-pieces.ts';
+import { CellElements } from '../cells/element-cells.ts';
+import { PackedElements } from '../cells/element-pack.ts';
+import type { ElementBase } from '../cells/element-steps.ts';
+import { Elements } from '../cells/elements.ts';
+import { hasElements, headFlag, rowType } from '../rows/head.ts';
+import { Miss } from '../rows/miss.ts';
+import type { RowName } from '../rows/row-name.ts';
+import type { Row } from '../rows/row.ts';
+import { View } from '../rows/view.ts';
+import { NO_GENERATION } from './row-upload.ts';
+
+/** Thrown if a handler needs the elements of a row that was given without them (`withoutCells`). */
+export class CellsElsewhere extends Miss {
+  readonly row: RowName;
+
+  constructor(row: RowName) {
+    super(() => Promise.resolve());
+    this.row = row;
+  }
+}
+
+export class GivenView extends View {
+  /** The rows whose stored cells have been copied to other rows, by those cells. */
+  private sources: Map<ElementBase, Row> | undefined = undefined;
+
+  override begin(database: number, nowMs: number): void {
+    super.begin(database, nowMs);
+    this.sources = undefined;
+  }
+
+  /** Also throws `CellsElsewhere`. */
+  override elements(row: Row): Elements {
+    const { before } = row;
+    if (row.elements === undefined && (before.flags & headFlag.CELLS) !== 0 && before.generation === NO_GENERATION)
+      throw new CellsElsewhere(latin1(row.head, 0, row.headLength));
+    return super.elements(row);
+  }
+
+  /** A long value is cut into pieces only when they are read, which for an upload is over many ticks. */
+  override setInPieces(row: Row, value: Bytes, expiresAtMs: number): void {
+    const cut = new CutValue(value, this.keyspace.pieceSizes.pieceBytes);
+    this.create(row, rowType.STRING);
+    row.elements = new Elements(row, cut, cut.count(), piecesMeta(value.length, cut.pieceBytes));
+    row.expiresAtMs = expiresAtMs;
+  }
+
+  /** A copy of a row in cells reads no element: it refers to the cells of its source until `detach` or an upload. */
+  override copyRow(from: Row, to: Row): void {
+    const source = hasElements(from.storedType) ? this.elements(from) : undefined;
+    if (!(source?.base instanceof CellElements) || (from.isInPieces && !this.mayHavePieces(to))) {
+      super.copyRow(from, to);
+      return;
+    }
+    const { base, count, meta, dropped } = source;
+    const { expiresAtMs } = from;
+    this.sources ??= new Map();
+    if (!this.sources.has(base)) this.sources.set(base, from);
+    this.create(to, from.type);
+    // A later command changes a staged element in place, so each row needs its own.
+    to.elements = new Elements(to, base, count, meta, { staged: source.staged.map((each) => ({ ...each })), dropped });
+    to.expiresAtMs = expiresAtMs;
+  }
+
+  /** Returns the other row whose cells this row's elements refer to, if there is one. */
+  sourceOf(row: Row): Row | undefined {
+    const source = row.elements === undefined ? undefined : this.sources?.get(row.elements.base);
+    return source === row ? undefined : source;
+  }
+
+  /** Reads the elements of a copy into memory, so that it no longer refers to its source. Throws `Miss`. */
+  detach(row: Row): void {
+    if (this.sourceOf(row) === undefined) return;
+    const elements = row.elements as Elements;
+    const staged = elements.merged().map(({ tag, key, value }) => ({ tag, key, value, stored: false }));
+    row.elements = new Elements(row, PackedElements.NONE, elements.count, elements.meta, { staged, dropped: [] });
+  }
+}

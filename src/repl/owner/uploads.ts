@@ -1,0 +1,271 @@
+/**
+ * Stores the large values that transactions upload to this replica before they commit (docs/design/large-values.md).
+ * The parts become a generation of cells that no head refers to. An ACCEPT whose base is the transaction's id then makes
+ * them the row, exactly as it does with a fetched copy (row-copies.ts).
+ *
+ * A committed transaction relies on its uploads, so a complete upload has a record and survives a restart:
+ *
+ * ```
+ * key     local row "upload" | u64 BE generation
+ * value   id of the transaction | u64 epoch | u32 length, name of the row | u32 length, state
+ * ```
+ *
+ * Invariants:
+ * - A complete upload is kept until a quorum read finds the row without the transaction's lock, even after the row has
+ *   adopted it. The ACCEPT that installed it may not be chosen, and a later one may bring the old value back.
+ * - Its cells do not change while it can still be adopted, because the row stays locked until the installation is
+ *   chosen (transactions/row-rebase.ts).
+ * - The garbage collector spares its cells. After its release it deletes them, unless they are the row's.
+ * - A slot does not move while it has a complete upload that the incoming replicas were not sent (`holdsUp`).
+ */
+
+import { copyOf, EMPTY } from '../../util/bytes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import { lookup, type Store, whenDurable } from '../../engine/store.ts';
+import { type Env, sleep, type Timer } from '../../env/env.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { decodeRowState } from '../../keyspace/state/row-state.ts';
+import { type Version, versionText } from '../../keyspace/versions/version.ts';
+import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { readName } from '../register/row-writes.ts';
+import type { SlotRange } from './slot-list.ts';
+import { decodeUploadPart, type UploadPart } from './upload-message.ts';
+
+/** The most uploads that a replica stores at the same time. Each costs it a few hundred bytes of memory. */
+const MAX_UPLOADS = 10_000;
+
+/** How often uploads are checked for whether they are still needed. */
+const SWEEP_MS = 1_000;
+
+/** An incomplete upload is dropped after so many sweeps without a part. */
+const IDLE_SWEEPS = 15;
+
+const PREFIX = localKey('upload');
+
+export interface UploadsOptions {
+  readonly env: Pick<Env, 'timers'>;
+  readonly store: Store;
+  readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead' | 'spareCells'>;
+  /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
+  votesOn(slot: number, epoch: number): boolean;
+  /**
+   * Resolves to true if a quorum has the row without the lock of the transaction `id`. If the lock is still there, it
+   * is resolved in the background where that is allowed. Never rejects.
+   */
+  isUnlocked(row: RowName, id: Version): Promise<boolean>;
+}
+
+export interface CompleteUpload {
+  readonly row: RowName;
+  readonly id: Version;
+  /** The topology epoch whose replicas were sent the upload. */
+  readonly epoch: number;
+  readonly generation: number;
+  /** The value's state without its elements. */
+  readonly state: Uint8Array;
+}
+
+interface Arriving {
+  readonly slot: number;
+  readonly cells: CellsAhead;
+  nextPart: number;
+  idleSweeps: number;
+}
+
+type Failed = { readonly failed: string };
+
+export class Uploads {
+  private readonly options: UploadsOptions;
+  private readonly arriving = new Map<string, Arriving>();
+  private readonly complete = new Map<string, CompleteUpload>();
+  /** The complete uploads whose rows are being read. */
+  private readonly checked = new Set<CompleteUpload>();
+  private timer: Timer | undefined = undefined;
+  private isClosed = false;
+
+  constructor(options: UploadsOptions) {
+    this.options = options;
+  }
+
+  get count(): number {
+    return this.arriving.size + this.complete.size;
+  }
+
+  /** Loads the uploads of earlier runs. Requires: the garbage collector has not started. Rejects with `EngineError`. */
+  async load(): Promise<void> {
+    for (const upload of await storedUploads(this.options.store)) {
+      this.options.keyspace.spareCells(upload);
+      this.complete.set(keyOf(upload), upload);
+      this.startSweeping();
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.timer?.cancel();
+  }
+
+  /** Returns the complete upload that stands in for the version `id` of the row, if there is one. */
+  at(row: RowName, id: Version): CompleteUpload | undefined {
+    return this.complete.size === 0 ? undefined : this.complete.get(keyOf({ row, id }));
+  }
+
+  /** Whether the slot has cells of an upload, which a range delete of the slot would destroy. */
+  isInSlot(slot: number): boolean {
+    for (const each of this.arriving.values()) if (each.slot === slot) return true;
+    for (const { row } of this.complete.values()) if (slotOfRow(row) === slot) return true;
+    return false;
+  }
+
+  /** Whether a move of these slots, which was announced in `epoch`, must wait for a transaction to end. */
+  holdsUp(slots: readonly SlotRange[], epoch: number): boolean {
+    for (const upload of this.complete.values()) {
+      const slot = slotOfRow(upload.row);
+      if (upload.epoch < epoch && slots.some(({ from, end }) => slot >= from && slot < end)) return true;
+    }
+    return false;
+  }
+
+  /** Answers an UPLOAD request, whose payload it reads during the call. Throws `DamagedError`. */
+  answer(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
+    const part = decodeUploadPart(payload);
+    const { env, store } = this.options;
+    let failed: string | undefined;
+    try {
+      failed = this.store(part, epoch);
+    } catch (thrown) {
+      if (!(thrown instanceof EngineError)) throw thrown;
+      failed = thrown.message;
+    }
+    if (failed !== undefined) {
+      this.dropArriving(keyOf(part));
+      return Promise.resolve({ failed });
+    }
+    if (part.state !== undefined) return whenDurable(store, store.lastSequence).then(() => EMPTY);
+    // The sender waits for the answers, so a late answer lets a memtable flush or a compaction catch up.
+    const delayMs = store.writeDelayMs;
+    return delayMs === 0 ? Promise.resolve(EMPTY) : sleep(env.timers, delayMs).then(() => EMPTY);
+  }
+
+  /** Returns the reason if the part is refused. Throws `EngineError` and `DamagedError`. */
+  private store(part: UploadPart, epoch: number): string | undefined {
+    const { row, id, state } = part;
+    const key = keyOf(part);
+    if (this.isClosed || !this.options.votesOn(slotOfRow(row), epoch)) return 'this node does not serve the slot';
+    if (part.number === 0 && this.count < MAX_UPLOADS && !this.complete.has(key)) this.begin(part);
+    const arriving = this.arriving.get(key);
+    if (arriving?.nextPart !== part.number) return 'unknown upload or part number';
+    const { cells } = arriving;
+    arriving.nextPart++;
+    arriving.idleSweeps = 0;
+    for (const { tag, key: element, value } of part.elements) cells.add(tag, element, value);
+    cells.write();
+    if (state === undefined) return undefined;
+    if (cells.count !== readCollectionHead(decodeRowState(state).value).count)
+      throw new DamagedError('an upload does not have as many elements as its state says');
+    const upload = { row, id, epoch, generation: cells.generation, state: copyOf(state) };
+    const batch = this.options.store.newBatch();
+    batch.put(recordKey(upload), encodeRecord(upload));
+    this.options.store.write(batch);
+    this.arriving.delete(key);
+    this.complete.set(key, upload);
+    return undefined;
+  }
+
+  private begin(part: UploadPart): void {
+    this.dropArriving(keyOf(part));
+    const head = Buffer.from(part.row, 'latin1');
+    // The cells carry the version of the lock, which is above any flush marker that the transaction survives.
+    const cells = this.options.keyspace.cellsAhead({ head, headLength: head.length }, part.lockedAt);
+    cells.begin();
+    this.arriving.set(keyOf(part), { slot: slotOfRow(part.row), cells, nextPart: 0, idleSweeps: 0 });
+    this.startSweeping();
+  }
+
+  private dropArriving(key: string): void {
+    const arriving = this.arriving.get(key);
+    if (arriving === undefined) return;
+    this.arriving.delete(key);
+    this.options.keyspace.endCellsAhead(arriving.cells);
+  }
+
+  private startSweeping(): void {
+    this.timer ??= this.options.env.timers.every(SWEEP_MS, () => this.sweep());
+  }
+
+  private sweep(): void {
+    for (const [key, each] of this.arriving) if (++each.idleSweeps > IDLE_SWEEPS) this.dropArriving(key);
+    for (const upload of this.complete.values()) if (!this.checked.has(upload)) void this.check(upload);
+    if (this.count > 0) return;
+    this.timer?.cancel();
+    this.timer = undefined;
+  }
+
+  /** Releases the upload if its transaction has ended. */
+  private async check(upload: CompleteUpload): Promise<void> {
+    const { store, keyspace } = this.options;
+    this.checked.add(upload);
+    const isOver = await this.options.isUnlocked(upload.row, upload.id);
+    this.checked.delete(upload);
+    if (!isOver || this.isClosed) return;
+    const batch = store.newBatch();
+    batch.delete(recordKey(upload));
+    try {
+      store.write(batch, true);
+    } catch (thrown) {
+      if (!(thrown instanceof EngineError)) throw thrown;
+      // The next sweep tries again.
+      return;
+    }
+    this.complete.delete(keyOf(upload));
+    keyspace.endCellsAhead(upload);
+  }
+}
+
+function keyOf({ row, id }: { readonly row: RowName; readonly id: Version }): string {
+  return `${versionText(id)} ${row}`;
+}
+
+function recordKey({ generation }: CompleteUpload): Uint8Array {
+  const key = new Uint8Array(PREFIX.length + 8);
+  key.set(PREFIX);
+  writeStamp(key, PREFIX.length, generation);
+  return key;
+}
+
+function encodeRecord({ id, epoch, row, state }: CompleteUpload): Uint8Array {
+  const writer = new ByteWriter();
+  putVersion(writer, id);
+  return writer.u64(epoch).name(row).block(state).finish();
+}
+
+/** Reads the complete uploads in a store. Rejects with an `EngineError` or a `DamagedError`. */
+export async function storedUploads(store: Pick<Store, 'cursor'>): Promise<CompleteUpload[]> {
+  const uploads: CompleteUpload[] = [];
+  const cursor = store.cursor({ lower: PREFIX, upper: localKey('upload~') });
+  try {
+    for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
+      if (step === lookup.MISS) {
+        await cursor.load();
+        continue;
+      }
+      const reader = new ByteReader(copyOf(cursor.value));
+      const generation = readStamp(cursor.key, PREFIX.length);
+      uploads.push({
+        id: takeVersion(reader),
+        epoch: reader.u64(),
+        row: readName(reader),
+        state: reader.block(),
+        generation,
+      });
+    }
+  } finally {
+    cursor.close();
+  }
+  return uploads;
+}

@@ -1,0 +1,174 @@
+/**
+ * Sends a large new value to the replicas of its row, in parts, while a transaction has the row locked
+ * (docs/design/large-values.md). The receiving side is owner/uploads.ts.
+ *
+ * Each part is read once and sent to all replicas, so the slowest one sets the pace. A replica that fails or becomes
+ * unhealthy is left behind, and later copies the row from the others.
+ *
+ * Invariants:
+ * - An upload succeeds only if a quorum of the row's replicas has all its parts durably.
+ * - One tick sends one part, and about WINDOW_PARTS are unanswered at most.
+ */
+
+import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import { DiskError, type Env, turnEnd } from '../../env/env.ts';
+import { elementLength } from '../../keyspace/cells/element-pack.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { type ElementScan, uploadedState } from '../../keyspace/state/row-upload.ts';
+import { putElement, putPart, type UploadName } from '../owner/upload-message.ts';
+import { type Tally, tallyOf } from '../register/quorum.ts';
+
+/** A part ends after so many elements or bytes, which is about a millisecond of work for each node. */
+const PART_ELEMENTS = 500;
+const MAX_PART_BYTES = 256 * 1024;
+
+/** A lower `cluster-copy-threshold` makes parts smaller, down to this size. */
+const MIN_PART_BYTES = 512;
+
+/** So many parts may be on their way to a replica, which hides the latency of the network. */
+const WINDOW_PARTS = 4;
+
+/** How often a waiting upload checks whether its replicas are still healthy. */
+const HEALTH_CHECK_MS = 100;
+
+export interface UploaderOptions {
+  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology' | 'owners' | 'isHealthy'>;
+  /** Returns the size in bytes above which a value is not sent in one message. */
+  limit(): number;
+  /** Sends an UPLOAD request to a member, which may be this node. Calls `answered` once. */
+  ask(to: MemberId, payload: Uint8Array, epoch: number, answered: (isStored: boolean) => void): void;
+}
+
+/** A replica, as one upload sees it. */
+interface Target {
+  readonly member: MemberId;
+  /** The bytes of the parts that it has not answered yet. */
+  unanswered: number;
+  hasFailed: boolean;
+}
+
+/**
+ * Uploads the elements of `scan`. `state` is the value's state from `stateToUpload`. Resolves to the state that refers
+ * to the upload, or to undefined if no quorum has stored it.
+ */
+export async function upload(
+  options: UploaderOptions,
+  name: UploadName,
+  state: Uint8Array,
+  scan: ElementScan,
+): Promise<Uint8Array | undefined> {
+  const run = new UploadRun(options, name);
+  const health = options.env.timers.every(HEALTH_CHECK_MS, () => run.wake());
+  try {
+    return await run.send(state, scan);
+  } catch (thrown) {
+    if (!(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
+    options.env.log.error('failed to read a large value for its replicas', { cause: thrown.message });
+    return undefined;
+  } finally {
+    health.cancel();
+  }
+}
+
+class UploadRun {
+  wake: () => void = () => {};
+  private readonly options: UploaderOptions;
+  private readonly name: UploadName;
+  private readonly epoch: number;
+  private readonly tally: Tally;
+  private readonly targets: readonly Target[];
+  private parts = 0;
+  /** The packed size of the elements so far. */
+  private size = 0;
+
+  constructor(options: UploaderOptions, name: UploadName) {
+    const { view } = options;
+    this.options = options;
+    this.name = name;
+    this.epoch = view.topology?.epoch ?? 0;
+    this.tally = tallyOf(view.owners(slotOfRow(name.row)));
+    this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, hasFailed: false }));
+  }
+
+  async send(state: Uint8Array, scan: ElementScan): Promise<Uint8Array | undefined> {
+    for (let hasMore = true; hasMore;) {
+      if (!(await this.untilUnanswered((WINDOW_PARTS - 1) * this.partBytes))) return undefined;
+      const part = this.newPart();
+      hasMore = await this.fill(part, scan);
+      this.sendToAll(part);
+      await turnEnd(this.options.env.timers);
+    }
+    const uploaded = uploadedState(state, this.name.id, this.size);
+    this.sendToAll(this.newPart(uploaded));
+    return (await this.untilUnanswered(0)) ? uploaded : undefined;
+  }
+
+  private get partBytes(): number {
+    return Math.max(MIN_PART_BYTES, Math.min(MAX_PART_BYTES, this.options.limit()));
+  }
+
+  private newPart(state?: Uint8Array): ByteWriter {
+    // The room for a further eighth saves a copy when the last element crosses the limit.
+    const writer = new ByteWriter(state === undefined ? Math.ceil(1.125 * this.partBytes) : undefined);
+    putPart(writer, this.name, this.parts++, state);
+    return writer;
+  }
+
+  /** Adds the next elements to the part. Resolves to false if the scan has ended. */
+  private async fill(part: ByteWriter, scan: ElementScan): Promise<boolean> {
+    const endBytes = part.length + this.partBytes;
+    for (let count = 0; count < PART_ELEMENTS && part.length <= endBytes;) {
+      try {
+        if (!scan.next()) return false;
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        await thrown.load();
+        continue;
+      }
+      putElement(part, scan);
+      this.size += elementLength(scan.key, scan.value);
+      count++;
+    }
+    return true;
+  }
+
+  private sendToAll(part: ByteWriter): void {
+    const payload = part.written();
+    for (const target of this.targets) {
+      if (target.hasFailed) continue;
+      target.unanswered += payload.length;
+      this.options.ask(target.member, payload, this.epoch, (isStored) => {
+        target.unanswered -= payload.length;
+        if (!isStored) target.hasFailed = true;
+        this.wake();
+      });
+    }
+  }
+
+  /** Waits until no replica has more unanswered bytes than `most`. Resolves to false if too many have failed. */
+  private async untilUnanswered(most: number): Promise<boolean> {
+    const { tally, targets } = this;
+    const { view } = this.options;
+    for (;;) {
+      let failed = 0;
+      for (const { member, hasFailed } of targets) if (hasFailed) failed |= tally.bitOf(member);
+      if (tally.isHopeless(failed)) return false;
+      for (const target of targets) {
+        const without = failed | tally.bitOf(target.member);
+        // An unhealthy replica may only be busy, so the upload waits for it if it cannot do without.
+        if (target.member === view.self || view.isHealthy(target.member) || tally.isHopeless(without)) continue;
+        target.hasFailed = true;
+        failed = without;
+      }
+      if (targets.every(({ hasFailed, unanswered }) => hasFailed || unanswered <= most)) return true;
+      await new Promise<void>((resolve) => {
+        this.wake = resolve;
+      });
+    }
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Decides which requests and new values are too large for one message (docs/design/large-values.md). A write that has
+ * either runs *in parts*: as a transaction at the client's node, which uploads its large values to their replicas.
+ */
+
+import { latin1 } from '../../util/bytes.ts';
+import type { Args } from '../../commands/args.ts';
+import type { CommandRow } from '../../commands/command.ts';
+import { ELEMENT_TOO_LARGE, IN_PARTS, TOO_LARGE } from '../../commands/errors-cluster.ts';
+import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { PackedElements } from '../../keyspace/cells/element-pack.ts';
+import type { Features } from '../../keyspace/rows/features.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import type { GivenRows } from '../../keyspace/state/given-rows.ts';
+import type { GivenView } from '../../keyspace/state/given-view.ts';
+import { wholeLength } from '../../keyspace/state/row-delta.ts';
+import { changeBytes } from '../../keyspace/state/row-upload.ts';
+import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
+
+/** A new value is uploaded if it exceeds `cluster-copy-threshold` by this factor. Below that, one round is faster. */
+const VALUE_FACTOR = 4;
+
+/** The factor for a change of a large value. It is higher, because the upload rewrites the unchanged elements too. */
+const CHANGE_FACTOR = 32;
+
+/** The most bytes of elements in one message. The rest of a state is reserved for its other fields. */
+const MOST_BYTES = MAX_STATE_BYTES - 64 * 1024;
+
+/** No write of up to this many bytes is large, which spares most writes a look at the configuration. */
+const SMALL_BYTES = 1024;
+
+const NO_ROWS: readonly Row[] = [];
+
+interface Call {
+  readonly command: Pick<CommandRow, 'access'>;
+  readonly args: Args;
+}
+
+/** What a row's new state would put into a message. */
+interface Sized {
+  readonly row: Row;
+  readonly bytes: number;
+  /** Whether the state is a delta against the row's own cells. */
+  readonly isChange: boolean;
+}
+
+/** Whether this is the reply of a write that had no effect and must run again in parts. */
+export function asksForParts(reply: Reply | undefined): boolean {
+  return reply instanceof ErrorReply && reply.message === IN_PARTS;
+}
+
+export class LargeValues {
+  private readonly features: Features;
+  private readonly threshold: () => number;
+
+  /** `threshold` returns the value of `cluster-copy-threshold`. */
+  constructor(features: Features, threshold: () => number) {
+    this.features = features;
+    this.threshold = threshold;
+  }
+
+  /** Whether all members can send and receive values in parts. */
+  get isOn(): boolean {
+    return this.features.isOn('string-pieces');
+  }
+
+  /** Whether the commands should run in parts at once, because forwarding their arguments would be wasted or fail. */
+  isLargeRequest(calls: readonly Call[]): boolean {
+    let total = 0;
+    for (const { command, args } of calls) {
+      const bytes = args.byteLength;
+      if (command.access === 'overwrite' && this.exceeds(bytes, VALUE_FACTOR) && this.isOn) return true;
+      total += bytes;
+    }
+    return total > MOST_BYTES || (this.exceeds(total, CHANGE_FACTOR) && this.isOn);
+  }
+
+  /**
+   * Returns the rows whose staged values must be uploaded, or an error if they cannot be. `avoids` limits them to those
+   * that no message could hold. Otherwise it throws `Miss` while the feature is being switched on.
+   */
+  toUpload(view: GivenView, given: GivenRows, avoids = false): readonly Row[] | ErrorReply {
+    let total = 0;
+    for (let i = 0; i < view.rowCount; i++) total += bytesOf(view, given, view.rows[i] as Row);
+    if (total <= MOST_BYTES && (avoids || !this.exceeds(total, VALUE_FACTOR) || !this.isOn)) return NO_ROWS;
+    // Without uploads the write may still just fit, which the caller finds out when it builds the states.
+    if (avoids ? !this.isOn : this.features.refusal('string-pieces') !== undefined)
+      return total > 2 * MAX_STATE_BYTES ? new ErrorReply(TOO_LARGE) : NO_ROWS;
+    const sized = view
+      .staged()
+      .filter(({ elements, replaced }) => elements !== undefined && replaced)
+      .map((row): Sized => ({ row, bytes: bytesOf(view, given, row), isChange: isChange(view, row) }));
+    const rows: Row[] = [];
+    for (const each of sized.sort((a, b) => b.bytes - a.bytes)) {
+      if (total <= MOST_BYTES && !this.exceeds(each.bytes, each.isChange ? CHANGE_FACTOR : VALUE_FACTOR)) continue;
+      if (each.bytes > MOST_BYTES && hasHugeElement(each.row)) return new ErrorReply(ELEMENT_TOO_LARGE);
+      rows.push(each.row);
+      total -= each.bytes;
+    }
+    return total > MAX_STATE_BYTES ? new ErrorReply(TOO_LARGE) : rows;
+  }
+
+  private exceeds(bytes: number, factor: number): boolean {
+    return bytes > SMALL_BYTES && bytes > Math.min(MOST_BYTES, factor * this.threshold());
+  }
+}
+
+function isChange(view: GivenView, row: Row): boolean {
+  return row.elements?.base instanceof CellElements && view.sourceOf(row) === undefined;
+}
+
+/** Returns an upper bound of the bytes that the value in the row's new state takes, without building that state. */
+function bytesOf(view: GivenView, given: GivenRows, row: Row): number {
+  const { elements, before } = row;
+  if (!row.replaced) return 0;
+  if (elements === undefined) return row.value?.length ?? 0;
+  const changed = changeBytes(elements);
+  const source = view.sourceOf(row);
+  if (source !== undefined)
+    return changed + wholeLength(given.stateOf(latin1(source.head, 0, source.headLength)) as Uint8Array);
+  const isPacked = elements.base instanceof PackedElements && elements.base !== PackedElements.NONE;
+  return isPacked ? changed + before.valueEnd - before.valueStart : changed;
+}
+
+function hasHugeElement({ elements }: Row): boolean {
+  return elements?.staged.some(({ key, value }) => key.length + (value?.length ?? 0) > MOST_BYTES) === true;
+}

@@ -1,0 +1,200 @@
+/**
+ * Carries the streamed strings (commands/streamed-bulk.ts) in the reply to a forwarded read. The node that ran the read
+ * keeps the streams, and the client's node pulls them part by part, as fast as its client receives them. Big-endian:
+ *
+ * ```
+ * reply            array: the reply with null for each stream | the keeping member | for each stream an array of
+ *                  its index in the reply, or -1 if it is the reply | its number | its length
+ * STREAM request   u8 1 next part, 2 keep, 3 close | u64 number of the stream
+ *        answer    the next part, or empty; METHOD_FAILED if the stream is unknown or cannot be read
+ * ```
+ *
+ * Invariants:
+ * - The number of kept streams is bounded, and a stream that is not asked for is closed.
+ * - A part is requested at most once. If its answer is lost, the stream fails.
+ */
+
+import { copyOf, EMPTY } from '../../util/bytes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { OVERLOADED } from '../../commands/errors-cluster.ts';
+import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import { type ByteSource, discardStreams, StreamedBulk } from '../../commands/streamed-bulk.ts';
+import { type Env, messageOf, type Timer } from '../../env/env.ts';
+
+const PART_BYTES = 256 * 1024;
+
+/** The most streams that a node keeps for other nodes. */
+const MAX_KEPT = 10_000;
+
+const SWEEP_MS = 1_000;
+
+/** A stream is closed after so many sweeps without a request. */
+const IDLE_SWEEPS = 30;
+
+/** The client's node renews the streams that wait for their turn, or for a slow client, at this interval. */
+const KEEP_MS = 10_000;
+
+const request = { NEXT: 1, KEEP: 2, CLOSE: 3 } as const;
+
+export interface RemoteStreamsOptions {
+  readonly timers: Env['timers'];
+  self(): MemberId;
+  /** Above all numbers that earlier runs of this node gave their streams. */
+  readonly firstNumber: number;
+  /** Sends a STREAM request. `answered` gets undefined on failure; its payload is valid only during the call. */
+  ask(to: MemberId, payload: Uint8Array, answered: (payload: Uint8Array | undefined) => void): void;
+}
+
+interface Kept {
+  readonly stream: StreamedBulk;
+  idleSweeps: number;
+}
+
+export class RemoteStreams {
+  private readonly options: RemoteStreamsOptions;
+  private readonly kept = new Map<number, Kept>();
+  private last: number;
+  private timer: Timer | undefined = undefined;
+
+  constructor(options: RemoteStreamsOptions) {
+    this.options = options;
+    this.last = options.firstNumber;
+  }
+
+  /** Keeps the streams of a reply, and returns the reply to send instead. */
+  keep(reply: Reply): Reply {
+    const isArray = Array.isArray(reply);
+    const items = isArray ? (reply as readonly Reply[]) : [reply];
+    if (this.kept.size + items.filter((item) => item instanceof StreamedBulk).length > MAX_KEPT) {
+      discardStreams(reply);
+      return new ErrorReply(OVERLOADED);
+    }
+    const streams: Reply[] = [];
+    const rest = items.map((item, i) => {
+      if (!(item instanceof StreamedBulk)) return item;
+      this.kept.set(++this.last, { stream: item, idleSweeps: 0 });
+      this.timer ??= this.options.timers.every(SWEEP_MS, () => this.sweep());
+      streams.push([isArray ? i : -1, this.last, item.length]);
+      return null;
+    });
+    return [isArray ? rest : (rest[0] as Reply), this.options.self(), streams];
+  }
+
+  /** Restores a reply that another node's `keep` has returned. */
+  restore(sent: Reply): Reply {
+    if (!Array.isArray(sent)) return sent;
+    const [reply, member, streams] = sent as [Reply, MemberId, (readonly [number, number, number])[]];
+    for (const [index, number, length] of streams) {
+      const stream = new StreamedBulk(length, new RemoteSource(this.options, member, number, length));
+      if (index < 0) return stream;
+      (reply as Reply[])[index] = stream;
+    }
+    return reply;
+  }
+
+  /** Answers a STREAM request. Throws `DamagedError`. */
+  answer(payload: Uint8Array): Promise<Uint8Array | { readonly failed: string }> {
+    const reader = new ByteReader(payload);
+    const kind = reader.u8();
+    const number = reader.u64();
+    reader.finish();
+    if (kind < request.NEXT || kind > request.CLOSE) throw new DamagedError('STREAM request has an unknown kind');
+    const kept = this.kept.get(number);
+    if (kept === undefined) return Promise.resolve({ failed: 'unknown stream' });
+    kept.idleSweeps = 0;
+    if (kind === request.NEXT) return this.nextPart(number, kept.stream);
+    if (kind === request.CLOSE) this.drop(number);
+    return Promise.resolve(EMPTY);
+  }
+
+  close(): void {
+    for (const number of this.kept.keys()) this.drop(number);
+  }
+
+  private async nextPart(number: number, stream: StreamedBulk): Promise<Uint8Array | { readonly failed: string }> {
+    const part = Buffer.allocUnsafe(Math.min(PART_BYTES, stream.left));
+    try {
+      while (this.kept.has(number)) {
+        const filled = stream.fill(part);
+        if (typeof filled === 'number') {
+          if (stream.left === 0) this.drop(number);
+          return part.subarray(0, filled);
+        }
+        await filled;
+      }
+      return { failed: 'the stream was closed' };
+    } catch (thrown) {
+      this.drop(number);
+      return { failed: messageOf(thrown) };
+    }
+  }
+
+  private sweep(): void {
+    for (const [number, kept] of this.kept) {
+      if (kept.idleSweeps > 0) kept.stream.idle();
+      if (++kept.idleSweeps > IDLE_SWEEPS) this.drop(number);
+    }
+  }
+
+  private drop(number: number): void {
+    this.kept.get(number)?.stream.close();
+    this.kept.delete(number);
+    if (this.kept.size > 0) return;
+    this.timer?.cancel();
+    this.timer = undefined;
+  }
+}
+
+/** Pulls a stream from the node that keeps it. Once it has begun, it asks for one part ahead. */
+class RemoteSource implements ByteSource {
+  private readonly options: RemoteStreamsOptions;
+  private readonly member: MemberId;
+  private readonly number: number;
+  private readonly renewal: Timer;
+  /** The bytes that have not arrived yet. */
+  private left: number;
+  private arrived: Uint8Array | undefined = undefined;
+  private asked: Promise<void> | undefined = undefined;
+
+  constructor(options: RemoteStreamsOptions, member: MemberId, number: number, length: number) {
+    this.options = options;
+    this.member = member;
+    this.number = number;
+    this.left = length;
+    this.renewal = options.timers.every(KEEP_MS, () => this.send(request.KEEP));
+  }
+
+  next(): Uint8Array | Promise<void> {
+    const { arrived } = this;
+    if (arrived === undefined) return (this.asked ??= this.askForPart());
+    this.arrived = undefined;
+    this.asked = this.left > 0 ? this.askForPart() : undefined;
+    // A failure is reported by the next call.
+    this.asked?.catch(() => undefined);
+    return arrived;
+  }
+
+  close(): void {
+    this.renewal.cancel();
+    this.send(request.CLOSE);
+  }
+
+  private askForPart(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.send(request.NEXT, (part) => {
+        if (part === undefined || part.length === 0) {
+          reject(new Error('the node that has the value did not send its next part'));
+          return;
+        }
+        this.arrived = copyOf(part);
+        this.left -= part.length;
+        resolve();
+      });
+    });
+  }
+
+  private send(kind: number, answered: (part: Uint8Array | undefined) => void = () => {}): void {
+    if (this.left > 0) this.options.ask(this.member, new ByteWriter().u8(kind).u64(this.number).finish(), answered);
+  }
+}
