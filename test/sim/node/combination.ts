@@ -6,9 +6,9 @@
 import { noFaults } from '../disk.ts';
 import { Prng } from '../prng.ts';
 import { calmNetwork } from './network-faults.ts';
-import { collections, type CompanyName, type EpisodeName, type Swarm, workloads } from './swarm.ts';
+import { collections, type CompanyName, drawLargeValues, type EpisodeName, type Swarm, workloads } from './swarm.ts';
 
-/** The share of the seeds that have each company. */
+/** The share of the seeds that have each company, except for those of `drawLargeValues`. */
 const COMPANY_CHANCES = {
   tallies: 0.55,
   pipelines: 0.25,
@@ -37,11 +37,13 @@ export function drawCombination(seed: number): Partial<Swarm> {
   const keepsWeakWrites = !forgets && !losesWrites;
   const names = Object.keys(COMPANY_CHANCES) as (keyof typeof COMPANY_CHANCES)[];
   const hasTrouble = random.chance(0.5);
+  const companies = names.filter((name) => random.chance(COMPANY_CHANCES[name]));
   return {
     episodes,
     losesWrites,
     appendfsync: isDurable ? 'always' : 'everysec',
-    companies: names.filter((name) => random.chance(COMPANY_CHANCES[name])),
+    companies,
+    ...drawLargeValues(new Prng(seed).split('combined large values'), companies),
     keys: ['counter', random.pick(workloads), ...(random.chance(0.3) ? [random.pick(collections)] : [])],
     clients: 2,
     sessions: keepsWeakWrites ? random.pick([0, 0, 1]) : 0,

@@ -41,6 +41,8 @@ import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
 import { FlushesCompany } from './flushes-company.ts';
 import { ListingsCompany } from './listings-company.ts';
+import { ChurnCompany } from './churn-company.ts';
+import { PiecesCompany } from './pieces-company.ts';
 import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
 
@@ -95,6 +97,8 @@ const companyOf = {
   tallies: TalliesCompany,
   listings: ListingsCompany,
   flushes: FlushesCompany,
+  pieces: PiecesCompany,
+  churn: ChurnCompany,
   queries: QueriesCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
@@ -253,7 +257,12 @@ class Scene {
       },
       {
         name,
-        args: argumentsOf({ ...swarm, index, seeds: names.filter((each) => each !== name) }),
+        args: argumentsOf({
+          ...swarm,
+          hasSmallPieces: swarm.companies.includes('pieces'),
+          index,
+          seeds: names.filter((each) => each !== name),
+        }),
         skewMs: Math.round((random.next() * 2 - 1) * swarm.skewMs),
         drift: (random.next() * 2 - 1) * swarm.drift,
         image: formation?.images[index],

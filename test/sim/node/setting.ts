@@ -1,5 +1,8 @@
 /** Names and command lines of simulated machines. */
 
+/** `string-piece-size` and `string-max-whole-size` with `hasSmallPieces`. */
+const SMALL_PIECES = { 'string-piece-size': '64', 'string-max-whole-size': '256' };
+
 export const CLIENT_PORT = 6379;
 
 export function machineName(index: number): string {
@@ -15,6 +18,8 @@ export interface Setting {
   readonly copyThreshold: number;
   /** `cluster-direct-changes`; default: yes. */
   readonly isDirect?: boolean;
+  /** Strings of a few hundred bytes are stored in pieces. */
+  readonly hasSmallPieces?: boolean;
   /** Nodes to join at; a node without any founds a cluster, unless its disk knows one. */
   readonly seeds: readonly string[];
 }
@@ -28,6 +33,7 @@ export function argumentsOf(setting: Setting): string[] {
     dir: '/data',
     appendfsync: setting.appendfsync,
     'memtable-size': '1mb',
+    ...(setting.hasSmallPieces === true ? SMALL_PIECES : {}),
     ...clusterDirectives(setting),
   };
   return Object.entries(directives).flatMap(([name, value]) => [`--${name}`, value]);

@@ -50,6 +50,7 @@ export class Stage {
     appendfsync?: string;
     copyThreshold?: number;
     isDirect?: boolean;
+    hasSmallPieces?: boolean;
     later?: number;
   }): Promise<Stage> {
     const { nodes, seed, later = 0 } = options;
@@ -64,8 +65,8 @@ export class Stage {
       note: () => {},
       violation: (what: string) => stage.violations.push(what),
     };
-    const { appendfsync = 'always', copyThreshold = 1024 * 1024, isDirect = true } = options;
-    const setting = { nodes, replicas, appendfsync, requestTimeoutMs: 1_000, copyThreshold, isDirect };
+    const { appendfsync = 'always', copyThreshold = 1024 * 1024, isDirect = true, hasSmallPieces = false } = options;
+    const setting = { nodes, replicas, appendfsync, requestTimeoutMs: 1_000, copyThreshold, isDirect, hasSmallPieces };
     for (let index = 0; index < nodes + later; index++) {
       const args = argumentsOf({ ...setting, index, seeds: [machineName((index + 1) % nodes)] });
       const name = machineName(index);

@@ -17,10 +17,13 @@ export type Workload = (typeof workloads)[number] | (typeof collections)[number]
 export const companies = ['marks', 'accounts', 'tokens', 'queues'] as const;
 /** Drawn by themselves, so that seeds from before they came draw what they drew. */
 const laterCompanies = ['streams', 'scripts'] as const;
+/** Large strings, and collections with a long history. Also drawn by themselves. */
+const largeCompanies = ['pieces', 'churn'] as const;
 /** The last ones are drawn by combination.ts and query-swarm.ts only. */
 export type CompanyName =
   | (typeof companies)[number]
   | (typeof laterCompanies)[number]
+  | (typeof largeCompanies)[number]
   | 'pipelines'
   | 'tallies'
   | 'listings'
@@ -143,9 +146,23 @@ function drawDisk(random: Prng, isDurable: boolean): DiskFaults {
   return disk;
 }
 
+/** Adds workloads on large values to `others` in some seeds, mostly with a threshold that makes them be uploaded. */
+export function drawLargeValues(
+  random: Prng,
+  others: readonly CompanyName[],
+): Pick<Swarm, 'companies' | 'copyThreshold'> | undefined {
+  const drawn = largeCompanies.filter(() => random.chance(LATER_COMPANY_CHANCE));
+  if (drawn.length === 0) return undefined;
+  return { companies: [...others, ...drawn], copyThreshold: random.pick([0, 100, 500, WHOLE]) };
+}
+
 /** A run of `nodes` nodes under the faults that `random` draws. */
 export function drawSwarm(random: Prng, nodes: number): Swarm {
-  const swarm = drawFaults(random, nodes);
+  const drawn = drawFaults(random, nodes);
+  const large = drawLargeValues(random.split('large values'), drawn.companies);
+  // Uploads must survive slot moves, so these runs have more of them.
+  const joins = drawn.joins || (nodes > 3 && large !== undefined && random.split('large joins').chance(0.4));
+  const swarm = { ...drawn, ...large, joins };
   // What has rotted at one owner, and was on the lost disk of another, may be gone.
   return { ...swarm, rots: nodes > 2 && !swarm.losesDisk && random.split('rot').chance(0.3) };
 }
