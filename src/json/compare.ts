@@ -2,6 +2,7 @@
 
 import { createRequire } from 'node:module';
 import type { RE2JS } from 're2js';
+import { unreachable } from '../util/assert.ts';
 import { MAX_PATTERN_LENGTH } from './limits.ts';
 import type { Comparison } from './path.ts';
 import { equalJson, isNumber, type Json, JsonError } from './value.ts';
@@ -20,6 +21,8 @@ export function compare(a: Json, operator: Exclude<Comparison, '!=' | '=~'>, b: 
       return order > 0;
     case '>=':
       return order >= 0;
+    default:
+      return unreachable(operator);
   }
 }
 

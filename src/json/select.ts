@@ -1,5 +1,6 @@
 /** Finds the values that a path matches. The order and the meaning of slices are those of RFC 9535. */
 
+import { unreachable } from '../util/assert.ts';
 import { compare, Patterns } from './compare.ts';
 import { MAX_PATH_VISITS } from './limits.ts';
 import type { Condition, JsonPath, Operand, Selector, Slice, Step } from './path.ts';
@@ -112,6 +113,8 @@ class Selection {
       }
       case 'compare':
         return this.compares(condition, current);
+      default:
+        return unreachable(condition);
     }
   }
 

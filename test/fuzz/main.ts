@@ -14,7 +14,7 @@ const HELP = `npm run fuzz -- [options]
 const { values } = commandLine(HELP, { options: { runs: { type: 'string', default: '20000' } } }, ['runs']);
 
 const tests = join(dirname(fileURLToPath(import.meta.url)), '..');
-const files = ['fuzz', 'resp', 'json'].flatMap((folder) =>
+const files = ['fuzz', 'resp', 'json', 'search'].flatMap((folder) =>
   readdirSync(join(tests, folder))
     .filter((name) => name.endsWith('.test.js'))
     .map((name) => join(tests, folder, name)),

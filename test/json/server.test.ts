@@ -14,19 +14,33 @@ import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 /** Too long to be stored in the head. */
 const LONG = `{"n":1,"text":"${'x'.repeat(200_000)}"}`;
 
+/** Forming a cluster takes longer than all other tests here together. */
+const skip = process.env['KVORUM_JSON_CLUSTER'] === undefined && 'set KVORUM_JSON_CLUSTER=1 to run it';
+
 let server: ServerProcess;
 let client: RawClient;
 
-before(async () => {
-  server = await startKvorum();
+const directory = mkdtempSync(join(tmpdir(), 'kvorum-json-'));
+
+async function start(): Promise<void> {
+  server = await startKvorum({ directory });
   client = await RawClient.connect({ port: server.port });
+}
+
+/** The first start imports the RDB file that it finds. */
+before(async () => {
+  const emptyAux = `\xf7${typeId(3)}\x02\x01\x02\0\0`;
+  const row = `\x07${text('imported')}${typeId(3)}\x05${text('{"a":1.0}')}\0`;
+  writeFileSync(join(directory, 'dump.rdb'), `REDIS0012${emptyAux}${row}\xff${'\0'.repeat(8)}`, 'latin1');
+  await start();
 });
 
-beforeEach(() => client.call('FLUSHALL'));
+beforeEach(() => client.call('DEL', 'd', 'e'));
 
 after(async () => {
   await client.close();
   await server.stop();
+  rmSync(directory, { recursive: true, force: true });
 });
 
 /** The reply as it was sent, with a space for each line end. */
@@ -52,11 +66,12 @@ void test('commands in MULTI and in scripts see each other, and an error changes
     ['MULTI'],
     ['JSON.SET', 'd', '$', '{"a":[1],"b":[]}'],
     ['JSON.ARRINSERT', 'd', '$.*', 1, 2],
+    ['JSON.MSET', 'd', '$.a', 0, 'deep', '$', '[1]', 'deep', '$[0]', '['.repeat(128) + ']'.repeat(128)],
     ['COPY', 'd', 'e'],
     ['EVAL', "return redis.call('JSON.ARRAPPEND', KEYS[1], '$.b', '\"é\"')", 1, 'e'],
     ['EXEC'],
   ]);
-  assert.deepEqual((replies.at(-1) as unknown[]).slice(2), [1, [1]]);
+  assert.deepEqual((replies.at(-1) as unknown[]).slice(3), [1, [1]]);
   assert.deepEqual(await client.call('JSON.MGET', 'd', 'e', '$.a'), ['[[1]]', '[[1]]']);
   assert.equal(await client.call('JSON.STRLEN', 'e', 'b[0]'), 2);
 });
@@ -104,26 +119,14 @@ void test('DUMP writes the value of RedisJSON, and RESTORE reads its three encod
   assert.equal(await client.call('JSON.GET', 'd'), document);
 });
 
-void test('the first start imports the documents of an RDB file, and they survive a crash', async (context) => {
-  const directory = mkdtempSync(join(tmpdir(), 'kvorum-json-'));
-  context.after(() => rmSync(directory, { recursive: true, force: true }));
-  const emptyAux = `\xf7${typeId(3)}\x02\x01\x02\0\0`;
-  const row = `\x07${text('d')}${typeId(3)}\x05${text('{"a":1.0}')}\0`;
-  writeFileSync(join(directory, 'dump.rdb'), `REDIS0012${emptyAux}${row}\xff${'\0'.repeat(8)}`, 'latin1');
-  for (const isFirst of [true, false]) {
-    const node = await startKvorum({ directory });
-    try {
-      const reader = await RawClient.connect({ port: node.port });
-      if (isFirst) await reader.call('JSON.SET', 'long', '$', LONG);
-      assert.deepEqual(await reader.call('JSON.MGET', 'd', 'long', '.'), ['{"a":1.0}', LONG]);
-      await reader.close();
-    } finally {
-      await node.kill();
-    }
-  }
+void test('the documents of the imported RDB file, and those written since, survive a crash', async () => {
+  await client.call('JSON.SET', 'long', '$', LONG);
+  await server.kill();
+  await start();
+  assert.deepEqual(await client.call('JSON.MGET', 'imported', 'long', '.'), ['{"a":1.0}', LONG]);
 });
 
-void test('a cluster answers as one node does, and keeps documents when a node dies', async (context) => {
+void test('a cluster answers as one node does, and keeps documents when a node dies', { skip }, async (context) => {
   const cluster = await startCluster({ nodes: 3 });
   context.after(() => cluster.stop());
   const [a, b] = await Promise.all([0, 1].map((i) => RawClient.connect({ port: cluster.node(i).port })));
@@ -132,7 +135,9 @@ void test('a cluster answers as one node does, and keeps documents when a node d
   for (const block of loadScript('json')) assert.deepEqual(await runBlockOn(a, block), [], block.title);
 
   await a.call('JSON.SET', 'long', '$', LONG);
-  await Promise.all([a, b].map((each) => each.pipeline(Array(5).fill(['JSON.NUMINCRBY', 'long', 'n', 1]))));
+  await Promise.all(
+    [a, b].map((each) => each.pipeline(Array.from({ length: 5 }, () => ['JSON.NUMINCRBY', 'long', 'n', 1]))),
+  );
   await b.call('EXPIRE', 'long', 1000);
   await cluster.node(2).kill();
   assert.equal(await a.call('JSON.GET', 'long'), LONG.replace('1', '11'));

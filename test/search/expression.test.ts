@@ -109,7 +109,7 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => ({
     { maxDepth: 3 },
     operands,
     fc
-      .tuple(tie('expression'), fc.constantFrom(...'+-*/%^<', '==', '&&'), tie('expression'))
+      .tuple(tie('expression'), fc.constantFrom(...'+ - * / % ^ < == &&'.split(' ')), tie('expression'))
       .map((all) => all.join('')),
     fc
       .tuple(fc.constantFrom(...FUNCTIONS.keys()), fc.array(tie('expression'), { minLength: 1, maxLength: 3 }))

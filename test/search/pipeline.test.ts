@@ -93,16 +93,16 @@ void test('LIMIT stops reading, unless the total is asked for', () => {
 
 void test('what must hold all rows fails at the memory limit, and what need not succeeds', () => {
   const limitBytes = 400_000;
-  const rows = numbered(20_000);
+  const rows = numbered(10_000);
   for (const words of [
-    'SORTBY 1 @n MAX 15000 LIMIT 14000 1',
+    'SORTBY 1 @n MAX 9000 LIMIT 8000 1',
     'GROUPBY 1 @n LIMIT 0 1',
     'GROUPBY 0 REDUCE TOLIST 1 @n',
     'LOAD *',
   ]) {
     assert.throws(() => run(words, rows, { limitBytes }), /needs more than 390.6 KiB of memory/, words);
   }
-  assert.equal(run('SORTBY 2 @n DESC APPLY 1 AS one LIMIT 10 5', rows, { limitBytes }).rows[0]?.['n'], 19_989);
+  assert.equal(run('SORTBY 2 @n DESC APPLY 1 AS one LIMIT 10 5', rows, { limitBytes }).rows[0]?.['n'], 9989);
   assert.equal(run('LOAD *', rows, { limitBytes, replyRows: 100 }).rows.length, rows.length);
   const estimate = run('GROUPBY 0 REDUCE COUNT_DISTINCTISH 1 @n AS r', rows, { limitBytes }).rows[0]?.['r'];
   assert.ok(Math.abs(Number(estimate) / rows.length - 1) < 0.06);

@@ -1,7 +1,8 @@
 /** JSON.ARRAPPEND, ARRINSERT, ARRPOP, ARRTRIM, ARRINDEX and ARRLEN. A negative index counts from the end. */
 
+import { MAX_VALUES, TOO_MANY_VALUES } from '../../json/limits.ts';
 import { serializeJson } from '../../json/serialize.ts';
-import { equalJson, isArray, type Json, type JsonArray } from '../../json/value.ts';
+import { countValues, equalJson, isArray, type Json, type JsonArray, JsonError } from '../../json/value.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
@@ -67,7 +68,7 @@ export const jsonArrayCommands: readonly Command[] = [
 /** Inserts the arguments from `first` on. Without an index it appends them. */
 function insert(view: View, args: Args, index: number | undefined, first: number): Reply {
   const path = pathAt(args, 2);
-  const values = Array.from({ length: args.count - first }, (_, i) => valueAt(args, first + i));
+  const values = valuesFrom(args, first);
   const results = changeMatches(view, args, path, ({ value: array }, draft) => {
     if (!isArray(array)) return undefined;
     const at = index === undefined ? array.length : fromStart(index, array);
@@ -78,6 +79,17 @@ function insert(view: View, args: Args, index: number | undefined, first: number
     return array.length;
   });
   return resultsReply(path, results, NOT_AN_ARRAY);
+}
+
+/** The arguments share the limit of one document, since together they could exhaust the memory. */
+function valuesFrom(args: Args, first: number): Json[] {
+  let count = 0;
+  return Array.from({ length: args.count - first }, (_, i) => {
+    const value = valueAt(args, first + i);
+    count += countValues(value);
+    if (count > MAX_VALUES) throw new JsonError(TOO_MANY_VALUES);
+    return value;
+  });
 }
 
 function pop(view: View, args: Args): Reply {

@@ -48,8 +48,13 @@ export function draftOf(view: View, row: Row): Draft {
 
 /** Stages a document. A live row keeps its deadline. Throws `Miss`, `CommandError` and `JsonError`. */
 export function storeDocument(view: View, row: Row, document: Json): void {
+  storeText(view, row, encodeDocument(document));
+}
+
+/** Like `storeDocument`, for the result of `encodeDocument`. */
+export function storeText(view: View, row: Row, text: Uint8Array): void {
   requireFeature(view, 'json');
-  view.setJson(row, encodeDocument(document), row.live ? row.expiresAtMs : 0);
+  view.setJson(row, text, row.live ? row.expiresAtMs : 0);
 }
 
 /** Replaces a row of any type by the document in another server's text. Throws `Miss` and `CommandError`. */

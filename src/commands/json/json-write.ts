@@ -3,7 +3,9 @@
 import { Draft, outermost } from '../../json/draft.ts';
 import { isDefinite, type JsonPath } from '../../json/path.ts';
 import { FLOAT_FORMATS, type FloatFormat, roundArrays } from '../../json/float-arrays.ts';
+import { parseJson } from '../../json/parse.ts';
 import { locate } from '../../json/select.ts';
+import { encodeDocument } from '../../json/serialize.ts';
 import { isArray, isNumber, isObject, type Json, mergePatch } from '../../json/value.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -13,7 +15,7 @@ import { CommandError, wrongArity } from '../errors.ts';
 import { syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
 import { NOT_AT_ROOT, NOT_STATIC, OUT_OF_BOUNDS } from './json-errors.ts';
-import { draftOf, existingRow, jsonRowAt, jsonWriter, pathAt, storeDocument, valueAt } from './json-row.ts';
+import { draftOf, existingRow, jsonRowAt, jsonWriter, pathAt, storeDocument, storeText, valueAt } from './json-row.ts';
 
 export const jsonWriteCommands: readonly Command[] = [
   jsonWriter({
@@ -121,27 +123,33 @@ function addMember(draft: Draft, path: JsonPath, value: Json): boolean {
   if (last?.kind !== 'name') throw new CommandError(OUT_OF_BOUNDS);
   const parent = locate(draft.root, { steps: path.steps.slice(0, -1) })[0]?.value;
   if (!isObject(parent)) return false;
-  parent.set(last.name, value);
+  parent.set(last.name, draft.copyOf(value));
   return true;
 }
 
-/** Each triple sees the ones before it. A document is parsed and stored once, however many triples name it. */
+/**
+ * Each triple sees the ones before it. Nothing is staged until all of them have succeeded. Only one document at a time
+ * is held as a tree, which is many times larger than its text.
+ */
 function setMany(view: View, args: Args): Reply {
   if (args.count % 3 !== 1) throw new CommandError(wrongArity('json.mset'));
-  const drafts = new Map<Row, Draft>();
+  const texts = new Map<Row, Uint8Array>();
   let isComplete = true;
-  for (let i = 1; i < args.count; i += 3) {
+  for (let i = 1; i < args.count;) {
     const row = jsonRowAt(view, args, i);
-    const path = pathAt(args, i + 1);
-    const value = valueAt(args, i + 2);
-    if (path.steps.length === 0) drafts.set(row, new Draft(value));
-    else {
-      const draft = drafts.get(row) ?? draftBelowRoot(view, row);
-      if (setIn(draft, path, value)) drafts.set(row, draft);
+    const earlier = texts.get(row);
+    let draft = earlier && new Draft(parseJson(earlier));
+    let hasChanged = false;
+    for (; i < args.count && jsonRowAt(view, args, i) === row; i += 3) {
+      const path = pathAt(args, i + 1);
+      const value = valueAt(args, i + 2);
+      draft ??= path.steps.length === 0 ? new Draft(null) : draftBelowRoot(view, row);
+      if (setIn(draft, path, value)) hasChanged = true;
       else isComplete = false;
     }
+    if (draft !== undefined && hasChanged) texts.set(row, encodeDocument(draft.root));
   }
-  for (const [row, { root }] of drafts) storeDocument(view, row, root);
+  for (const [row, text] of texts) storeText(view, row, text);
   return isComplete ? OK : null;
 }
 

@@ -4,7 +4,7 @@ import { assert } from '../../util/assert.ts';
 import { MAX_AGGREGATION_BYTES } from './limits.ts';
 import { MemoryBudget, sizeOfRow } from './memory-budget.ts';
 import type { Aggregation } from './plan.ts';
-import { type Flow, inSlices, keepRows, runStep, type Signal } from './steps.ts';
+import { type Flow, inSlices, keepRows, releasedFromEnd, runStep, type Signal } from './steps.ts';
 import type { ResultRow } from './value.ts';
 
 export interface Results {
@@ -18,7 +18,7 @@ export interface Results {
 export class Pipeline {
   private readonly budget: MemoryBudget;
   private readonly output: Flow;
-  private page: readonly ResultRow[] | undefined = undefined;
+  private reversedPage: ResultRow[] = [];
   private hasAllMatches = false;
   private hasEnded = false;
   private readonly ready: ResultRow[] = [];
@@ -62,10 +62,14 @@ export class Pipeline {
     return 'ready';
   }
 
-  /** Answers `needs-matches` with further rows, or with undefined if there are no more. */
+  /** Answers `needs-matches` with further rows, or with undefined if there are no more. Throws `SearchError`. */
   supply(page: readonly ResultRow[] | undefined): void {
-    assert(this.page === undefined && !this.hasAllMatches, 'a pipeline must be given only the pages that it asks for');
-    this.page = page;
+    assert(
+      this.reversedPage.length === 0 && !this.hasAllMatches,
+      'a pipeline must be given only the pages that it asks for',
+    );
+    this.reversedPage = page?.toReversed() ?? [];
+    for (const row of this.reversedPage) this.budget.take(sizeOfRow(row));
     this.hasAllMatches = page === undefined;
   }
 
@@ -79,15 +83,9 @@ export class Pipeline {
   }
 
   private *matches(): Flow {
-    for (;;) {
-      while (this.page === undefined && !this.hasAllMatches) yield 'needs-matches';
-      const { page } = this;
-      if (page === undefined) return;
-      const bytes = page.reduce((sum, row) => sum + sizeOfRow(row), 0);
-      this.budget.take(bytes);
-      yield* inSlices(page);
-      this.budget.release(bytes);
-      this.page = undefined;
+    while (!this.hasAllMatches) {
+      yield 'needs-matches';
+      yield* inSlices(releasedFromEnd(this.reversedPage, this.budget));
     }
   }
 }

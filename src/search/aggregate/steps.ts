@@ -3,6 +3,7 @@
  * than its reader asks for, and a cursor is simply a suspended pipeline.
  */
 
+import { unreachable } from '../../util/assert.ts';
 import type { ByteText } from '../byte-text.ts';
 import { SLICE_ROWS } from './limits.ts';
 import { ENTRY_BYTES, type MemoryBudget, sizeOfRow, sizeOfValue } from './memory-budget.ts';
@@ -38,6 +39,8 @@ export function runStep(step: Step, input: Flow, context: StepContext): Flow {
       return sort(step, input, context);
     case 'limit':
       return limit(step, input, context);
+    default:
+      return unreachable(step);
   }
 }
 
@@ -86,7 +89,8 @@ function* sort({ keys, max }: SortStep, input: Flow, { budget }: StepContext): F
   yield* inSlices(releasedFromEnd(reversed, budget));
 }
 
-function* releasedFromEnd(rows: ResultRow[], budget: MemoryBudget): Generator<ResultRow> {
+/** Removes the rows one by one, so that neither the array nor the budget holds a row that has moved on. */
+export function* releasedFromEnd(rows: ResultRow[], budget: MemoryBudget): Generator<ResultRow> {
   for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
     budget.release(sizeOfRow(row));
     yield row;
