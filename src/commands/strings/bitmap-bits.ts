@@ -70,8 +70,22 @@ export type BitOperation = 'AND' | 'OR' | 'XOR' | 'NOT' | 'DIFF' | 'DIFF1' | 'AN
 
 /** The sources combined bit by bit, shorter ones padded with zeros; NOT takes one source. Requires: at least one. */
 export function combineBits(operation: BitOperation, sources: readonly Uint8Array[]): Uint8Array {
-  const first = sources[0] as Uint8Array;
-  const result = new Uint8Array(maxOf(sources.map((source) => source.length)));
+  const { buffer } = combineWords(operation, sources.map(wordsOf));
+  return new Uint8Array(buffer, 0, maxOf(sources.map((source) => source.length)));
+}
+
+/** The bytes as 32-bit words, which are combined four times as fast. They are copied only if they are not aligned. */
+function wordsOf(bytes: Uint8Array): Int32Array {
+  const { buffer, byteOffset, length } = bytes;
+  if (byteOffset % 4 === 0 && length % 4 === 0) return new Int32Array(buffer, byteOffset, length / 4);
+  const words = new Int32Array(Math.ceil(length / 4));
+  new Uint8Array(words.buffer).set(bytes);
+  return words;
+}
+
+function combineWords(operation: BitOperation, sources: readonly Int32Array[]): Int32Array {
+  const first = sources[0] as Int32Array;
+  const result = new Int32Array(maxOf(sources.map((source) => source.length)));
   if (operation === 'NOT') {
     for (let i = 0; i < result.length; i++) result[i] = ~(first[i] as number);
     return result;
@@ -86,8 +100,8 @@ export function combineBits(operation: BitOperation, sources: readonly Uint8Arra
 }
 
 /** Keeps the bits that are set in exactly one of the strings; `result` starts as the first one. */
-function keepSingle(result: Uint8Array, others: readonly Uint8Array[]): void {
-  const several = new Uint8Array(result.length);
+function keepSingle(result: Int32Array, others: readonly Int32Array[]): void {
+  const several = new Int32Array(result.length);
   for (const source of others) {
     for (let i = 0; i < source.length; i++) {
       several[i] = (several[i] as number) | ((result[i] as number) & (source[i] as number));
@@ -100,10 +114,10 @@ function keepSingle(result: Uint8Array, others: readonly Uint8Array[]): void {
 /** Combines the first string, which `result` starts as, with the others. */
 function compareWithOthers(
   operation: 'DIFF' | 'DIFF1' | 'ANDOR',
-  result: Uint8Array,
-  others: readonly Uint8Array[],
+  result: Int32Array,
+  others: readonly Int32Array[],
 ): void {
-  const united = new Uint8Array(result.length);
+  const united = new Int32Array(result.length);
   for (const source of others) combineInto('OR', united, source);
   for (let i = 0; i < result.length; i++) {
     const mine = result[i] as number;
@@ -112,7 +126,7 @@ function compareWithOthers(
   }
 }
 
-function combineInto(operation: 'AND' | 'OR' | 'XOR', result: Uint8Array, source: Uint8Array): void {
+function combineInto(operation: 'AND' | 'OR' | 'XOR', result: Int32Array, source: Int32Array): void {
   const { length } = source;
   if (operation === 'AND') {
     for (let i = 0; i < length; i++) result[i] = (result[i] as number) & (source[i] as number);
