@@ -141,11 +141,9 @@ class StringCommands {
 /** Returns a description of the first difference, or undefined if there is none. */
 export async function compareStrings(run: StringRun): Promise<string | undefined> {
   const { nodes, pieceBytes } = run;
-  const flags = [
-    ...['--string-piece-size', String(pieceBytes), '--string-max-whole-size', String(4 * pieceBytes)],
-    // With so little memory, most large strings are read from SSTables.
-    ...['--memtable-size', '1mb', '--block-cache-size', '1mb', '--appendfsync', 'no'],
-  ];
+  const sizes = `--string-piece-size ${pieceBytes} --string-max-whole-size ${4 * pieceBytes}`;
+  // With so little memory, most large strings are read from SSTables.
+  const flags = `${sizes} --memtable-size 1mb --block-cache-size 1mb --appendfsync no`.split(' ');
   const redis = await startRedis();
   try {
     const subject = await (nodes === 1 ? startKvorum({ flags }) : startCluster({ nodes, flags }));

@@ -148,16 +148,16 @@ test('a string that never stays in the block cache is read in one tick, while ot
   await runner.begin(0, 'BITCOUNT', 'other');
   await runner.begin(0, 'SETRANGE', 'k', MIB + pieceBytes, 'c');
   await runner.begin(0, 'GETDEL', 'k');
-  let replies: unknown;
-  void runner.begin(0, 'EXEC').then((reply) => (replies = reply));
+  const replies: unknown[] = [];
+  void runner.begin(0, 'EXEC').then((reply) => replies.push(reply));
   let changes = 0;
-  for (; replies === undefined; await runner.turn()) {
+  for (; replies.length === 0; await runner.turn()) {
     assert.ok(changes < 100, 'the transaction makes progress');
     await runner.begin(1, 'SETRANGE', 'k', changes++, 'b');
     runner.store.chill(isPiece);
   }
   const value = `${'b'.repeat(changes)}${'a'.repeat(MIB - changes)}${'\0'.repeat(pieceBytes)}c`;
-  assert.deepEqual(replies, [3 * MIB, value.length, value]);
+  assert.deepEqual(replies, [[3 * MIB, value.length, value]]);
   assert.equal(runner.store.openCursors, 0);
 });
 

@@ -63,7 +63,7 @@ function* compressedParts(pieces: StringPieces): Sliced<Uint8Array[]> {
         streams.push(gap);
         continue;
       }
-      yield* reader.fill(window, offset);
+      yield* reader.readInto(window, offset);
       streams.push(compressLzfPart(window.subarray(0, length - offset)));
       yield undefined;
     }

@@ -140,7 +140,7 @@ function* eachWindow(
       offset = Math.floor(stored / size) * size;
     }
     if (offset >= length) return;
-    for (const [i, reader] of readers.entries()) yield* reader.fill(windows[i] as Uint8Array, offset);
+    for (const [i, reader] of readers.entries()) yield* reader.readInto(windows[i] as Uint8Array, offset);
     put(offset, combineBits(operation, windows).subarray(0, length - offset));
     work += size * readers.length;
     if (work < SLICE_BYTES) continue;

@@ -68,7 +68,7 @@ export class WindowReader {
   }
 
   /** Fills `window` with the bytes from `offset` on. Requires: only zeros lie between the last window and this one. */
-  *fill(window: Uint8Array, offset: number): Sliced<void> {
+  *readInto(window: Uint8Array, offset: number): Sliced<void> {
     const { steps } = this;
     const end = offset + window.length;
     window.fill(0);

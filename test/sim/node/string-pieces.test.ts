@@ -8,7 +8,7 @@ import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 /** Long enough for failure detection, or for the delivery of hints. */
-const NOTICED_MS = 5_000;
+const NOTICED_MS = 2_000;
 
 /** Far more than a state may hold. */
 const HIGH_BIT = '4000000000';
