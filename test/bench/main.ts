@@ -7,6 +7,7 @@
  *     amplification      bytes written for each byte put, beside classic-level
  *     growth             cost of an operation, memory and open time as the data grows
  *     types              all data types: redis-benchmark's default run and EVAL; with --nodes 3 updates and transactions
+ *     hot                commands on one key: one node beside redis-server, three nodes beside a SET
  *     scripts            Lua: loops, strings, sorting, cjson, cmsgpack, many commands
  *     million            collections of a million elements: cost of a step, longest turn of the event loop
  *     aged               used collections: the cost of a step after up to a million past changes
@@ -30,6 +31,7 @@ import { refuse } from '../support/command-line.ts';
 const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[]): Promise<void> }>>> = {
   single: () => import('./single.ts'),
   types: () => import('./types.ts'),
+  hot: () => import('./hot.ts'),
   scripts: () => import('./scripts.ts'),
   million: () => import('./million.ts'),
   aged: () => import('./aged.ts'),
@@ -53,6 +55,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
 const HELP = `npm run bench -- [MODE] [options]
   single (default)   one node beside the real redis-server
   types              all data types: redis-benchmark's default run and EVAL
+  hot                commands on one key: one node beside redis-server, three nodes beside a SET
   scripts            Lua scripts
   million            collections of a million elements
   aged               used collections: the cost of a step by the number of past changes

@@ -108,3 +108,27 @@ export const CLUSTER_LINES: readonly Line[] = [
     share: 25,
   },
 ];
+
+const fullSet = filled('myset', 'SADD', (number) => [member(number)]);
+const fullSortedSet = filled('myzset', 'ZADD', (number) => [String(number), member(number)]);
+const fullHash = filled('myhash', 'HSET', (number) => [member(number), '1']);
+
+function hot(command: string, before: NonNullable<Line['before']>): Line {
+  const words = command.replaceAll('MEMBER', 'element:__rand_int__').split(' ');
+  return { name: words[0] as string, words, before };
+}
+
+/** What `bench hot` measures: the common commands of each type, all on one key. */
+export const HOT_LINES: readonly Line[] = [
+  hot('INCR counter', emptied('counter')),
+  hot('LPUSH mylist xxx', emptied('mylist')),
+  hot('LPOP mylist', fullList),
+  hot('SADD myset MEMBER', emptied('myset')),
+  hot('SPOP myset', fullSet),
+  hot('HSET myhash MEMBER xxx', emptied('myhash')),
+  hot('HINCRBY myhash MEMBER 1', fullHash),
+  hot('ZADD myzset __rand_int__ MEMBER', emptied('myzset')),
+  hot('ZINCRBY myzset 1 MEMBER', fullSortedSet),
+  hot('ZPOPMIN myzset', fullSortedSet),
+  hot('XADD mystream * field xxx', emptied('mystream')),
+];

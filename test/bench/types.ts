@@ -144,7 +144,10 @@ async function sample(
   return samples;
 }
 
-async function prepare({ asked }: Contender, commands: readonly (readonly string[])[]): Promise<void> {
+export async function prepare(
+  { asked }: Pick<Contender, 'asked'>,
+  commands: readonly (readonly string[])[],
+): Promise<void> {
   if (commands.length === 0) return;
   const client = await RawClient.connect({ port: (asked[0] as ServerProcess).port });
   for (let from = 0; from < commands.length; from += FILL_PIPELINE) {
@@ -154,7 +157,11 @@ async function prepare({ asked }: Contender, commands: readonly (readonly string
 }
 
 /** The clients are spread over who is asked: rates add up, the slowest part's percentiles are shown. */
-async function measureLine({ asked, servers }: Contender, line: Line, shape: Shape): Promise<Measured> {
+export async function measureLine(
+  { asked, servers }: Omit<Contender, 'name'>,
+  line: Line,
+  shape: Shape,
+): Promise<Measured> {
   const { transaction, words } = line;
   if (transaction !== undefined) return measureTransactions(asked, servers, shape, transaction);
   const cpu = (): number => servers.reduce((sum, server) => sum + cpuUs(server.pid), 0);
