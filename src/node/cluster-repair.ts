@@ -17,7 +17,6 @@ import { encodeOwed, OwedRows } from '../repl/repair/owed-rows.ts';
 import type { SlotRange } from '../repl/owner/slot-list.ts';
 import { ownsAll } from '../repl/owner/owner-endpoint.ts';
 import { DamagedTables } from '../repl/recovery/damaged-tables.ts';
-import { FreedSpace } from '../repl/purge/freed-space.ts';
 import { GoneRows } from '../repl/purge/gone-rows.ts';
 import { decodePurgeRequest, encodeFloors, Purge } from '../repl/purge/purge.ts';
 import { PurgeSteps } from '../repl/purge/purge-steps.ts';
@@ -69,7 +68,6 @@ export class NodeRepair implements RepairControl {
   private readonly builder: TreeBuilder;
   private readonly floors: SlotFloors;
   private readonly gone: GoneRows;
-  private readonly space: FreedSpace;
   readonly weakWrites: WeakWrites;
   readonly purge: Purge;
   private readonly purgeSteps: PurgeSteps;
@@ -126,15 +124,6 @@ export class NodeRepair implements RepairControl {
       isFilling,
       endLock: (row, lock) => coordinator.endLock?.(row, lock),
       flush: () => flushes.flush(),
-    });
-    this.space = new FreedSpace({
-      env,
-      store: engine,
-      tableBytes: () => engine.metrics()['tables_bytes'] ?? 0,
-      rows: () => ({
-        live: state.counts.databases.reduce((sum, database) => sum + state.counts.total(database), 0),
-        deleted: trees.deletedRows,
-      }),
     });
     this.floors = new SlotFloors({ inForce: state.floors, values: engine });
     this.purgeSteps = new PurgeSteps({
@@ -211,7 +200,6 @@ export class NodeRepair implements RepairControl {
     await this.entropy.start();
     void this.builder.run();
     void this.purge.run();
-    void this.space.run();
     void this.damage.run();
   }
 
@@ -300,7 +288,6 @@ export class NodeRepair implements RepairControl {
     this.builder.close();
     this.purge.close();
     this.weakWrites.close();
-    this.space.close();
     this.damage.close();
     this.gone.close();
     await this.entropy.close();
