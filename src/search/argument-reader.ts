@@ -56,7 +56,7 @@ export class ArgumentReader {
 
   integer(option: string, min = 0): number {
     const value = this.number(option);
-    if (!Number.isInteger(value)) throw badArguments(option, 'Could not convert argument to expected type');
+    if (!Number.isSafeInteger(value)) throw badArguments(option, 'Could not convert argument to expected type');
     if (value < min) throw badArguments(option, 'Value is outside acceptable bounds');
     return value;
   }

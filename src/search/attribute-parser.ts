@@ -1,9 +1,10 @@
 /** Parses one attribute of a schema: `identifier [AS name] type [option ...]`. The options may come in any order. */
 
+import { unreachable } from '../util/assert.ts';
 import { ArgumentReader, badArguments } from './argument-reader.ts';
 import type { ByteText } from './byte-text.ts';
 import type { Attribute, DistanceMetric, IndexDefinition, VectorAttribute, VectorElement } from './definition.ts';
-import { MAX_DIMENSIONS } from './limits.ts';
+import { MAX_DIMENSIONS, MAX_WEIGHT } from './limits.ts';
 import { notSupported, SearchError } from './search-error.ts';
 
 const COMMON_OPTIONS = ['SORTABLE', 'UNF', 'NOINDEX', 'INDEXMISSING'];
@@ -62,6 +63,8 @@ export function parseAttribute(reader: ArgumentReader, on: IndexDefinition['on']
       return { ...common, type, isUnnormalized: common.isSortable };
     case 'GEO':
       return { ...common, type };
+    default:
+      return unreachable(type);
   }
 }
 
@@ -91,7 +94,7 @@ function parseOptions(reader: ArgumentReader, type: Attribute['type']): Options 
       }
     } else if (option === 'WEIGHT') {
       options.weight = reader.number('weight');
-      if (options.weight < 0 || options.weight === Infinity) {
+      if (options.weight < 0 || options.weight > MAX_WEIGHT) {
         throw badArguments('weight', 'Value is outside acceptable bounds');
       }
     } else if (option === 'PHONETIC') {

@@ -1,5 +1,6 @@
 /** The terms under which an index lists a document. */
 
+import { unreachable } from '../util/assert.ts';
 import type { ByteText } from './byte-text.ts';
 import type { Attribute, IndexDefinition, TextAttribute } from './definition.ts';
 import type { AttributeValue, Document, TextValue, Words } from './document.ts';
@@ -40,6 +41,8 @@ function termValues(attribute: Attribute, value: Exclude<AttributeValue, TextVal
       return value.points.map(pointTerm);
     case 'VECTOR':
       return value.vectors.length > 0 ? [VALUE] : [];
+    default:
+      return unreachable(value);
   }
 }
 

@@ -1,5 +1,6 @@
 /** The text of FT.EXPLAIN, in the notation of Redis. */
 
+import { unreachable } from '../util/assert.ts';
 import type { ByteText } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import type { AndNode, Pattern, QueryNode, TextNode, VectorQuery } from './query.ts';
@@ -61,6 +62,8 @@ function linesOf(definition: IndexDefinition, node: QueryNode): ByteText[] {
       return textLines(definition, node);
     case 'vector-range':
       return [`VECTOR {Vectors that are within ${node.radius} distance radius ${vectorText(definition, node)}}`];
+    default:
+      return unreachable(node);
   }
 }
 
@@ -86,6 +89,8 @@ function patternText(pattern: Pattern): ByteText {
       return `WILDCARD{${text}}`;
     case 'fuzzy':
       return `FUZZY{${text}}`;
+    default:
+      return unreachable(pattern);
   }
 }
 

@@ -31,3 +31,6 @@ export const MAX_SORT_BYTES = 1024;
 
 /** A tag of HIGHLIGHT or a separator of SUMMARIZE, which a reply may repeat for every word. */
 export const MAX_MARK_BYTES = 256;
+
+/** The WEIGHT of an attribute. An index sums the weighted lengths of its documents, and that sum must stay finite. */
+export const MAX_WEIGHT = 1e9;

@@ -1,5 +1,6 @@
 /** Decides whether a document matches a search, and computes its score and sort value. */
 
+import { unreachable } from '../util/assert.ts';
 import { type ByteText, foldCase } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import type { Document } from './document.ts';
@@ -53,6 +54,8 @@ function sortValueOf(
       return distanceIn({ distances }, order.name);
     case 'attribute':
       return attributeSortValue(definition, document, order.attribute);
+    default:
+      return unreachable(order);
   }
 }
 
@@ -128,6 +131,8 @@ class Evaluation {
         return this.scoreOfWord(node, positions);
       case 'vector-range':
         return this.isWithin(node, node.radius) ? 0 : undefined;
+      default:
+        return unreachable(node);
     }
   }
 

@@ -1,5 +1,6 @@
 /** Compares a tag or a word with a pattern. */
 
+import { unreachable } from '../util/assert.ts';
 import { type ByteText, decodeText, isAscii } from './byte-text.ts';
 import type { Pattern } from './query.ts';
 
@@ -17,6 +18,8 @@ export function matchesPattern(pattern: Pattern, text: ByteText): boolean {
       return matchesWildcard(charactersOf(pattern.text), charactersOf(text));
     case 'fuzzy':
       return isWithinDistance(charactersOf(pattern.text), charactersOf(text), pattern.distance);
+    default:
+      return unreachable(pattern);
   }
 }
 

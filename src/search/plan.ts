@@ -1,5 +1,6 @@
 /** Translates a query into a plan over terms. */
 
+import { unreachable } from '../util/assert.ts';
 import type { IndexDefinition } from './definition.ts';
 import { extentOf, isInCircle } from './geo.ts';
 import { fixedPrefixOf, matchesPattern } from './patterns.ts';
@@ -70,6 +71,8 @@ export function planOf(definition: IndexDefinition, node: QueryNode): Candidates
       return textPlan(definition, node);
     case 'vector-range':
       return { plan: { kind: 'term', attribute: node.attribute, value: VALUE }, isExact: false };
+    default:
+      return unreachable(node);
   }
 }
 

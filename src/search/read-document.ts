@@ -1,5 +1,6 @@
 /** Reads the values of an index's attributes from a hash or a JSON document. */
 
+import { unreachable } from '../util/assert.ts';
 import { compilePath, type JsonPath } from '../json/path.ts';
 import { select } from '../json/select.ts';
 import { isArray, isNumber, type Json, JsonError, typeOf } from '../json/value.ts';
@@ -172,6 +173,8 @@ function valueOfTexts(
       const points = texts.map(parsePoint);
       return points.every((point) => point !== undefined) ? { type: 'GEO', points } : 'Invalid geo string';
     }
+    default:
+      return unreachable(attribute);
   }
 }
 

@@ -1,5 +1,6 @@
 /** The scoring functions of Redis. The default, BM25STD, is Okapi BM25 (Robertson and Zaragoza, 2009). */
 
+import { unreachable } from '../util/assert.ts';
 import type { ByteText } from './byte-text.ts';
 import type { Document } from './document.ts';
 import type { Scorer, Search, Statistics } from './search.ts';
@@ -41,7 +42,8 @@ export function wordScore(
   const length = lengthOf(search.definition, document);
   const averageLength = statistics.totalLength > 0 ? statistics.totalLength / documents : length;
   const coarseIdf = Math.floor(Math.log2(1 + documents / holders));
-  switch (scorerOf(search)) {
+  const scorer = scorerOf(search);
+  switch (scorer) {
     case 'BM25STD':
     case 'BM25STD.TANH': {
       const idf = Math.log(1 + (documents - holders + 0.5) / (holders + 0.5));
@@ -57,6 +59,8 @@ export function wordScore(
     case 'DISMAX':
     case 'DOCSCORE':
       return frequency;
+    default:
+      return unreachable(scorer);
   }
 }
 

@@ -1,5 +1,6 @@
 /** Vectors: their binary form in hashes and parameters, and their distances. */
 
+import { unreachable } from '../util/assert.ts';
 import type { VectorAttribute, VectorElement } from './definition.ts';
 import type { Vector } from './query.ts';
 
@@ -33,6 +34,8 @@ export function decodeVector({ element }: VectorAttribute, bytes: Uint8Array): V
       return new Float32Array(new Int8Array(buffer));
     case 'UINT8':
       return new Float32Array(bytes);
+    default:
+      return unreachable(element);
   }
 }
 

@@ -153,6 +153,19 @@ for (const RESP of [2, 3] as const) {
       await assert.rejects(reader.ft.dropIndex('notes'), { message: 'Unknown Index name' });
     });
 
+    test('the forms that Redis replicates succeed twice, and leave the keys to the DEL that follows', async () => {
+      const lines = [
+        'FT._CREATEIFNX copy PREFIX 1 pet: SCHEMA name TAG',
+        'FT._ALTERIFNX copy SCHEMA ADD age NUMERIC',
+        'FT._ALIASADDIFNX other copy',
+        'FT._ALIASDELIFX other',
+        'FT._DROPINDEXIFX copy DD _FORCEKEEPDOCS',
+      ];
+      for (const line of lines.flatMap((each) => [each, each]))
+        assert.equal(await writer.sendCommand(line.split(' ')), 'OK');
+      assert.equal(await reader.exists('pet:1'), 1);
+    });
+
     test('suggestions', async () => {
       await writer.ft.sugAdd('words', 'hello', 6, { PAYLOAD: 'greeting' });
       assert.deepEqual(await reader.ft.sugGetWithScoresWithPayloads('words', 'he'), [

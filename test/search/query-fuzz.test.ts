@@ -4,13 +4,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { unreachable } from '../../src/util/assert.ts';
 import { encodeText } from '../../src/search/byte-text.ts';
 import { compileSearch } from '../../src/search/compile.ts';
+import { parseCreate } from '../../src/search/create-parser.ts';
 import { termsOf } from '../../src/search/document-terms.ts';
 import { explain } from '../../src/search/explain.ts';
 import { matchDocument } from '../../src/search/match.ts';
 import { areClose } from '../../src/search/occurrences.ts';
 import { candidatesOf } from '../../src/search/plan.ts';
+import { parseSearchOptions } from '../../src/search/request-parser.ts';
 import { SearchError } from '../../src/search/search-error.ts';
 import { NO_STATISTICS, type Search } from '../../src/search/search.ts';
 import type { Plan, Term } from '../../src/search/term.ts';
@@ -123,6 +126,8 @@ function contains(plan: Plan, terms: readonly Term[]): boolean {
       return plan.children.some((child) => contains(child, terms));
     case 'not':
       return !contains(plan.child, terms);
+    default:
+      return unreachable(plan);
   }
 }
 
@@ -174,6 +179,37 @@ test(`a damaged query is parsed or refused, and nothing else (seed ${SEED})`, ()
     }
   }
   assert.equal(outcomes.size, 2);
+});
+
+test(`damaged options are parsed or refused, and nothing else (seed ${SEED})`, () => {
+  const create =
+    'index ON JSON PREFIX 1 p FILTER @n>1 LANGUAGE dutch SCORE 0.5 STOPWORDS 1 a SCHEMA $.t AS t TEXT WEIGHT 2 ' +
+    '$.g TAG SEPARATOR ; SORTABLE $.v VECTOR HNSW 8 TYPE INT8 DIM 2 DISTANCE_METRIC IP M 4';
+  const options =
+    'RETURN 3 t AS x SORTBY n DESC LIMIT 1 2 FILTER n (1 2 GEOFILTER p 1 2 3 km INFIELDS 1 t SLOP 1 SCORER BM25 ' +
+    'HIGHLIGHT FIELDS 1 t TAGS [ ] SUMMARIZE LEN 2 PARAMS 2 w run DIALECT 2';
+  const others = [...`${create} ${options}`.split(' '), '', '-1', '1e300', 'inf', 'nan', '__proto__', '\xff'];
+  const damaged = (line: string): string[] => {
+    const words = line.split(' ');
+    words.splice(random.below(words.length), random.below(2), random.pick(others));
+    return words;
+  };
+  let parsed = 0;
+  for (let run = 0; run < RUNS; run++) {
+    const words = damaged(run % 2 === 0 ? create : options);
+    try {
+      if (run % 2 === 0) assert.deepEqual(JSON.parse(JSON.stringify(parseCreate(words))), parseCreate(words));
+      else
+        compileSearch(
+          definition,
+          parseSearchOptions({ request: { query: '$w', dialect: 1 }, timeoutMs: 0 }, words).request,
+        );
+      parsed++;
+    } catch (error) {
+      if (!(error instanceof SearchError)) throw new Error(`seed ${SEED}: ${words.join(' ')}`, { cause: error });
+    }
+  }
+  assert.ok(parsed > 0 && parsed < RUNS);
 });
 
 test(`proximity agrees with trying every choice of positions (seed ${SEED})`, () => {

@@ -22,7 +22,7 @@ function decimal(value: number): Reply {
   return new DecimalReply(String(value));
 }
 
-/** Figures about Redis's structures in memory. Clients read the reply by position, so they are present, and 0. */
+/** Figures that Kvorum does not keep, mostly about Redis's structures in memory. Clients read the reply by position, so they are present, and 0. */
 function zeros(labels: string, zero: Reply = decimal(0)): Entry[] {
   return labels.split(' ').map((label) => [label, zero]);
 }
@@ -51,7 +51,7 @@ function* info(call: Call): Sliced<Reply> {
     ['total_inverted_index_blocks', 0],
     ...zeros('offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb'),
     ...zeros('tag_overhead_sz_mb text_overhead_sz_mb total_index_memory_sz_mb geoshapes_sz_mb'),
-    ['records_per_doc_avg', decimal(documents === 0 ? 0 : entries / documents)],
+    ['records_per_doc_avg', documents === 0 ? new DecimalReply('nan') : decimal(entries / documents)],
     ...zeros('bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg'),
     ['hash_indexing_failures', failures],
     ...zeros('total_indexing_time'),

@@ -5,6 +5,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { MapReply, type Reply, SimpleString } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { noEvents } from '../../commands/events.ts';
+import type { Env } from '../../env/env.ts';
 import { JsonError } from '../../json/value.ts';
 import type { Caller, Index } from '../../run/search/search-service.ts';
 import type { Server } from '../../run/server-state.ts';
@@ -78,7 +79,11 @@ export function defaultOptions({ args, server: { config } }: Call): QueryOptions
 }
 
 /** Runs the slices, but fails between two of them once the time is up. A timeout never yields a partial result. */
-export function* withTimeout<T>({ server }: Call, timeoutMs: number, slices: Sliced<T>): Sliced<T> {
+export function* withTimeout<T>(
+  { server }: { readonly server: { readonly env: Pick<Env, 'clock'> } },
+  timeoutMs: number,
+  slices: Sliced<T>,
+): Sliced<T> {
   if (timeoutMs === 0) return yield* slices;
   const { clock } = server.env;
   const deadlineUs = clock.monotonicUs() + timeoutMs * 1000;
