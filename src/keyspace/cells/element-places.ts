@@ -5,7 +5,7 @@
 
 import { compareBytes } from '../../util/bytes.ts';
 import { CellElements } from './element-cells.ts';
-import type { ElementRanks, Start } from './element-ranks.ts';
+import { countSteps, type ElementRanks, type Start } from './element-ranks.ts';
 import type { Elements } from './elements.ts';
 import type { TagRange } from './element-steps.ts';
 
@@ -15,13 +15,7 @@ const WALKED_ELEMENTS = 256;
 /** Counts the elements of a tag in a range. `total` is the number of all elements of the tag. Throws `Miss`. */
 export function countIn(elements: Elements, tag: number, range: TagRange, total: number): number {
   const ranks = ranksOf(elements, tag, total);
-  if (ranks === undefined) {
-    let count = 0;
-    elements.each(tag, range, () => {
-      count++;
-    });
-    return count;
-  }
+  if (ranks === undefined) return countSteps(elements.walk(tag, range));
   const { lower, upper } = range;
   if (lower !== undefined && upper !== undefined && compareBytes(lower, upper) >= 0) return 0;
   const before = lower === undefined ? 0 : countBefore(elements, ranks, tag, lower);

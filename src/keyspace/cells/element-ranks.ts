@@ -288,13 +288,14 @@ function fill(buckets: Bucket[], key: Uint8Array): void {
 }
 
 /** Counts the steps and closes the scan. Throws `Miss`. */
-function countSteps(steps: ElementSteps): number {
+export function countSteps(steps: ElementSteps): number {
   let count = 0;
   try {
     while (steps.next()) count++;
   } catch (thrown) {
-    if (!(thrown instanceof Miss)) throw thrown;
-    throw new Miss(() => loadAhead(steps, thrown, count));
+    if (thrown instanceof Miss) throw new Miss(() => loadAhead(steps, thrown, count));
+    steps.close();
+    throw thrown;
   }
   steps.close();
   return count;

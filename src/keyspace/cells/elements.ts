@@ -420,14 +420,14 @@ export function eachStep(steps: ElementSteps, visit: (key: Bytes, value: Bytes) 
 }
 
 /**
- * Loads the block that a scan missed after `made` steps, reads as many steps ahead, and closes the scan. The handler
- * restarts after each miss, so without read-ahead it would restart for every block on disk. No tick of this work is
- * longer than the handler's was.
+ * Loads the block that a scan missed after `made` steps, completes that step, reads as many steps ahead, and closes the
+ * scan. The handler restarts after each miss, so it would otherwise restart for every block on disk, also for blocks that
+ * hold only tombstones. No tick of this work is much longer than the handler's was.
  */
 export async function loadAhead(steps: ElementSteps, missed: Miss, made: number): Promise<void> {
   try {
     await missed.load();
-    for (let ahead = 0; ahead < made; ahead++) {
+    for (let ahead = 0; ahead <= made; ahead++) {
       try {
         if (!steps.next()) return;
       } catch (thrown) {
