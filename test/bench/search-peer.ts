@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { encodeCommand, RawClient, type Word } from '../support/raw-client.ts';
-import { RespError, type RespValue } from '../support/resp-decoder.ts';
+import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { cpuUs, residentBytes } from './process-cpu.ts';
 import { quantile } from './statistics.ts';
@@ -13,9 +13,9 @@ export type Command = readonly Word[];
 /** Commands in flight while data is loaded. */
 const LOAD_PIPELINE = 200;
 
-/** A query is repeated at most this often and for this long. */
-const MAX_RUNS = 3_000;
-const MAX_QUERY_MS = 1_500;
+/** A round repeats a query this often, unless the servers have used this much processor time before. */
+const ROUND_RUNS = 1_500;
+const ROUND_CPU_MS = 800;
 
 export interface Latency {
   readonly p50Ms: number;
@@ -93,18 +93,27 @@ export class SearchPeer {
     }
   }
 
-  /** Runs one query after another. The first third warms up the server, and is not counted. */
-  async latency(commandOf: (i: number) => Command): Promise<Latency & { readonly reply: RespValue }> {
-    const times: number[] = [];
+  /** Runs one query after another, first to warm up the server, and then to measure it. */
+  async latency(
+    commandOf: (i: number) => Command,
+  ): Promise<Latency & { readonly cpuMs: number; readonly reply: RespValue }> {
     let reply: RespValue = null;
-    const endMs = performance.now() + MAX_QUERY_MS;
-    while (times.length < 2 || (times.length < MAX_RUNS && performance.now() < endMs)) {
-      const words = commandOf(times.length);
-      const beganMs = performance.now();
-      reply = await this.call(...words);
-      times.push(performance.now() - beganMs);
-    }
-    return { ...latencyOf(times.slice(Math.ceil(times.length / 3))), reply };
+    let count = 0;
+    const round = async (): Promise<{ times: number[]; cpuMs: number }> => {
+      const times: number[] = [];
+      const beforeUs = this.cpuUs();
+      const usedMs = (): number => (this.cpuUs() - beforeUs) / 1000;
+      while (times.length < ROUND_RUNS && usedMs() < ROUND_CPU_MS) {
+        const words = commandOf(count++);
+        const beganMs = performance.now();
+        reply = await this.call(...words);
+        times.push(performance.now() - beganMs);
+      }
+      return { times, cpuMs: usedMs() / times.length };
+    };
+    await round();
+    const { times, cpuMs } = await round();
+    return { ...latencyOf(times), cpuMs, reply };
   }
 
   /** The latency of another client, which sends a command every millisecond until `work` is done. */
@@ -128,7 +137,9 @@ export class SearchPeer {
 
   async info(index: string, field: string): Promise<string> {
     const reply = (await this.call('FT.INFO', index)) as readonly RespValue[];
-    return String(reply[reply.indexOf(field) + 1] as string | number);
+    const at = reply.findIndex((label) => label instanceof RespSimple && label.text === field);
+    if (at < 0) throw new Error(`FT.INFO has no ${field}`);
+    return String(reply[at + 1] as string | number);
   }
 
   /** Kvrocks builds an index before it replies to FT.CREATE. */

@@ -19,7 +19,7 @@ const HELP = `npm run bench -- search [options]
   --nodes N         nodes (default 1)
   --only LIST       parts (default ${PARTS.join(',')}). query includes the backfill, memory and a restart
   --no-kvrocks      leave Kvrocks out. It runs the parts query and write, beside a single node
-  --node-flags TEXT options for the node processes, such as --cpu-prof
+  --node-flags=TEXT options for the node processes, such as --cpu-prof
 ${KVROCKS_HELP}
 `;
 
@@ -88,7 +88,7 @@ function queriesOver(documents: number): Query[] {
 async function measureQuery(peer: SearchPeer, report: Report, index: string, { name, words }: Query): Promise<void> {
   const latency = await peer.latency((i) => ['FT.SEARCH', index, ...words(i), 'LIMIT', 0, 10]);
   if (totalOf(latency.reply) === 0) throw new Error(`the query '${name}' found nothing`);
-  report(`${name}, LIMIT 10: p50 / p99 ms`, latencyText(latency));
+  report(`${name}, LIMIT 10: p50 / p99 (CPU) ms`, `${latencyText(latency)} (${fixed(latency.cpuMs, 2)})`);
 }
 
 async function queries(peer: SearchPeer, report: Report, documents: number): Promise<void> {
@@ -98,8 +98,10 @@ async function queries(peer: SearchPeer, report: Report, documents: number): Pro
     i % 2 === 0 ? ['HGET', `doc:${(i * STRIDE) % documents}`, 'user'] : ['SET', 'other', i];
   report('another client without a backfill: p50 / p99 ms', latencyText(await peer.latencyDuring(delay(1_000), other)));
   const beganMs = performance.now();
+  const beforeUs = peer.cpuUs();
   const during = await peer.latencyDuring(peer.createIndex('docs', SCHEMA), other);
   report('backfill, s', fixed((performance.now() - beganMs) / 1000, 1));
+  report('backfill: CPU µs per document', fixed((peer.cpuUs() - beforeUs) / documents, 1));
   report('another client during the backfill: p50 / p99 ms', latencyText(during));
   report('another client during the backfill: longest, ms', fixed(during.maxMs, 1));
   await peer.untilQuiet();
