@@ -18,7 +18,7 @@
  * first zero after the attribute ends the term.
  */
 
-import { type Bytes, latin1, writeLatin1 } from '../../util/bytes.ts';
+import { type Bytes, concatBytes, latin1, writeLatin1 } from '../../util/bytes.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { FIRST_INDEX_PREFIX, localKey } from '../rows/row-key.ts';
 
@@ -43,7 +43,7 @@ export const RECORD_KEY_AT = 5;
 const CATALOG = localKey('search-index');
 
 export function catalogKey(number: number): Uint8Array {
-  return Uint8Array.of(...CATALOG, number >>> 8, number & 0xff);
+  return concatBytes(CATALOG, Uint8Array.of(number >>> 8, number & 0xff));
 }
 
 export function numberOfCatalogKey(key: Bytes): number {

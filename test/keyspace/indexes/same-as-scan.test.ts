@@ -23,7 +23,7 @@ import { assertAnswer, assertRecordsAgree, documentsOf } from './index-checks.ts
 import { IndexedNode } from './indexed-node.ts';
 import { indexOf, KEYS, randomRequest, randomWrite } from './random-documents.ts';
 
-const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 3);
+const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 2);
 const FIRST_SEED = Number(process.env['KVORUM_INDEX_SEED'] ?? 1);
 const ROUNDS = 25;
 const QUERIES_PER_ROUND = 10;

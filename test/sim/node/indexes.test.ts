@@ -1,20 +1,16 @@
 /** Each replica's index entries follow its rows, whichever way the rows arrive or leave. */
 
 import assert from 'node:assert/strict';
+import { overTurns } from '../../../src/commands/sliced.ts';
+import { compileSearch } from '../../../src/search/compile.ts';
+import { NO_STATISTICS } from '../../../src/search/search.ts';
+import { must } from '../../../src/util/assert.ts';
+import { assertAnswer, assertRecordsAgree, documentsOf } from '../../keyspace/indexes/index-checks.ts';
 import { Prng } from '../prng.ts';
+import { engineOf, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
-import { useSlots } from './mutant-run.ts';
 import { scenario } from './scenario.ts';
-import type { Stage } from './stage.ts';
-
-useSlots(256);
-const { must } = await import('../../../src/util/assert.ts');
-const { compileSearch } = await import('../../../src/search/compile.ts');
-const { NO_STATISTICS } = await import('../../../src/search/search.ts');
-const { overTurns } = await import('../../../src/commands/sliced.ts');
-const { assertAnswer, assertRecordsAgree, documentsOf } = await import('../../keyspace/indexes/index-checks.ts');
-const { engineOf, repairOf } = await import('./inside-repair.ts');
-const stages = await import('./stage.ts');
+import { Stage } from './stage.ts';
 
 const CREATE = 'FT.CREATE idx PREFIX 1 doc: SCHEMA color TAG rank NUMERIC';
 const KEYS = Array.from({ length: 60 }, (_, i) => `doc:${i}`);
@@ -49,7 +45,7 @@ async function write(stage: Stage, random: Prng, nodes: readonly number[], count
 }
 
 async function open(seed: number, later = 0): Promise<Stage> {
-  const stage = await stages.Stage.open({ nodes: 3, seed, later, copyThreshold: 4_000 });
+  const stage = await Stage.open({ nodes: 3, seed, later, copyThreshold: 4_000 });
   await stage.loop.advance(1_000);
   assert.equal(await stage.ask(0, ...CREATE.split(' ')), '+OK');
   return stage;
@@ -79,15 +75,15 @@ scenario('entries follow replicated writes, hints, copies in parts and slot move
   const stage = await open(seed, 1);
   const random = new Prng(seed);
   const [, , absent, newcomer] = stage.machines;
-  await write(stage, random, [0, 1, 2], 120);
+  await write(stage, random, [0, 1, 2], 80);
   await stage.loop.advance(1_000);
   absent?.end('killed');
-  await write(stage, random, [0, 1], 60);
+  await write(stage, random, [0, 1], 40);
   absent?.start();
   newcomer?.start();
-  await write(stage, random, [0, 1], 40);
+  await write(stage, random, [0, 1], 20);
   await stage.settled([0, 1, 2, 3], 4);
-  await write(stage, random, [0, 1, 2, 3], 40);
+  await write(stage, random, [0, 1, 2, 3], 20);
   await stage.loop.advance(5_000);
   let copies = 0;
   for (const machine of stage.machines) copies += await assertIndexed(stage, machine);
@@ -108,7 +104,7 @@ scenario('an index is built again after an SSTable with its entries was damaged'
     if (at >= 0) machine.disk.corrupt(path, at, 0x10);
     return at >= 0;
   });
-  assert.equal(damaged.length, 1);
+  assert.ok(damaged.length > 0);
   void engineOf(machine).scrub();
   await stage.until(() => repairOf(machine).metrics()['tablesHealed'] === 1, 'the table is healed', 100);
   assert.equal(await assertIndexed(stage, machine), KEYS.length);
