@@ -15,10 +15,13 @@ import { hasKvrocks, KVROCKS_HELP, startKvrocks } from './kvrocks.ts';
 import { cpuUs } from './process-cpu.ts';
 import { startReference } from './reference.ts';
 import { fixed, machine, markdownTable, median, rate } from './statistics.ts';
+import { WHOLE_COMMANDS, WHOLE_HEADER, wholeRows } from './whole-strings.ts';
 
 const HELP = `npm run bench -- large-strings [options]
   --sizes LIST     sizes of the strings in kB (default 1,1000,100000,500000)
-  --only LIST      commands, of setbit,append,setrange,getrange (default all)
+  --only LIST      commands, of setbit,append,setrange,getrange,set,get (default all)
+  --whole-size N   size in MB of the string for SET and GET (default 100)
+  --whole-nodes LIST   sizes of Kvorum's cluster for SET and GET (default 1,3)
   --servers LIST   of kvorum,redis,kvrocks (default all)
   --seconds N      length of a round (default 0.5)
   --rounds N       rounds of each row (default 3)
@@ -168,36 +171,25 @@ async function start(name: string, nodes: number, extra: readonly string[]): Pro
   return (await startCluster({ nodes, flags: [...flags, ...extra] })).nodes;
 }
 
-export async function run(args: readonly string[]): Promise<void> {
-  const { values } = commandLine(
-    HELP,
-    {
-      args,
-      options: {
-        sizes: { type: 'string', default: '1,1000,100000,500000' },
-        only: { type: 'string', default: Object.keys(COMMANDS).join(',') },
-        servers: { type: 'string', default: 'kvorum,redis,kvrocks' },
-        seconds: { type: 'string', default: '0.5' },
-        rounds: { type: 'string', default: '3' },
-        clients: { type: 'string', default: '50' },
-        nodes: { type: 'string', default: '1' },
-        flags: { type: 'string', default: '' },
-      },
-    },
-    ['seconds', 'rounds', 'clients', 'nodes'],
-  );
-  const load = { clients: Number(values.clients), ms: 1000 * Number(values.seconds), rounds: Number(values.rounds) };
-  const commands = Object.keys(COMMANDS).filter((command) => values.only.split(',').includes(command));
-  const flags = values.flags.split(' ').filter((word) => word !== '');
+interface Setup {
+  readonly servers: readonly string[];
+  readonly flags: readonly string[];
+}
+
+async function partsTable(
+  { servers, flags }: Setup,
+  { commands, sizes, nodeCount }: { commands: readonly string[]; sizes: readonly number[]; nodeCount: number },
+  load: Parameters<typeof measure>[3],
+): Promise<string> {
   const contenders: Contender[] = [];
   const rows: string[][] = [];
   try {
-    for (const name of values.servers.split(',')) {
+    for (const name of servers) {
       if (name === 'kvrocks' && !hasKvrocks()) continue;
-      contenders.push({ name, nodes: await start(name, Number(values.nodes), flags) });
+      contenders.push({ name, nodes: await start(name, nodeCount, flags) });
     }
     const placeOf = (name: string): number => contenders.findIndex((each) => each.name === name);
-    for (const kilobytes of values.sizes.split(',').map(Number)) {
+    for (const kilobytes of sizes) {
       const size = 1000 * kilobytes;
       const strings = { size, count: size < LEAST_TOTAL_BYTES / 100 ? Math.ceil(LEAST_TOTAL_BYTES / size) : 1 };
       for (const contender of contenders) await fill(contender, strings);
@@ -217,5 +209,61 @@ export async function run(args: readonly string[]): Promise<void> {
   }
   const header = ['', 'size', ...contenders.flatMap(({ name }) => [`${name} op/s`, 'CPU µs']), 'of Redis'];
   const byCommand = rows.toSorted(([a = ''], [b = '']) => a.localeCompare(b));
-  console.log(`${await machine()}\n\n${markdownTable(header, byCommand)}`);
+  return markdownTable(header, byCommand);
+}
+
+/** Each server is started for its rows alone, so that its growth is that of a new process. */
+async function wholeTable(
+  { servers, flags }: Setup,
+  nodeCounts: readonly number[],
+  load: Parameters<typeof wholeRows>[2],
+): Promise<string> {
+  const rows: string[][] = [];
+  for (const name of servers) {
+    if (name === 'kvrocks' && !hasKvrocks()) continue;
+    for (const count of name === 'kvorum' ? nodeCounts : [1]) {
+      const nodes = await start(name, count, flags);
+      try {
+        rows.push(...(await wholeRows(count === 1 ? name : `${name}, ${count} nodes`, nodes, load)));
+      } finally {
+        await Promise.all(nodes.map((node) => node.stop()));
+      }
+    }
+  }
+  return markdownTable(WHOLE_HEADER, rows);
+}
+
+export async function run(args: readonly string[]): Promise<void> {
+  const { values } = commandLine(
+    HELP,
+    {
+      args,
+      options: {
+        sizes: { type: 'string', default: '1,1000,100000,500000' },
+        only: { type: 'string', default: [...Object.keys(COMMANDS), ...WHOLE_COMMANDS].join(',') },
+        'whole-size': { type: 'string', default: '100' },
+        'whole-nodes': { type: 'string', default: '1,3' },
+        servers: { type: 'string', default: 'kvorum,redis,kvrocks' },
+        seconds: { type: 'string', default: '0.5' },
+        rounds: { type: 'string', default: '3' },
+        clients: { type: 'string', default: '50' },
+        nodes: { type: 'string', default: '1' },
+        flags: { type: 'string', default: '' },
+      },
+    },
+    ['seconds', 'rounds', 'clients', 'nodes', 'whole-size'],
+  );
+  const load = { clients: Number(values.clients), ms: 1000 * Number(values.seconds), rounds: Number(values.rounds) };
+  const commands = Object.keys(COMMANDS).filter((command) => values.only.split(',').includes(command));
+  const flags = values.flags.split(' ').filter((word) => word !== '');
+  const setup = { servers: values.servers.split(','), flags };
+  console.log(await machine());
+  if (commands.length > 0) {
+    const parts = { commands, sizes: values.sizes.split(',').map(Number), nodeCount: Number(values.nodes) };
+    console.log(`\n${await partsTable(setup, parts, load)}`);
+  }
+  if (WHOLE_COMMANDS.some((command) => values.only.split(',').includes(command))) {
+    const whole = { size: 1e6 * Number(values['whole-size']), rounds: load.rounds };
+    console.log(`\n${await wholeTable(setup, values['whole-nodes'].split(',').map(Number), whole)}`);
+  }
 }
