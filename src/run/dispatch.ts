@@ -537,6 +537,7 @@ export class Dispatcher {
     view.waitsForHeld = false;
     const { clock, timers } = this.server.env;
     view.begin(context.client.database, clock.wallMs());
+    view.mayStream = shown.mayStream;
     view.expiryMs = this.server.following.expiryMs(context.client, command, view.nowMs);
     const words = args.copy();
     const slices = (command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, words, context);

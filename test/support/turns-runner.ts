@@ -55,6 +55,11 @@ export class TurnsRunner<S extends Store = MemoryStore> {
     return show((await reply) as Reply);
   }
 
+  /** Like `begin`, but resolves to the reply as the dispatcher returns it. */
+  async reply(client: number, ...words: readonly Word[]): Promise<Reply> {
+    return (await this.dispatcher.execute(this.client(client), argsOf(words))) as Reply;
+  }
+
   /** Runs a command of a client, with as many turns as it takes. */
   async run(client: number, ...words: readonly Word[]): Promise<unknown> {
     const reply = this.begin(client, ...words);

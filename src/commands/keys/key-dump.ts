@@ -79,7 +79,7 @@ function isLongDump(view: View, args: Args): boolean {
 function dumpInSlices(view: View, args: Args, { config }: Context): Sliced<Reply> {
   const row = rowAt(view, args, 1);
   if (!row.isInPieces) return dumpSliced(view, row);
-  return dumpStringSliced(view.lastingPieces(row), formatsByName[config.get('dump-format')] ?? COMMON);
+  return dumpStringSliced(view, row, formatsByName[config.get('dump-format')] ?? COMMON);
 }
 
 interface RestoreOptions {

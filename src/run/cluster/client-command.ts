@@ -42,6 +42,7 @@ import { PendingReply } from '../pending-reply.ts';
 import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../../commands/reply.ts';
 import { asksForParts } from './large-values.ts';
 import type { TransferDeps } from './value-transfers.ts';
+import { discardStreams } from '../../commands/streamed-bulk.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import { mayBeOvertaken, type Order, type OrderedCommand } from './pipeline-order.ts';
@@ -370,7 +371,7 @@ export class ClientCommand
       if (read.isOfOneMoment || this.deps.reader.isHere(this.row, state)) {
         ({ reply } = read);
         if (this.startUs !== undefined) this.deps.countHits(read.view);
-      }
+      } else discardStreams(read.reply);
     } catch (thrown) {
       reply = errorOf(thrown);
       isDamaged = isCorruption(thrown);

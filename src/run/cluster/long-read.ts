@@ -41,6 +41,7 @@ export async function readInSlices(
   // The read needs its own view, because the view of `RowHandler` serves other commands between the slices.
   const view = new View(keyspace, keyspace.store, given);
   view.begin(call.database, env.clock.wallMs());
+  view.mayStream = call.mayStream === true;
   const runSliced = call.command.runSliced as NonNullable<AnyCommand['runSliced']>;
   try {
     const slices = runSliced(view, call.args.copy(), context);
