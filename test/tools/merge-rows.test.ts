@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { EMPTY } from '../../src/util/bytes.ts';
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';
 import { lookup } from '../../src/engine/store.ts';
-import { packCollection } from '../../src/keyspace/cells/element-pack.ts';
+import { packCollection, PackedElements, readCollectionHead } from '../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../src/keyspace/cells/elements.ts';
 import { HeldRows } from '../../src/repl/owner/held-rows.ts';
 import { OwnerRows } from '../../src/repl/owner/owner-rows.ts';
@@ -24,6 +24,11 @@ import { transactionRecordRow, type RowLock } from '../../src/keyspace/state/row
 import { mergeRows } from '../../src/tools/backup/merge-rows.ts';
 import { RestoredRows } from '../../src/tools/backup/restored-rows.ts';
 import { RowSource } from '../../src/tools/backup/row-source.ts';
+import { ByteWriter } from '../../src/cluster/byte-cursor.ts';
+import { CellsAhead } from '../../src/keyspace/cells/cells-ahead.ts';
+import { uploadedState } from '../../src/keyspace/state/row-upload.ts';
+import { putElement, putPart } from '../../src/repl/owner/upload-message.ts';
+import { Uploads } from '../../src/repl/owner/uploads.ts';
 import { LockEnding } from '../../src/tools/backup/settle-locks.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 
@@ -126,7 +131,13 @@ async function restored(
     slots,
     [...new Set(slots)].sort((a, b) => a - b),
   );
-  const locks = new LockEnding({ sources, store: target.store, state: target.state, stamp: 1_000_000 });
+  const locks = new LockEnding({
+    sources,
+    store: target.store,
+    state: target.state,
+    stamp: 1_000_000,
+    rest: () => rows.rest(),
+  });
   for (const row of locked) await locks.end(row);
   for (const source of sources) source.close();
   for (const { store } of copies) assert.equal(store.openCursors, 0);
@@ -233,6 +244,43 @@ void test('a committed transaction is there as a whole, though only one row was 
   const value = target.valueOf(B) ?? '';
   assert.match(value, /field1500.*changed.*field1501.*value501/s);
   assert.equal(target.state.counts.total(0), 3);
+});
+
+void test('a value that a committed transaction has uploaded is there, though only one replica has the upload', async () => {
+  const copies = [new Copy(), new Copy(100)];
+  const lock: RowLock = { id: at(50), slot: slotOfHead(Buffer.from(A, 'latin1')), lane: 3, deadlineMs: 1 };
+  const { value } = decodeRowState(hash(900, 10));
+  const { count, end } = readCollectionHead(value);
+  const front = { type: rowType.HASH, expiresAtMs: 0, modified: ZERO_VERSION, value: value.subarray(0, end) };
+  const state = uploadedState(encodeRowState(front), lock.id, value.length - end);
+  const { store } = copies[1] as Copy;
+  const uploads = new Uploads({
+    env: { timers: { ...timers, every: () => ({ cancel: () => {} }) } },
+    store,
+    keyspace: {
+      cellsAhead: ({ head }) => new CellsAhead({ store, head, generation: 500, actor: 7 }),
+      endCellsAhead: () => {},
+      spareCells: () => {},
+    },
+    votesOn: () => true,
+    isUnlocked: () => Promise.resolve(false),
+  });
+  for (const last of [undefined, state]) {
+    const part = new ByteWriter();
+    putPart(part, { row: B, id: lock.id, lockedAt: at(60) }, last === undefined ? 0 : 1, last);
+    if (last === undefined) for (const element of new PackedElements(value, end).all()) putElement(part, element);
+    assert.equal(await uploads.answer(part.finish(), 1), EMPTY);
+  }
+  for (const copy of copies) {
+    copy.put(B, 10, hash(count / 2, 10));
+    copy.op(B, 60, { kind: 'lock', lock, marks: [], waits: false });
+    const decision = { kind: 'committed', writes: new Map([[B, state]]) } as const;
+    copy.op(transactionRecordRow(lock), 70, { kind: 'decide', lock, decision });
+  }
+  const whole = (await restored(copies)).whole(B) as Uint8Array;
+  assert.equal(decodeRowState(whole).lock, undefined);
+  assert.deepEqual(decodeRowState(whole).value, value);
+  await assert.rejects(restored(copies.slice(0, 1)), /is missing from the backup/);
 });
 
 void test('nothing is there of a transaction that was aborted or not decided', async () => {

@@ -143,7 +143,7 @@ export class ClusterRestore {
         done = slot;
       });
       const stamp = maxOf(this.list.nodes.map(({ clockCeiling }) => clockCeiling));
-      const locks = new LockEnding({ sources, store: engine, state, stamp });
+      const locks = new LockEnding({ sources, store: engine, state, stamp, rest: () => rows.rest() });
       for (const row of locked) await locks.end(row);
       await rows.rest();
       await engine.flush();

@@ -4,20 +4,32 @@
  */
 
 import { lookup, type Store } from '../../engine/store.ts';
+import { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { copyCells } from '../../keyspace/cells/long-change.ts';
+import { isUploaded } from '../../keyspace/state/row-upload.ts';
+import { storedUploads } from '../../repl/owner/uploads.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { HeldRows } from '../../repl/owner/held-rows.ts';
 import { OwnerRows } from '../../repl/owner/owner-rows.ts';
-import { decodeRowState, encodeRowState, isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
+import {
+  decodeRowState,
+  encodeRowState,
+  isLockedState,
+  lockOfState,
+  unlockedState,
+} from '../../keyspace/state/row-state.ts';
 import { wholeState } from '../../keyspace/state/row-whole.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PromiseTable } from '../../repl/register/promise-table.ts';
-import { type Version, ZERO_VERSION, compareVersions } from '../../keyspace/versions/version.ts';
+import { type Version, ZERO_VERSION, compareVersions, equalVersions } from '../../keyspace/versions/version.ts';
 import { ELEMENT_HEADER, Head, headFlag, readHead, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
 import { elementKey } from '../../keyspace/rows/row-key.ts';
 import { applyRowOp, type Decision, decisionAt } from '../../repl/transactions/row-op.ts';
-import { transactionRecordRow, type RowLock } from '../../keyspace/state/row-lock.ts';
+import { INSTALLED, transactionRecordRow, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { printable } from '../tool.ts';
 import type { RowSource } from './row-source.ts';
 
@@ -25,14 +37,22 @@ export class LockEnding {
   private readonly sources: readonly RowSource[];
   private readonly store: Store;
   private readonly rows: OwnerRows;
+  private readonly rest: () => Promise<void>;
   private stamp: number;
 
-  /** `stamp`: above all versions in the backup. */
-  constructor(options: { sources: readonly RowSource[]; store: Store; state: KeyspaceState; stamp: number }) {
+  /** `stamp` is above all versions in the backup. `rest` waits until the store can take more writes. */
+  constructor(options: {
+    sources: readonly RowSource[];
+    store: Store;
+    state: KeyspaceState;
+    stamp: number;
+    rest: () => Promise<void>;
+  }) {
     const { store, state } = options;
     this.sources = options.sources;
     this.store = store;
     this.stamp = options.stamp;
+    this.rest = options.rest;
     const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
     this.rows = new OwnerRows({ store, state, remembered, newGeneration: () => this.nextStamp() });
   }
@@ -66,13 +86,33 @@ export class LockEnding {
     const decision = await this.decisionOf(lock);
     const writes = decision.kind === 'committed' ? decision.writes : undefined;
     const write = writes?.has(row) === true ? { state: writes.get(row) } : undefined;
+    const isUpload = isUploaded(write?.state, lock);
+    const generation = isUpload && lock.deadlineMs !== INSTALLED ? await this.copyUpload(row, lock) : undefined;
     // Others may have used the store's memory meanwhile.
     if (!read()) return false;
     const ballot: Version = { stamp: this.nextStamp(), actor: lock.id.actor };
     const whole = (state: Uint8Array): Uint8Array => wholeState(store, row, state);
-    const { state } = applyRowOp({ kind: 'apply', lock, write }, rows.stateRead, ballot, 0, whole);
-    rows.apply(ballot, state === undefined ? undefined : decodeRowState(state));
+    const applied = applyRowOp({ kind: 'apply', lock, write }, rows.stateRead, ballot, 0, whole).state;
+    // An uploaded value is written with its lock.
+    const state = isUpload ? unlockedState(applied as Uint8Array) : applied;
+    const from = generation === undefined ? undefined : { generation };
+    rows.apply(ballot, state === undefined ? undefined : decodeRowState(state), undefined, from);
     return true;
+  }
+
+  /** Copies the value that the lock's transaction has uploaded for the row, and returns the generation of its cells. */
+  private async copyUpload(row: RowName, { id }: RowLock): Promise<number> {
+    const head = Buffer.from(row, 'latin1');
+    for (const { store } of this.sources) {
+      const upload = (await storedUploads(store)).find((each) => each.row === row && equalVersions(each.id, id));
+      if (upload === undefined) continue;
+      const stored = new CellElements(store, head, head.length, upload.generation, () => {});
+      const cells = new CellsAhead({ store: this.store, head, generation: this.nextStamp(), actor: id.actor });
+      for (const loaded of copyCells(stored, EMPTY, cells)) await (loaded ?? this.rest());
+      cells.write();
+      return cells.generation;
+    }
+    throw new Error(`the value that a transaction has written to ${printable(head)} is missing from the backup`);
   }
 
   /** What the newest copy of the transaction's lane says. Whatever is not decided never happened. */
