@@ -6,6 +6,7 @@
 import { transactionMutants } from '../transaction/mutants.ts';
 import type { Patch } from './mutant-loader.ts';
 import { calmNetwork } from './network-faults.ts';
+import { largeValueMutants } from './large-value-mutants.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
 import { recoveryMutants } from './recovery-mutants.ts';
 import type { ScheduleName } from './schedules.ts';
@@ -570,6 +571,7 @@ export const mutants = {
   },
   ...recoveryMutants,
   ...pipelineMutants,
+  ...largeValueMutants,
 } as const satisfies Readonly<Record<string, Mutant>>;
 
 export type MutantName = keyof typeof mutants;

@@ -40,6 +40,7 @@ import {
 import { machineName } from './setting.ts';
 import { recoverySchedules } from './recovery-schedules.ts';
 import { Stage } from './stage.ts';
+import { crashBeforeInstall } from './upload-schedules.ts';
 
 /** What is wrong; undefined: nothing. */
 export type Schedule = (seed: number) => Promise<string | undefined>;
@@ -546,6 +547,7 @@ async function answers(stage: Stage, index: number, keys: readonly string[]): Pr
 }
 
 export const schedules = {
+  crashBeforeInstall,
   lonelyWriter,
   desertedWriter,
   cutOffReader,
