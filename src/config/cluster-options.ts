@@ -188,7 +188,7 @@ export const clusterOptions = {
   'cluster-copy-threshold': memory({
     initial: 1024 * 1024,
     change: 'live',
-    summary: 'collections larger than this many bytes are copied between nodes in parts, not in one message',
+    summary: 'values above this many bytes are copied between nodes in parts; new ones from four times this size',
   }),
   'cluster-direct-changes': yesNo({
     initial: true,
