@@ -55,40 +55,60 @@ export function vectorOf({ element }: VectorAttribute, numbers: readonly number[
 /**
  * As in Redis, L2 is the squared Euclidean distance, IP is 1 minus the inner product, and COSINE is 1 minus the cosine.
  * The result has the precision of the elements. A vector that contains NaN is infinitely far from all others.
+ * Requires: the elements of `query` never change.
  */
-export function distanceBetween({ metric, element }: VectorAttribute, a: Vector, b: Vector): number {
+export function distanceBetween({ metric, element }: VectorAttribute, query: Vector, other: Vector): number {
   const round = element === 'FLOAT64' ? Number : Math.fround;
   const similarity = metric === 'IP' ? innerProduct : cosine;
-  const distance = round(metric === 'L2' ? squaredDistance(a, b) : 1 - round(similarity(a, b)));
+  const distance = round(metric === 'L2' ? squaredDistance(query, other) : 1 - round(similarity(query, other)));
   return Number.isNaN(distance) ? Infinity : distance;
 }
 
+// These loops keep four sums, so that the processor need not wait for one addition to end before it begins the next.
+
 function squaredDistance(a: Vector, b: Vector): number {
-  let sum = 0;
-  for (let i = 0; i < a.length; i++) {
-    const difference = (a[i] as number) - (b[i] as number);
-    sum += difference * difference;
+  let first = 0;
+  let second = 0;
+  let third = 0;
+  let fourth = 0;
+  let i = 0;
+  for (const end = a.length - 3; i < end; i += 4) {
+    first += square((a[i] as number) - (b[i] as number));
+    second += square((a[i + 1] as number) - (b[i + 1] as number));
+    third += square((a[i + 2] as number) - (b[i + 2] as number));
+    fourth += square((a[i + 3] as number) - (b[i + 3] as number));
   }
-  return sum;
+  for (; i < a.length; i++) first += square((a[i] as number) - (b[i] as number));
+  return first + second + third + fourth;
+}
+
+function square(value: number): number {
+  return value * value;
 }
 
 function innerProduct(a: Vector, b: Vector): number {
-  let sum = 0;
-  for (let i = 0; i < a.length; i++) sum += (a[i] as number) * (b[i] as number);
-  return sum;
+  let first = 0;
+  let second = 0;
+  let third = 0;
+  let fourth = 0;
+  let i = 0;
+  for (const end = a.length - 3; i < end; i += 4) {
+    first += (a[i] as number) * (b[i] as number);
+    second += (a[i + 1] as number) * (b[i + 1] as number);
+    third += (a[i + 2] as number) * (b[i + 2] as number);
+    fourth += (a[i + 3] as number) * (b[i + 3] as number);
+  }
+  for (; i < a.length; i++) first += (a[i] as number) * (b[i] as number);
+  return first + second + third + fourth;
 }
 
+/** The squared lengths of the vectors of running queries. */
+const squaredLengths = new WeakMap<Vector, number>();
+
 /** A zero vector counts as orthogonal to all others. */
-function cosine(a: Vector, b: Vector): number {
-  let product = 0;
-  let aSquared = 0;
-  let bSquared = 0;
-  for (let i = 0; i < a.length; i++) {
-    const x = a[i] as number;
-    const y = b[i] as number;
-    product += x * y;
-    aSquared += x * x;
-    bSquared += y * y;
-  }
-  return product === 0 ? 0 : product / Math.sqrt(aSquared * bSquared);
+function cosine(query: Vector, other: Vector): number {
+  let squaredLength = squaredLengths.get(query);
+  if (squaredLength === undefined) squaredLengths.set(query, (squaredLength = innerProduct(query, query)));
+  const product = innerProduct(query, other);
+  return product === 0 ? 0 : product / Math.sqrt(squaredLength * innerProduct(other, other));
 }

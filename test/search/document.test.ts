@@ -86,6 +86,16 @@ test('every type of vector element is decoded', () => {
   assert.deepEqual([vectorIn('INT8', '01ff'), vectorIn('UINT8', '01ff')].flat(), [1, -1, 1, 255]);
 });
 
+test('each metric gives the distance of its formula', () => {
+  const params = [['q', floats(1, 2, 3, 4, 5, 3).toString('latin1')]] as const;
+  for (const [metric, distance] of Object.entries({ L2: 24, IP: 1 - 38, COSINE: 1 - Math.fround(38 / (8 * 6)) })) {
+    const corpus = new Corpus(`SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 6 DISTANCE_METRIC ${metric}`, {
+      a: { v: floats(4, 2, 2, 2, 2, 2) },
+    });
+    assert.equal(corpus.matches('*=>[KNN 1 @v $q]', { params })[0]?.sortValue, distance, metric);
+  }
+});
+
 test('a value that does not fit its attribute is a failure', () => {
   const cases: readonly (readonly [string, Contents])[] = [
     ['SCHEMA a NUMERIC', { a: '' }],
