@@ -17,6 +17,9 @@ const SCHEMA = ['ON', 'HASH', 'PREFIX', '1', 'doc:', 'SCHEMA', 'color', 'TAG', '
 /** The feature `search` can be switched on only once the nodes have heard from each other. */
 const MEETING_MS = 1_000;
 
+/** Longer than a transaction waits for its writes before it replies. */
+const CUT_US = 200_000;
+
 /** What the clients know of an index with a name of its own. */
 interface ExtraIndex {
   readonly name: string;
@@ -54,9 +57,10 @@ export class QueriesCompany extends Company {
     const { random } = this;
     const dice = random.next();
     if (dice < 0.06) await this.administer(talker);
+    else if (dice < 0.14) await this.interruptTransaction(talker);
     else if (dice < 0.65) await this.write(talker, random.shuffle([...this.keys]).slice(0, random.pick([1, 1, 2, 4])));
     if (random.chance(0.5)) talker.move();
-    if (random.chance(0.7)) await this.query(talker);
+    for (let left = random.below(3); left > 0 && this.world.isOpen(); left--) await this.query(talker);
   }
 
   private async write(talker: Talker, keys: readonly string[], mayDelete = true): Promise<void> {
@@ -78,6 +82,36 @@ export class QueriesCompany extends Company {
     }
   }
 
+  /**
+   * Cuts a node off from the others in the middle of its transaction. If that has just committed, the client is answered
+   * while the keys are still locked, and it queries them at once through the other nodes.
+   */
+  private async interruptTransaction(talker: Talker): Promise<void> {
+    const { random } = this;
+    const { loop, network, targets } = this.world;
+    const [victim, ...others] = random.shuffle([...targets]) as [string, ...string[]];
+    const keys = random.shuffle([...this.keys]).slice(0, 6);
+    talker.move(victim);
+    await this.query(talker);
+    const startUs = loop.nowUs;
+    await this.write(talker, keys.slice(0, 2));
+    loop.post(random.next() * Math.min(loop.nowUs - startUs, CUT_US), () => {
+      if (!this.world.isOpen()) return;
+      this.world.note(`${victim} is cut off in a transaction`);
+      for (const other of others) network.cut(victim, other);
+      loop.post(CUT_US, () => others.forEach((other) => network.mend(victim, other)));
+    });
+    await this.write(talker, keys.slice(2));
+    await Promise.all(
+      others.map(async (other) => {
+        const witness = this.newTalker(`witness${++this.serial}`);
+        witness.move(other);
+        await this.query(witness);
+        witness.move();
+      }),
+    );
+  }
+
   private newDoc(): Doc {
     return { color: this.random.pick(COLORS), rank: this.random.below(RANKS), version: `v${++this.serial}` };
   }
@@ -92,16 +126,17 @@ export class QueriesCompany extends Company {
     const index = extra.state !== 'new' && random.chance(0.5) ? extra.name : MAIN;
     const { text, matches } = this.drawFilter();
     const isWalk = random.chance(0.15);
+    const limit = random.pick([0, 1, 3, 6]);
     const query: Query = isWalk
       ? { matches, direction: 0, offset: 0, limit: KEYS + 1 }
       : {
           matches,
           direction: random.pick([1, 1, -1, 0]),
-          offset: random.pick([0, 0, 1, 4]),
-          limit: random.pick([0, 1, 3, 6]),
+          offset: limit === 0 ? 0 : random.pick([0, 0, 1, 4]),
+          limit,
         };
     const words = isWalk
-      ? ['FT.AGGREGATE', index, text, 'LOAD', '2', '@__key', '@version']
+      ? ['FT.AGGREGATE', index, text, 'LOAD', '2', '@__key', '@version', 'DIALECT', '2']
       : ['FT.SEARCH', index, text, ...optionsOf(query)];
     const wasDropped = index !== MAIN && extra.state === 'dropped' && extra.openCreations === 0;
     const askedAt = this.history.now();

@@ -120,5 +120,6 @@ export class QueryHistory {
 type Place = 'no match' | 'before' | 'after';
 
 function compare({ direction }: Query, a: Placed, b: Placed): number {
-  return direction * (a.doc.rank - b.doc.rank) || (a.key < b.key ? -1 : 1);
+  const byKey = a.key < b.key ? -1 : 1;
+  return direction === 0 ? byKey : direction * (a.doc.rank - b.doc.rank || byKey);
 }

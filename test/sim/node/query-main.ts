@@ -26,7 +26,7 @@ const { values } = commandLine(
   },
   ['seed', 'seeds'],
 );
-useSlots(64);
+useSlots(256);
 if (values.mutant !== undefined) {
   if (!(values.mutant in queryMutants)) refuse(`no mutant ${values.mutant}`);
   applyMutant(values.mutant, queryMutants);

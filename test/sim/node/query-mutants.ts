@@ -34,14 +34,14 @@ export const queryMutants = {
     file: 'run/cluster/search/replica-search.js',
     find: 'this.lockedKeys(search.definition, buckets)',
     replace: '[]',
-    seed: 1,
+    seed: 2,
   },
   ignoresJournals: {
     why: 'a replica answers while a journal entry is pending, which may be acknowledged already',
     file: 'run/cluster/search/replica-search.js',
     find: 'owner.journals.whenEntriesWritten(buckets.slots)',
     replace: 'undefined',
-    seed: 1,
+    seed: 4,
   },
   trustsFirstCount: {
     why: 'the total takes the count of one replica for a bucket on which they differ',

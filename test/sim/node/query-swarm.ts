@@ -11,15 +11,20 @@ export function querySceneOf(seed: number): SceneOptions {
     nodes,
     swarm: {
       companies: ['queries'],
-      keys: ['register'],
-      clients: 1,
+      keys: [],
+      clients: 0,
       sessions: 0,
+      // Without either of these, transactions take locks instead of a lease.
+      tag: random.chance(0.25) ? '{one}' : '',
+      hasWideJournals: random.chance(0.35),
       joins: nodes === 4 || (nodes === 5 && random.chance(0.4)),
       thinkMs: random.pick([3, 10, 20]),
-      runMs: random.pick([1_200, 2_400]),
-      clientTimeoutMs: random.pick([400, 1_500]),
-      requestTimeoutMs: random.pick([300, 1_000]),
-      troubleMs: random.pick([100, 300]),
+      runMs: random.pick([3_000, 5_000]),
+      clientTimeoutMs: random.pick([250, 600]),
+      requestTimeoutMs: random.pick([200, 500]),
+      troubleMs: random.pick([200, 500]),
+      // Starting nodes would take most of the time, and hardly a query would be answered.
+      fastCrashes: false,
       purges: nodes > 1 && random.chance(0.2),
     },
   };

@@ -1,0 +1,40 @@
+/** A fixed part of `npm run sim:queries`. Each run has a process of its own, because it patches the product. */
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { patched, type Patch } from './mutant-loader.ts';
+import { queryMutants } from './query-mutants.ts';
+
+const MAIN = fileURLToPath(new URL('query-main.js', import.meta.url));
+
+function run(words: readonly string[]): { readonly status: number | null; readonly output: string } {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], { encoding: 'utf8' });
+  return { status, output: stdout + stderr };
+}
+
+void test('queries are right while nodes fail', () => {
+  const { status, output } = run(['--seeds', '1']);
+  assert.equal(status, 0, output);
+  assert.match(output, /[1-9]\d+ queries were judged/);
+});
+
+void test('every wrong way to answer a query is still a change of the product', () => {
+  for (const mutant of Object.values<Patch>(queryMutants)) {
+    for (const patch of mutant.also === undefined ? [mutant] : [mutant, mutant.also]) {
+      const source = readFileSync(new URL(`../../../src/${patch.file}`, import.meta.url), 'utf8');
+      assert.notEqual(patched(source, patch), source);
+    }
+  }
+});
+
+if (process.env['KVORUM_SIM_MUTANTS'] === 'all') {
+  for (const [name, { seed }] of Object.entries(queryMutants)) {
+    void test(`the wrong product ${name} is caught`, () => {
+      const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '100']);
+      assert.match(output, /^seed \d+ fails.*\n {2}FT\./m);
+    });
+  }
+}
