@@ -6,7 +6,7 @@
  * between, because their writes have taken care of them.
  */
 
-import { copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
+import { EMPTY, latin1, pooledCopy } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
@@ -162,12 +162,12 @@ export class BackfillStep {
   private compare(slot: number, key: ByteText, read: Read): void {
     this.reading.spend(cost.LOOKUP);
     const before = readTerms(this.reading, this.index, slot, key);
-    this.stage(slot, key, before && copyOf(before), read);
+    this.stage(slot, key, before && pooledCopy(before), read);
   }
 
   private stage(slot: number, key: ByteText, before: Uint8Array | undefined, read: Read): void {
     const change = changeOf(this.index, key, before, read, this.reader.dueMs);
-    const after = change.after && copyOf(change.after);
+    const after = change.after && pooledCopy(change.after);
     this.changes.set(key, { slot, change: { key, before, after, document: change.document } });
     const terms = Math.max(
       before === undefined ? 0 : termCountOf(before),

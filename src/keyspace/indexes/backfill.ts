@@ -23,6 +23,7 @@ export interface BackfilledIndexes {
   readonly state: KeyspaceState;
   readonly database: number;
   readonly stored: readonly StoredIndex[];
+  readonly hasWork: boolean;
   /** Creates and drops the indexes that could not be created or dropped earlier. Returns false if some remain. */
   catchUp(): boolean;
 }
@@ -56,9 +57,8 @@ export class Backfill {
       this.timer = undefined;
       this.running = this.round().then((nextMs) => {
         this.running = undefined;
-        const { stored } = this.indexes;
         if (nextMs !== undefined) this.wake(nextMs);
-        else if (stored.some((index) => index.pending.size > 0 || !index.isComplete)) this.wake();
+        else if (this.indexes.hasWork) this.wake();
       });
     });
   }

@@ -61,6 +61,11 @@ export class LocalIndexes implements IndexHook {
     return this.state.databases[INDEXED_DATABASE] as number;
   }
 
+  /** Whether the backfill has anything to do. */
+  get hasWork(): boolean {
+    return this.wanted !== undefined || this.stored.some((index) => index.pending.size > 0 || !index.isComplete);
+  }
+
   /**
    * Reads the stored indexes. If `hasLostRecords`, their entries cannot be trusted, and are built again. Requires: no row
    * has been written since the store was opened. Rejects with an `EngineError`.
@@ -205,7 +210,7 @@ export class LocalIndexes implements IndexHook {
     for (const index of this.stored) index.isGone = !kept.has(index);
     this.stored = stored;
     this.state.indexes = stored.length === 0 ? undefined : this;
-    if (this.wanted !== undefined || stored.length > 0) this.backfill?.wake();
+    if (this.hasWork) this.backfill?.wake();
   }
 }
 

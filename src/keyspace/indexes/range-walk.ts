@@ -11,7 +11,7 @@ import { cost, type Reading } from './reading.ts';
 const STEPS_BEFORE_SEEK = 8;
 
 /** The cost of asking `TermRange.accepts`. */
-const ACCEPT_COST = 4 * cost.STEP;
+const ACCEPT_COST = 12 * cost.STEP;
 
 export class RangeWalk {
   /** The key of the current entry. */

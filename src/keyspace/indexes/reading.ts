@@ -1,6 +1,6 @@
 /** Long reads of one snapshot, in slices. */
 
-import type { Bytes } from '../../util/bytes.ts';
+import { type Bytes, Viewer } from '../../util/bytes.ts';
 import { type Cursor, Found, type Lookup, lookup, type Snapshot, type Store } from '../../engine/store.ts';
 import { Miss } from '../rows/miss.ts';
 
@@ -18,6 +18,8 @@ const MAX_PASSED = 5_000;
 
 /** Thrown when a slice has done its share of work. */
 const REST = new Miss(() => Promise.resolve());
+
+const viewer = new Viewer();
 
 /** The records of the store as of some moment. */
 export interface Records {
@@ -39,7 +41,7 @@ export class StoredRecords implements Records {
   get(key: Uint8Array, length: number): Bytes | undefined {
     const { store, at, found } = this;
     const outcome = at === undefined ? store.get(key, length, found) : store.getAt(at, key, length, found);
-    if (outcome === lookup.FOUND) return found.bytes.subarray(found.start, found.end);
+    if (outcome === lookup.FOUND) return viewer.view(found.bytes, found.start, found.end);
     if (outcome === lookup.ABSENT) return undefined;
     const missed = key.slice(0, length);
     throw new Miss(() => store.fetch(missed));

@@ -18,7 +18,7 @@
  * ```
  */
 
-import { type Bytes, compareRanges, copyInto, writeLatin1 } from '../../util/bytes.ts';
+import { type Bytes, compareRanges, copyInto, Viewer, writeLatin1 } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { Batch } from '../../engine/store.ts';
 import { writeVarint } from '../../engine/varint.ts';
@@ -62,7 +62,7 @@ const ENTRY_OVERHEAD_BYTES = 32;
 const MAX_ENTRIES_BYTES = 16 << 20;
 const ALWAYS_DUE_MS = 1;
 
-const FIRST_CAPACITY_BYTES = 16 * 1024;
+const SCRATCH_BYTES = 16 * 1024;
 
 const NO_TERMS: Term[] = [];
 
@@ -70,7 +70,8 @@ const double = new DataView(new ArrayBuffer(8));
 const doubleBytes = new Uint8Array(double.buffer);
 
 /** Records are built here unless they are large. */
-const scratch = new Uint8Array(FIRST_CAPACITY_BYTES);
+const scratch = new Uint8Array(SCRATCH_BYTES);
+const viewer = new Viewer();
 
 function roomFor(bytes: number): Uint8Array {
   return bytes <= scratch.length ? scratch : new Uint8Array(bytes);
@@ -109,7 +110,7 @@ export function encodeTerms(definition: IndexDefinition, key: ByteText, read: Re
     }
     at = writeBareTerm(bytes, at, EVERY_DOCUMENT, '');
   }
-  return bytes.subarray(0, writeDue(bytes, at, isTooLarge ? ALWAYS_DUE_MS : dueMs));
+  return viewer.view(bytes, 0, writeDue(bytes, at, isTooLarge ? ALWAYS_DUE_MS : dueMs));
 }
 
 /** Returns the record of the same document with another deadline, like `encodeTerms`. */
