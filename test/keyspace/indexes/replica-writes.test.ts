@@ -1,9 +1,12 @@
-/** The writes of a replica that bypass the row writer: the shortcut for short strings, and flush markers. */
+/** The writes of a replica that bypass the row writer, and those that arrive while a backfill waits for the disk. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { inOneGo } from '../../../src/commands/sliced.ts';
+import { latin1 } from '../../../src/util/bytes.ts';
+import { inOneGo, overTurns } from '../../../src/commands/sliced.ts';
+import { BackfillStep } from '../../../src/keyspace/indexes/backfill-step.ts';
 import { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
+import type { StoredIndex } from '../../../src/keyspace/indexes/stored-index.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { markRowOf, type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
@@ -13,8 +16,18 @@ import { encodeRequest } from '../../../src/repl/register/owner-codec.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import { parseCreate } from '../../../src/search/create-parser.ts';
 import { NO_STATISTICS } from '../../../src/search/search.ts';
-import { askNow, ballot, BENCH_MS, benchOwner, BenchView, rowOf, threeMembers } from '../../repl/owner-bench.ts';
+import {
+  askNow,
+  ballot,
+  BENCH_MS,
+  benchOwner,
+  BenchView,
+  realTimers,
+  rowOf,
+  threeMembers,
+} from '../../repl/owner-bench.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
+import { assertRecordsAgree } from './index-checks.ts';
 
 const DEFINITION = parseCreate('idx ON JSON SCHEMA $.color AS color TAG'.split(' '));
 
@@ -24,8 +37,31 @@ class Replica {
   private readonly owner = benchOwner(this.store, new BenchView(threeMembers()), this.state);
   private readonly indexes = new LocalIndexes(this.store, this.state, () => true);
 
-  constructor() {
+  createIndex(): this {
     this.indexes.follow([{ id: 'id', definition: DEFINITION }]);
+    return this;
+  }
+
+  /** Builds the index. `meanwhile` runs while the first step waits for the row {t}c. */
+  async backfill(meanwhile: () => void): Promise<void> {
+    const { store, state } = this;
+    const index = this.indexes.stored[0] as StoredIndex;
+    store.chill((key) => latin1(key) === rowOf('{t}c'));
+    for (let isFirst = true; !index.isComplete; isFirst = false) {
+      const slices = new BackfillStep(store, state, index, 0).run(true);
+      const first = slices.next();
+      if (isFirst) {
+        assert.equal(first.done, false);
+        meanwhile();
+      }
+      if (first.done !== true) await overTurns(slices, first.value, realTimers);
+    }
+    await assertRecordsAgree(store, index);
+  }
+
+  flushSlot(key: string, below: number): void {
+    const marks = encodeMarks([{ database: EVERY_DATABASE, mark: ballot(below) }]);
+    this.accept(markRowOf(slotOfRow(rowOf(key))), 100, rowType.STRING, marks);
   }
 
   /** Tries the shortcut first, as for a request from the bus. */
@@ -46,9 +82,10 @@ class Replica {
 }
 
 const RED = Buffer.from('{"color":"red"}');
+const BLUE = Buffer.from('{"color":"blue"}');
 
 void test('a short string that overwrites a document removes its entries', () => {
-  const replica = new Replica();
+  const replica = new Replica().createIndex();
   replica.accept(rowOf('a'), 1, rowType.JSON, RED);
   assert.deepEqual(replica.redKeys(), ['a']);
   replica.accept(rowOf('a'), 2, rowType.STRING, RED);
@@ -56,11 +93,24 @@ void test('a short string that overwrites a document removes its entries', () =>
 });
 
 void test('a late flush marker hides the documents below it, and leaves those above', () => {
-  const replica = new Replica();
+  const replica = new Replica().createIndex();
   replica.accept(rowOf('{t}old'), 1, rowType.JSON, RED);
   replica.accept(rowOf('{t}rewritten'), 2, rowType.JSON, RED);
   replica.accept(rowOf('{t}rewritten'), 9, rowType.JSON, RED);
-  const marks = encodeMarks([{ database: EVERY_DATABASE, mark: ballot(5) }]);
-  replica.accept(markRowOf(slotOfRow(rowOf('{t}'))), 10, rowType.STRING, marks);
+  replica.flushSlot('{t}', 5);
   assert.deepEqual(replica.redKeys(), ['{t}rewritten']);
 });
+
+for (const [what, meanwhile, keys] of [
+  ['a key is overwritten', (replica: Replica) => replica.accept(rowOf('{t}a'), 9, rowType.JSON, BLUE), ['{t}b']],
+  ['the slot is flushed', (replica: Replica) => replica.flushSlot('{t}', 5), []],
+] as const) {
+  void test(`a step of the backfill does not index what was outdated since its snapshot: ${what}`, async () => {
+    const replica = new Replica();
+    replica.accept(rowOf('{t}a'), 1, rowType.JSON, RED);
+    replica.accept(rowOf('{t}b'), 2, rowType.JSON, RED);
+    replica.accept(rowOf('{t}c'), 3, rowType.JSON, BLUE);
+    await replica.createIndex().backfill(() => meanwhile(replica));
+    assert.deepEqual(replica.redKeys(), keys);
+  });
+}
