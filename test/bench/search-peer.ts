@@ -72,10 +72,10 @@ export class SearchPeer {
     const connections = await Promise.all(Array.from({ length: clients }, () => connectTo(this.servers)));
     const before = this.cpuUs();
     let next = 0;
+    const take = (): Command[] => Array.from({ length: Math.min(pipeline, count - next) }, () => commandOf(next++));
     await Promise.all(
       connections.map(async (client) => {
-        while (next < count) {
-          const commands = Array.from({ length: Math.min(pipeline, count - next) }, () => commandOf(next++));
+        for (let commands = take(); commands.length > 0; commands = take()) {
           client.send(Buffer.concat(commands.map(encodeCommand)));
           for (const words of commands) checked(await client.reply(), words);
         }
@@ -138,8 +138,9 @@ export class SearchPeer {
   async info(index: string, field: string): Promise<string> {
     const reply = (await this.call('FT.INFO', index)) as readonly RespValue[];
     const at = reply.findIndex((label) => label instanceof RespSimple && label.text === field);
-    if (at < 0) throw new Error(`FT.INFO has no ${field}`);
-    return String(reply[at + 1] as string | number);
+    const value = at < 0 ? undefined : reply[at + 1];
+    if (typeof value !== 'string' && typeof value !== 'number') throw new Error(`FT.INFO has no ${field}`);
+    return String(value);
   }
 
   /** Kvrocks builds an index before it replies to FT.CREATE. */

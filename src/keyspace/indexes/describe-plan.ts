@@ -1,5 +1,6 @@
 /** Describes how this replica would run a search, for FT.EXPLAIN. */
 
+import { unreachable } from '../../util/assert.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { candidatesOf } from '../../search/plan.ts';
@@ -45,6 +46,8 @@ function linesOf(definition: IndexDefinition, plan: Plan, indent: string): strin
       return nested('UNION', plan.children);
     case 'not':
       return nested('EXCLUDE', [plan.child]);
+    default:
+      return unreachable(plan);
   }
 }
 

@@ -6,6 +6,7 @@
  * then has more keys than the plan, and the caller must check them against their rows.
  */
 
+import { unreachable } from '../../util/assert.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { Plan, TermRange } from '../../search/term.ts';
 import { EVERY_DOCUMENT } from './index-keys.ts';
@@ -82,6 +83,8 @@ export class PlanStreams {
         return yield* this.intersection(plan.children, most);
       case 'not':
         return yield* this.intersection([plan], most);
+      default:
+        return unreachable(plan);
     }
   }
 
@@ -161,6 +164,8 @@ export class PlanStreams {
         for (const child of plan.children) if (size > most) size = yield* this.sizeOf(child, most);
         return size;
       }
+      default:
+        return unreachable(plan);
     }
   }
 

@@ -8,7 +8,7 @@ import { Miss } from '../rows/miss.ts';
 export type Sliced<T> = Generator<Promise<void> | undefined, T>;
 
 /** The costs of the steps of a read, in units of about 0.25 µs. */
-export const cost = { STEP: 1, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, BYTES_PER_UNIT: 16 } as const;
+export const cost = { STEP: 1, CURSOR: 24, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, BYTES_PER_UNIT: 16 } as const;
 
 /** The work of one slice, which takes about a millisecond. */
 const SLICE_COST = 4_000;
@@ -73,6 +73,7 @@ export class Reading extends StoredRecords {
   cursor(lower: Uint8Array, upper: Uint8Array, reverse = false): Cursor {
     const cursor = this.store.cursor({ lower, upper, reverse, snapshot: this.snapshot, mostPassed: MAX_PASSED });
     this.cursors.add(cursor);
+    this.spend(cost.CURSOR);
     return cursor;
   }
 
