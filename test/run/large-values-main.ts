@@ -17,6 +17,7 @@ import { promisify } from 'node:util';
 import { startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
+import { RespError, RespSimple } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 
 const HELP = `node dist/test/run/large-values-main.js [options]
@@ -43,7 +44,9 @@ const { values } = commandLine(
 
 function shown(reply: unknown): unknown {
   if (Array.isArray(reply)) return reply.map(shown);
-  if (!(reply instanceof Uint8Array)) return reply instanceof Error ? reply.message : reply;
+  if (reply instanceof RespSimple) return reply.text;
+  if (reply instanceof RespError) return reply.message;
+  if (!(reply instanceof Uint8Array)) return reply;
   return `${reply.length} bytes, SHA-1 ${createHash('sha1').update(reply).digest('hex')}`;
 }
 

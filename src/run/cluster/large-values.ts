@@ -53,6 +53,8 @@ export function asksForParts(reply: Reply | undefined): boolean {
 export class LargeValues {
   private readonly features: Features;
   private readonly threshold: () => number;
+  /** Why the feature could not be switched on for the last write that needed it. */
+  private whyOff: string | undefined = undefined;
 
   /** `threshold` returns the value of `cluster-copy-threshold`. */
   constructor(features: Features, threshold: () => number) {
@@ -78,15 +80,19 @@ export class LargeValues {
 
   /**
    * Returns the rows whose staged values must be uploaded, or an error if they cannot be. `avoids` limits them to those
-   * that no message could hold. Otherwise it throws `Miss` while the feature is being switched on.
+   * that no message could hold. Throws `Miss` while the feature is being switched on.
    */
   toUpload(view: GivenView, given: GivenRows, avoids = false): readonly Row[] | ErrorReply {
     let total = 0;
     for (let i = 0; i < view.rowCount; i++) total += bytesOf(view, given, view.rows[i] as Row);
     if (total <= MOST_BYTES && (avoids || !this.exceeds(total, VALUE_FACTOR) || !this.isOn)) return NO_ROWS;
-    // Without uploads the write may still just fit, which the caller finds out when it builds the states.
-    if (avoids ? !this.isOn : this.features.refusal('string-pieces') !== undefined)
-      return total > 2 * MAX_STATE_BYTES ? new ErrorReply(TOO_LARGE) : NO_ROWS;
+    if (!this.isOn) {
+      // A write that may just fit does not wait for the feature if it must avoid transactions.
+      if (avoids && total <= MAX_STATE_BYTES) return NO_ROWS;
+      this.whyOff = this.features.refusal('string-pieces');
+      // `total` is an upper bound. Unless it is far too high, the caller must build the states to know if they fit.
+      return total > 4 * MAX_STATE_BYTES ? this.tooLarge() : NO_ROWS;
+    }
     const sized = view
       .staged()
       .filter(({ elements, replaced }) => elements !== undefined && replaced)
@@ -98,7 +104,15 @@ export class LargeValues {
       rows.push(each.row);
       total -= each.bytes;
     }
-    return total > MAX_STATE_BYTES ? new ErrorReply(TOO_LARGE) : rows;
+    return total > MAX_STATE_BYTES ? this.tooLarge() : rows;
+  }
+
+  /** Returns the error for a write that fits no message and cannot be uploaded. It begins with TOO_LARGE. */
+  tooLarge(): ErrorReply {
+    const { whyOff } = this;
+    return new ErrorReply(
+      this.isOn || whyOff === undefined ? TOO_LARGE : `${TOO_LARGE} (larger values are not possible yet: ${whyOff})`,
+    );
   }
 
   private exceeds(bytes: number, factor: number): boolean {

@@ -34,15 +34,7 @@ import type { Following } from '../following.ts';
 import { asFault, checkArguments, checkReply, HandlerFault } from '../handler-faults.ts';
 import type { CommandObserver } from '../observe/observer.ts';
 import { CommandError } from '../../commands/errors.ts';
-import {
-  DAMAGED_ROW,
-  IN_PARTS,
-  NO_QUORUM,
-  NOT_WHOLE,
-  notAtomic,
-  OTHER_ROWS,
-  TOO_LARGE,
-} from '../../commands/errors-cluster.ts';
+import { DAMAGED_ROW, IN_PARTS, NO_QUORUM, NOT_WHOLE, notAtomic, OTHER_ROWS } from '../../commands/errors-cluster.ts';
 import { ErrorReply, NULL_ARRAY, OK, ownBytes, type Reply } from '../../commands/reply.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { expiredNote, type NotifyFeed } from '../pubsub/notify-feed.ts';
@@ -331,7 +323,7 @@ export class RowHandler {
     }
     if (after !== state && !isSendable(after)) {
       this.notes = NO_NOTES;
-      return new ErrorReply(TOO_LARGE);
+      return this.large.tooLarge();
     }
     this.state = after;
     return reply;
@@ -431,7 +423,7 @@ export class RowHandler {
       writes.set(name, after);
       bytes += after?.length ?? 0;
     }
-    if (bytes > MAX_STATE_BYTES) return this.refused(calls, new ErrorReply(TOO_LARGE));
+    if (bytes > MAX_STATE_BYTES) return this.refused(calls, this.large.tooLarge());
     return { replies: replies.map(ownBytes), writes, uploads };
   }
 

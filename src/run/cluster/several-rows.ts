@@ -62,7 +62,11 @@ const AT_QUORUM = (): Level => QUORUM;
  * apply to every script. Those in `OF_ONE` may be caused by a single script, so each script is then retried alone.
  */
 const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
-const OF_ONE: ReadonlySet<string> = new Set([TOO_LARGE, ELEMENT_TOO_LARGE, DAMAGED_ROW]);
+const OF_ONE: readonly string[] = [TOO_LARGE, ELEMENT_TOO_LARGE, DAMAGED_ROW];
+
+function isOfOne({ message }: ErrorReply): boolean {
+  return OF_ONE.some((start) => message.startsWith(start)) || isFaultText(message);
+}
 
 /** How many times a read may run again with further keys, if its keys depend on the values that it reads. */
 const MAX_ROUNDS = 64;
@@ -274,9 +278,7 @@ export class SeveralRows {
       return calls.map((call) => (this.runs.onlyReads(call) ? new ErrorReply(UNREAD) : reply));
     }
     if (!Array.isArray(reply)) return reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
-    const isRefused =
-      written.size === 0 &&
-      reply.some((each) => each instanceof ErrorReply && (OF_ONE.has(each.message) || isFaultText(each.message)));
+    const isRefused = written.size === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
     return isRefused ? null : reply;
   }
 

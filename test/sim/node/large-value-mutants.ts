@@ -15,26 +15,25 @@ const copying = {
   thinkMs: 5,
 } as const;
 
-const SKIPS_CHANGES = {
-  file: 'repl/owner/owner-rows.js',
-  find: 'for (const earlier of from?.changes ?? [])',
-  replace: 'for (const earlier of [])',
-} as const;
-
 export const largeValueMutants = {
-  keepsStalePieces: {
-    why: 'a replica that catches up on a large string skips the changes that it has missed, which tears the string',
-    ...SKIPS_CHANGES,
-    nodes: 3,
-    swarm: { ...copying, companies: ['pieces'] },
-    seed: 1,
-  },
   keepsRemovedElements: {
-    why: 'a replica that catches up on a used collection skips the changes that it has missed',
-    ...SKIPS_CHANGES,
+    why: 'a replica applies a delta to a used collection although it has missed earlier changes',
+    file: 'repl/owner/accept-requests.js',
+    find: 'acceptor.accept(row, ballot, next, rows.floor, base)',
+    replace:
+      'acceptor.accept(row, ballot, next, rows.floor, rows.isInCells && !copies?.uploads?.at(row, base ?? ballot) ? undefined : base)',
     nodes: 3,
     swarm: { ...copying, companies: ['churn'] },
-    seed: 1,
+    seed: 4,
+  },
+  losesUploadedPiece: {
+    why: 'a replica stores the first piece in the third part of each upload as zeros',
+    file: 'repl/owner/uploads.js',
+    find: 'cells.add(tag, element, value);',
+    replace: 'cells.add(tag, element, part.number === 2 && value === part.elements[0].value ? EMPTY : value);',
+    nodes: 3,
+    swarm: { ...copying, companies: ['pieces'] },
+    seed: 3,
   },
   collectsUploads: {
     why: 'after a restart the garbage collector deletes the pieces of an upload that a committed transaction needs',
