@@ -21,7 +21,7 @@ import type { IndexDefinition } from '../../search/definition.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import type { Client } from '../client.ts';
 import { type Catalog, type CatalogChange, decodeCatalog, encodeCatalog } from './catalog.ts';
-import { isPartOfTransaction } from './own-source.ts';
+import { isStaging } from './own-source.ts';
 import type { Caller } from './search-service.ts';
 import { awaited, untilLoaded } from './waiting.ts';
 
@@ -70,7 +70,8 @@ export class CatalogStore {
   /** Returns the current catalog. `isEnough` says whether an outdated one will do, if the client accepts stale reads. */
   *read({ view, client }: Caller, isEnough: (catalog: Catalog) => boolean): Sliced<Catalog> {
     const { shared, known } = this;
-    if (shared?.isShared !== true) return yield* untilLoaded(() => this.inView(forgetting(view, client)));
+    if (isStaging(view, client)) return yield* untilLoaded(() => this.inView(view));
+    if (shared?.isShared !== true) return yield* untilLoaded(() => this.inView(this.newView()));
     if (!shared.acceptsStale(client)) return yield* awaited(this.readShared(shared));
     if (known !== undefined && isEnough(known)) return known;
     return decodeCatalog((yield* awaited(shared.read({ mayBeStale: true }))).value);
@@ -88,7 +89,7 @@ export class CatalogStore {
 
   /** Changes the catalog. In an EXEC or a script of a standalone node, the change is only staged in the caller's view. */
   *change({ view, client }: Caller, change: CatalogChange): Sliced<void> {
-    if (!view.isGiven && isPartOfTransaction(client)) {
+    if (isStaging(view, client)) {
       yield* untilLoaded(() => this.stage(view, change));
       return;
     }
@@ -184,10 +185,4 @@ export class CatalogStore {
     this.newest = { catalog, modified };
     return catalog;
   }
-}
-
-/** A view that lasts for several ticks must forget its rows, which point into memory that was valid for one. */
-function forgetting(view: View, client: Client): View {
-  if (!isPartOfTransaction(client)) view.forgetUnchanged();
-  return view;
 }

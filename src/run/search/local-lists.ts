@@ -32,7 +32,8 @@ export function* listLocally(
     watched: locked.length === 0 ? undefined : new Set(locked),
   });
   const counts: BucketCount[] = [];
-  for (let bucket = 0; isCounted && bucket < found.counts.length; bucket++) {
+  const bucketCount = isCounted ? found.counts.length : 0;
+  for (let bucket = 0; bucket < bucketCount; bucket++) {
     const count = found.counts[bucket] as number;
     if (count > 0) counts.push({ bucket, count, hash: found.hashes[bucket] ?? 0 });
   }

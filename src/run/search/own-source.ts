@@ -27,9 +27,9 @@ const SLICE_KEYS = 64;
 
 const AFTER_SWAP = 'ERR an index cannot be queried after SWAPDB in the same transaction or script';
 
-/** Whether the client's command is a part of an EXEC or a script, whose view is committed later as a whole. */
-export function isPartOfTransaction(client: Client): boolean {
-  return client.queue !== undefined || client.isOfScript;
+/** Whether the command is a part of an EXEC or a script on a standalone node, whose view is committed later as a whole. */
+export function isStaging(view: View, client: Client): boolean {
+  return !view.isGiven && (client.queue !== undefined || client.isOfScript);
 }
 
 export class OwnSource implements QuerySource, Replicas {
@@ -44,7 +44,7 @@ export class OwnSource implements QuerySource, Replicas {
     this.keyspace = keyspace;
     this.query = query;
     this.view = view;
-    this.isInTransaction = isPartOfTransaction(client);
+    this.isInTransaction = isStaging(view, client);
     this.firstSequence = keyspace.store.lastSequence;
   }
 

@@ -30,8 +30,11 @@ import {
 /** The most keys that are read at once. */
 export const MAX_READ_KEYS = 512;
 
-/** The most keys that a replica lists at once in the order of their names. */
-export const MAX_LISTED_KEYS = 20_000;
+/**
+ * The most keys that a replica lists at once in the order of their names. The lists are merged within one tick, but each
+ * may cost the replica a pass over all matches.
+ */
+export const MAX_LISTED_KEYS = 10_000;
 
 /**
  * Retries double the length of the lists up to this many matches, or twice the page's end. A replica that has missed very

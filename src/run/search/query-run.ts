@@ -9,8 +9,8 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { matchDocument } from '../../search/match.ts';
 import { type Match, NO_STATISTICS, type Search, type Statistics } from '../../search/search.ts';
-import { assert, unreachable } from '../../util/assert.ts';
-import { MAX_LISTED_KEYS, MAX_READ_KEYS, QueryCore, type QueryEvent } from './query-core.ts';
+import { assert, AssertionError, unreachable } from '../../util/assert.ts';
+import { MAX_LISTED_KEYS, MAX_READ_KEYS, QueryCore, type QueryEffect, type QueryEvent } from './query-core.ts';
 import { type Buckets, BY_KEY, type ListRequest, lockedKeys, mergeLists, type ReplicaList } from './replica-lists.ts';
 import type { Caller, Hit, Load, Matches, Page, PageRequest } from './search-service.ts';
 
@@ -36,30 +36,51 @@ export interface QuerySource {
 }
 
 export function* findPage<T>(source: QuerySource, search: Search, page: PageRequest<T>): Sliced<Page<T>> {
+  const statistics = page.limit > 0 ? yield* statisticsFor(source, search) : NO_STATISTICS;
+  return yield* source.withReplicas((replicas) => attempt({ source, replicas, search, statistics }, page));
+}
+
+interface Attempt {
+  readonly source: QuerySource;
+  readonly replicas: Replicas;
+  readonly search: Search;
+  readonly statistics: Statistics;
+}
+
+function* attempt<T>({ source, replicas, search, statistics }: Attempt, page: PageRequest<T>): Sliced<Page<T>> {
   const { offset, limit, atMost, load } = page;
-  const statistics = limit > 0 ? yield* statisticsFor(source, search) : NO_STATISTICS;
-  return yield* source.withReplicas(function* (replicas) {
-    const core = new QueryCore<Match>({ order: search.order, buckets: replicas, offset, limit, atMost });
-    for (let event: QueryEvent<Match> = { kind: 'start' }; ;) {
-      const effect = core.step(event);
-      switch (effect.kind) {
-        case 'list':
-          event = { kind: 'listed', lists: yield* replicas.list(effect.request, statistics) };
-          break;
-        case 'read': {
-          const inspect = recheck<T | undefined>(search, statistics, effect.needsContents ? load : () => undefined);
-          event = { kind: 'read', hits: yield* source.read(effect.keys, inspect) };
-          break;
-        }
-        case 'done':
-          return { total: effect.total, hits: effect.hits as readonly Hit<T>[] };
-        case 'failed':
-          throw new CommandError(UNSETTLED);
-        default:
-          return unreachable(effect);
+  const core = new QueryCore<Match>({ order: search.order, buckets: replicas, offset, limit, atMost });
+  for (let event: QueryEvent<Match> = { kind: 'start' }; ;) {
+    const effect: QueryEffect<Match> = contained(() => core.step(event));
+    switch (effect.kind) {
+      case 'list':
+        event = { kind: 'listed', lists: yield* replicas.list(effect.request, statistics) };
+        break;
+      case 'read': {
+        const inspect = recheck<T | undefined>(search, statistics, effect.needsContents ? load : () => undefined);
+        event = { kind: 'read', hits: yield* source.read(effect.keys, inspect) };
+        break;
       }
+      case 'done':
+        return { total: effect.total, hits: effect.hits as readonly Hit<T>[] };
+      case 'failed':
+        throw new CommandError(UNSETTLED);
+      default:
+        return unreachable(effect);
     }
-  });
+  }
+}
+
+/**
+ * Makes a failed assertion fail the command, and be logged as a bug, without ending the process. A merge changes no state
+ * of this node, and the fault may lie in another node's answer.
+ */
+function contained<T>(merge: () => T): T {
+  try {
+    return merge();
+  } catch (thrown) {
+    throw thrown instanceof AssertionError ? new Error(thrown.message, { cause: thrown }) : thrown;
+  }
 }
 
 function* statisticsFor(source: QuerySource, search: Search): Sliced<Statistics> {
@@ -113,7 +134,7 @@ export class MatchWalk<T> implements Matches<T> {
   private *list(replicas: Replicas, statistics: Statistics): Sliced<void> {
     const after = this.horizon;
     const lists = yield* replicas.list({ limit: MAX_LISTED_KEYS, isCounted: false, byKey: { after } }, statistics);
-    const { candidates, horizon } = mergeLists(lists, BY_KEY, replicas);
+    const { candidates, horizon } = contained(() => mergeLists(lists, BY_KEY, replicas));
     const keys = new Set(candidates.map(({ key }) => key));
     for (const key of lockedKeys(lists).keys()) {
       if ((after === undefined || key > after) && (horizon === undefined || key <= horizon.key)) keys.add(key);

@@ -28,7 +28,7 @@ import {
   withoutIndex,
 } from './catalog.ts';
 import { CatalogStore } from './catalog-store.ts';
-import { isPartOfTransaction, OwnSource } from './own-source.ts';
+import { isStaging, OwnSource } from './own-source.ts';
 import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
 import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } from './search-service.ts';
 import { awaited, untilLoaded } from './waiting.ts';
@@ -165,7 +165,7 @@ export class Searches implements SearchService {
     const matches = this.matches(index, everything(index), () => undefined);
     for (let hits = yield* matches.next(caller); hits !== undefined; hits = yield* matches.next(caller)) {
       const keys = hits.map(({ key }) => bytesOf(key));
-      if (view.isGiven || !isPartOfTransaction(client)) yield* this.runDeletes(client, keys);
+      if (!isStaging(view, client)) yield* this.runDeletes(client, keys);
       else for (const key of keys) yield* untilLoaded(() => view.remove(view.row(key, INDEXED_DATABASE)));
     }
   }

@@ -8,7 +8,7 @@ import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
-import { rowOf, transactionsOf } from './inside.ts';
+import { isSettled, rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
@@ -91,14 +91,23 @@ scenario('a standalone node keeps its indexes when it is killed', async (seed) =
   await expect(stage, 0, RED.replace('idx', 'docs'), '[:2 $doc:1 $doc:2]');
 });
 
-scenario('a node that was down, and one that joins, learn of an index and build it', async (seed) => {
+scenario('a node that was down, and one that joins, learn of an index, while queries go on', async (seed) => {
   const stage = await open(3, seed, 1);
   const [, , absent, newcomer] = stage.machines;
   absent?.end('killed');
   await expect(stage, 0, ['FT.DROPINDEX idx', 'HSET doc:3 color red', CREATE.replace('idx', 'second')], '+OK');
   absent?.start();
   newcomer?.start();
-  await stage.settled([0, 1, 2, 3], 4);
+  const isDone = (): boolean =>
+    isSettled(
+      stage.machines.map(({ node }) => node),
+      4,
+    );
+  for (let round = 0; !isDone(); round++) {
+    assert.ok(round < 1_000, 'the slots stop moving');
+    await expect(stage, round % 2, RED.replace('idx', 'second'), '[:3 $doc:1 $doc:2 $doc:3]');
+    await stage.loop.advance(stage.movingSlots(0) > 0 ? 10 : 100);
+  }
   await stage.loop.advance(2 * READY_MS);
   for (const node of [2, 3]) {
     assert.equal(stage.machines[node]?.node?.server.search.catalog.known?.[0]?.definition.name, 'second');

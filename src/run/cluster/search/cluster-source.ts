@@ -13,6 +13,7 @@ import { bytesOf } from '../../../util/bytes.ts';
 import type { Client } from '../../client.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import type { Inspect, QuerySource, Replicas } from '../../search/query-run.ts';
+import type { ListRequest, ReplicaList } from '../../search/replica-lists.ts';
 import { awaited } from '../../search/waiting.ts';
 import type { ClusterLevels } from '../cluster-levels.ts';
 import { KeyReads, type KeyReadsDeps } from './key-reads.ts';
@@ -90,11 +91,18 @@ function replicasOf(asks: ReplicaAsks, choice: ReplicaChoice): Replicas {
   return {
     bucketOf: (key) => choice.bucketOf(key),
     replicasOf: (bucket) => choice.replicasOf(bucket),
-    *list(request, statistics) {
-      const answers = yield* asks.ask(choice, { kind: 'list', request, statistics }, request.byKey?.buckets);
-      return answers.map(({ list }) => list);
-    },
+    list: (request, statistics) => listsOf(asks, choice, request, statistics),
   };
+}
+
+function* listsOf(
+  asks: ReplicaAsks,
+  choice: ReplicaChoice,
+  request: ListRequest,
+  statistics: Statistics,
+): Sliced<ReplicaList[]> {
+  const answers = yield* asks.ask(choice, { kind: 'list', request, statistics }, request.byKey?.buckets);
+  return answers.map(({ list }) => list);
 }
 
 /** Returns the level at which the client would read keys with these prefixes, or `quorum` if their levels differ. */

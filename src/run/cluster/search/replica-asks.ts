@@ -30,6 +30,9 @@ const HEALTH_CHECK_MS = 50;
 const FIRST_RETRY_MS = 5;
 const MAX_RETRY_MS = 200;
 
+/** A query tries this many topologies before further changes count as failures. */
+const MAX_TOPOLOGIES = 16;
+
 export interface AskDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly view: ClusterView;
@@ -67,6 +70,7 @@ export class ReplicaAsks {
     const { env, view } = this.deps;
     const failed = new Set<MemberId>();
     let untilMs: number | undefined;
+    let topologies = 1;
     for (let pauseMs = FIRST_RETRY_MS; ;) {
       const { topology } = view;
       if (topology === undefined) throw new CommandError(NOT_JOINED);
@@ -76,6 +80,8 @@ export class ReplicaAsks {
         if (choice !== undefined) return yield* work(choice);
       } catch (thrown) {
         if (!(thrown instanceof Unanswered)) throw thrown;
+        // A new topology is no fault of the replicas, and a long query may meet several while slots move.
+        if (view.topology !== topology && ++topologies <= MAX_TOPOLOGIES) continue;
         for (const member of thrown.members) failed.add(member);
       }
       untilMs ??= monotonicMs(env.clock) + this.deps.requestTimeoutMs();

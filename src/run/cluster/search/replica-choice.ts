@@ -5,7 +5,7 @@ import { slotOf } from '../../../cluster/slot.ts';
 import { type Tally, tallyOf } from '../../../repl/register/quorum.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
 import type { IndexDefinition } from '../../../search/definition.ts';
-import { bytesOf } from '../../../util/bytes.ts';
+import { writeLatin1 } from '../../../util/bytes.ts';
 import type { Buckets } from '../../search/replica-lists.ts';
 import type { BucketLayout, BucketRange } from './bucket-layout.ts';
 
@@ -89,6 +89,9 @@ function taggedBuckets(layout: BucketLayout, { prefixes }: IndexDefinition): num
   return [...buckets].sort((a, b) => a - b);
 }
 
-export function slotOfKey(key: ByteText): number {
-  return slotOf(bytesOf(key), 0, key.length);
+const scratch = new Uint8Array(256);
+
+function slotOfKey(key: ByteText): number {
+  const bytes = key.length <= scratch.length ? scratch : new Uint8Array(key.length);
+  return slotOf(bytes, 0, writeLatin1(bytes, 0, key));
 }
