@@ -81,12 +81,31 @@ export function walkable(elements: Elements): Walkable {
 
 /** The key of a random element; the caller must not change its bytes. Throws `Miss`. */
 export function drawKey(elements: Elements, random: Random): Uint8Array | undefined {
+  return drawFromBag(elements, random) ?? pickOne(walkable(elements), random)?.key;
+}
+
+/**
+ * Draws from the cached keys of the stored elements and from those that are staged as new, until it finds one that is
+ * not staged as deleted. Returns undefined if the keys are not cached, or if most of them are deleted.
+ */
+function drawFromBag(elements: Elements, random: Random): Uint8Array | undefined {
   const { base, count, staged, dropped } = elements;
-  if (base instanceof CellElements && staged.length === 0 && dropped.length === 0) {
-    const bag = base.bag(count);
-    if (bag !== undefined) return bag.at(Math.floor(random.next() * count));
+  if (!(base instanceof CellElements) || dropped.length > 0) return undefined;
+  const added: Uint8Array[] = [];
+  let deleted = 0;
+  for (const { tag, key, value, stored } of staged) {
+    if (tag !== ELEMENT) continue;
+    if (value === undefined) deleted += Number(stored);
+    else if (!stored) added.push(key);
   }
-  return pickOne(walkable(elements), random)?.key;
+  const bag = deleted < count ? base.bag(count + deleted - added.length) : undefined;
+  if (bag === undefined) return undefined;
+  for (;;) {
+    const number = Math.floor(random.next() * (count + deleted));
+    if (number >= bag.count) return added[number - bag.count];
+    const key = bag.at(number);
+    if (!elements.isStagedDeletion(ELEMENT, key)) return key;
+  }
 }
 
 /** One element. Returns undefined if the collection is empty. Throws `Miss`. */

@@ -14,7 +14,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { type Bytes, compareBytes, EMPTY, latin1 } from '../../util/bytes.ts';
+import { type Bytes, compareBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
 import { heapGuard } from '../rows/heap-guard.ts';
 import { Miss } from '../rows/miss.ts';
 import { packCollection, PackedElements, readCollectionHead } from './element-pack.ts';
@@ -26,7 +26,8 @@ export const ELEMENT = 0x10;
 /** A change that is not written yet. An undefined `value` is a deletion. */
 export interface StagedElement {
   readonly tag: number;
-  readonly key: Uint8Array;
+  /** It may be replaced only by a copy. */
+  key: Uint8Array;
   value: Uint8Array | undefined;
   /** Whether the element exists in the base. */
   readonly stored: boolean;
@@ -45,6 +46,18 @@ export interface DroppedRange {
 export interface EarlierChanges {
   readonly staged: readonly StagedElement[];
   readonly dropped: readonly DroppedRange[];
+  /** What the scans of those commands have found out, if that is still known. See `Elements`. */
+  readonly sorted?: readonly StagedElement[];
+  readonly shadowed?: Shadowed | undefined;
+}
+
+/** A scan of this range has found that every stored element before `first` has a staged change. */
+export interface Shadowed {
+  readonly tag: number;
+  readonly reverse: boolean;
+  /** The bound at which the scan began. */
+  readonly start: Uint8Array | undefined;
+  readonly first: Uint8Array;
 }
 
 /** Shared and never modified, so that a command without changes allocates no array. */
@@ -85,7 +98,10 @@ export class Elements {
   private places: Map<string, StagedElement> | undefined = undefined;
   private searches = 0;
   /** A prefix of `staged`, sorted by key for scans. */
-  private sorted: StagedElement[] = NO_CHANGES;
+  sorted: StagedElement[] = NO_CHANGES;
+  /** With this, each of many pops in one view or one ACCEPT need not pass the elements that the others have taken. */
+  shadowed: Shadowed | undefined = undefined;
+  readonly earlier: EarlierChanges | undefined;
   /** The key that was last looked up in `places`. Most keys are looked up twice in a row. */
   private namedKey: Uint8Array | undefined = undefined;
   private namedTag = 0;
@@ -98,7 +114,10 @@ export class Elements {
     this.count = count;
     this.metaBefore = meta;
     this.metaBytes = meta;
+    this.earlier = before;
     if (before === undefined) return;
+    this.sorted = before.sorted?.slice() ?? NO_CHANGES;
+    this.shadowed = before.shadowed;
     this.staged = before.staged.slice();
     this.dropped = before.dropped.slice();
   }
@@ -111,6 +130,7 @@ export class Elements {
     this.places = undefined;
     this.searches = 0;
     this.sorted = NO_CHANGES;
+    this.shadowed = undefined;
     this.namedKey = undefined;
   }
 
@@ -132,6 +152,12 @@ export class Elements {
   /** Throws `Miss`. */
   has(tag: number, key: Uint8Array): boolean {
     return this.get(tag, key) !== undefined;
+  }
+
+  /** Whether a staged change deletes the element. */
+  isStagedDeletion(tag: number, key: Uint8Array): boolean {
+    const staged = this.change(tag, key);
+    return staged !== undefined && staged.value === undefined;
   }
 
   /** Sets an element. Returns true if it is new. Throws `Miss`. */
@@ -216,10 +242,27 @@ export class Elements {
   /** Returns a scan over the elements of a tag, in the byte order of their keys. The caller must close it. */
   walk(tag: number, range: TagRange = {}): ElementSteps {
     const { dropped } = this;
-    const whole = this.base.steps(tag, range);
+    const whole = this.base.steps(tag, this.withoutShadowed(tag, range));
     const base = dropped.length === 0 ? whole : new LeftSteps(whole, tag, dropped);
     const staged = this.stagedIn(tag, range);
-    return staged.length === 0 ? base : new MergedSteps(base, staged, range.reverse === true);
+    if (staged.length === 0) return base;
+    const reverse = range.reverse === true;
+    return new MergedSteps(base, staged, reverse, (first) => {
+      const start = reverse ? range.upper : range.lower;
+      this.shadowed = { tag, reverse, start: start && copyOf(start), first: copyOf(first) };
+    });
+  }
+
+  /** Returns the part of the range that may have stored elements without a staged change. */
+  private withoutShadowed(tag: number, range: TagRange): TagRange {
+    const { shadowed } = this;
+    if (shadowed?.tag !== tag || shadowed.reverse !== (range.reverse === true)) return range;
+    const { reverse, first } = shadowed;
+    const [start, end] = reverse ? [range.upper, range.lower] : [range.lower, range.upper];
+    if (start === undefined || shadowed.start === undefined ? start !== shadowed.start : !isSame(start, shadowed.start))
+      return range;
+    if (end !== undefined && (reverse ? compareBytes(first, end) < 0 : compareBytes(first, end) >= 0)) return range;
+    return reverse ? { ...range, upper: keyAfter(first) } : { ...range, lower: first };
   }
 
   /** Calls `visit` with each element until it returns false. Key and value are valid during the call. Throws `Miss`. */
@@ -480,6 +523,7 @@ class MergedSteps implements ElementSteps {
   private readonly base: ElementSteps;
   private readonly staged: readonly StagedElement[];
   private readonly sign: 1 | -1;
+  private onFirst: ((key: Bytes) => void) | undefined;
   private at = 0;
   /** Whether `base` is at an element that has not been returned yet. */
   private ahead = false;
@@ -487,7 +531,9 @@ class MergedSteps implements ElementSteps {
   key: Uint8Array = EMPTY;
   value: Uint8Array = EMPTY;
 
-  constructor(base: ElementSteps, staged: readonly StagedElement[], reverse: boolean) {
+  /** `onFirst` is called with the first stored element that is returned, if staged changes came before it. */
+  constructor(base: ElementSteps, staged: readonly StagedElement[], reverse: boolean, onFirst: (key: Bytes) => void) {
+    this.onFirst = onFirst;
     this.base = base;
     this.staged = staged;
     this.sign = reverse ? -1 : 1;
@@ -507,6 +553,8 @@ class MergedSteps implements ElementSteps {
         this.ahead = false;
         this.key = base.key;
         this.value = base.value;
+        if (this.at > 0) this.onFirst?.(this.key);
+        this.onFirst = undefined;
         return true;
       }
       this.at++;

@@ -30,7 +30,7 @@ import type { CountedRows } from './row-counts.ts';
 import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
 import type { PausedView } from './paused-view.ts';
-import { readDelta } from '../state/row-delta.ts';
+import { resumeDelta } from '../state/row-delta.ts';
 import { MAX_STATE_BYTES } from '../state/row-state.ts';
 import {
   databaseOfHead,
@@ -354,7 +354,7 @@ export class View {
         : new CellElements(this.store, row.head, row.headLength, generation, this.saw, this.keyspace.cells);
     // A state from a `RowSource` may be a delta, with changes of earlier commands that are not in the cells yet.
     const isDelta = this.source !== undefined && base instanceof CellElements;
-    row.elements = new Elements(row, base, count, meta, isDelta ? readDelta(value, end) : undefined);
+    row.elements = new Elements(row, base, count, meta, isDelta ? resumeDelta(value, end) : undefined);
     return row.elements;
   }
 

@@ -30,11 +30,12 @@
  */
 
 import { assert } from '../../util/assert.ts';
+import { copyInto, EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { elementLength, packCollection, readCollectionHead } from '../cells/element-pack.ts';
-import type { DroppedRange, EarlierChanges, Elements, StagedElement } from '../cells/elements.ts';
+import type { DroppedRange, EarlierChanges, Elements, Shadowed, StagedElement } from '../cells/elements.ts';
 import type { ElementBase } from '../cells/element-steps.ts';
 import { MAX_INLINE_BYTES } from '../rows/head.ts';
 import {
@@ -124,6 +125,65 @@ export function countBefore(value: Uint8Array, count: number, end: number): numb
 }
 
 /**
+ * The delta that `deltaState` made last. The writes of one ACCEPT run one after another, each on the delta of the one
+ * before. If each decoded and encoded all earlier changes, a write would cost in proportion to the size of its batch.
+ */
+class LastDelta implements EarlierChanges {
+  readonly staged: readonly StagedElement[];
+  readonly sorted: readonly StagedElement[];
+  readonly shadowed: Shadowed | undefined;
+  readonly dropped: readonly DeltaRange[];
+  /** For each change, the element's packed size in the base. */
+  readonly sizes: readonly number[];
+  /** The encoded changes, which end the state. */
+  readonly encoded: Uint8Array;
+  /** For each change, the value that was encoded. A later command may overwrite the value in `staged`. */
+  private readonly values: readonly (Uint8Array | undefined)[];
+
+  constructor(elements: Elements, dropped: readonly DeltaRange[], sizes: readonly number[], encoded: Uint8Array) {
+    this.staged = elements.staged;
+    this.sorted = elements.sorted;
+    this.shadowed = elements.shadowed;
+    this.dropped = dropped.map((range) => ({
+      ...range,
+      lower: pooledCopy(range.lower),
+      upper: pooledCopy(range.upper),
+    }));
+    this.sizes = sizes;
+    this.encoded = encoded;
+    this.values = elements.staged.map(({ value }) => value);
+  }
+
+  /** Whether these are the changes of the delta whose value this is. */
+  ends(value: Uint8Array): boolean {
+    const { encoded } = this;
+    return value.buffer === encoded.buffer && value.byteOffset + value.length === encoded.byteOffset + encoded.length;
+  }
+
+  /** Whether `encoded` still describes the changes. */
+  get isIntact(): boolean {
+    const { staged, values } = this;
+    if (staged.length !== values.length) return false;
+    for (let i = 0; i < values.length; i++) if (staged[i]?.value !== values[i]) return false;
+    return true;
+  }
+}
+
+let lastDelta: LastDelta | undefined;
+
+/** A larger delta is not kept as `lastDelta`, which would keep it from the garbage collector. */
+const MAX_KEPT_BYTES = 256 * 1024;
+
+/** Like `readDelta`, for a command that may add to the changes. It costs nothing for the delta that was made last. */
+export function resumeDelta(value: Uint8Array, end: number): EarlierChanges {
+  const last = lastDelta;
+  if (last === undefined || !last.ends(value)) return readDelta(value, end);
+  // The command modifies the changes in place, so nobody else may get them.
+  lastDelta = undefined;
+  return last.isIntact ? last : readDelta(value, end);
+}
+
+/**
  * The state after the staged changes in `elements`: a delta against the base of `before`, or whole if the collection
  * has become small. Requires: `elements` were made from `before`. Throws `Miss`.
  */
@@ -135,10 +195,10 @@ export function deltaState(
   const { cells, value } = decodeRowState(before);
   if (cells === undefined) throw new DamagedError('a row state refers to cells but has no base version');
   const { count, end } = readCollectionHead(value);
-  const baseCount = countBefore(value, count, end);
-  const earlier = readDelta(value, end).staged;
   const { staged, base } = elements;
-  const sizes = staged.map((change, i) => sizeIn(base, change, earlier[i]));
+  const resumed = elements.earlier instanceof LastDelta ? elements.earlier : undefined;
+  const known = resumed?.sizes ?? readDelta(value, end).staged.map(({ sizeBefore }) => sizeBefore);
+  const sizes = staged.map((change, i) => (change.stored ? (known[i] ?? sizeIn(base, change)) : 0));
   const dropped = elements.dropped.map((range, i) => withBytes(base, range, elements.dropped.slice(0, i)));
   const size = sizeAfter(elements, sizes, dropped, cells.sizeBefore);
   const head = packCollection(elements.count, elements.meta, []);
@@ -146,50 +206,70 @@ export function deltaState(
     const packed = elements.packed();
     return encodeRowState({ value: packed, ...parts });
   }
-  let length = head.length + 8;
+  const kept = resumed?.isIntact === true ? resumed : undefined;
+  const first = kept?.staged.length ?? 0;
+  let length = head.length + 8 + (kept?.encoded.length ?? 0);
   for (const { lower, upper } of dropped) length += RANGE_OVERHEAD + lower.length + upper.length;
-  for (const change of staged)
-    if (isChange(change)) length += CHANGE_OVERHEAD + change.key.length + (change.value?.length ?? 0);
+  for (let i = first; i < staged.length; i++) length += encodedLength(staged[i] as StagedElement);
   const { type, expiresAtMs, modified, lock } = parts;
   const state = newRowState({ type, expiresAtMs, modified, lock, cells: { ...cells, size } }, length);
   let at = state.length - length;
-  const block = (bytes: Uint8Array | undefined): void => {
-    writeU32(state, at, bytes?.length ?? 0);
-    if (bytes !== undefined) state.set(bytes, at + 4);
-    at += 4 + (bytes?.length ?? 0);
-  };
   state.set(head, at);
   at += head.length;
-  writeU32(state, at, baseCount);
-  writeU32(state, at + 4, dropped.length);
-  at += 8;
-  for (const { tag, lower, upper, bytes } of dropped) {
-    state[at] = tag;
-    writeU32(state, at + 1, bytes);
-    at += 5;
-    block(lower);
-    block(upper);
-  }
-  for (const [i, change] of staged.entries()) {
-    if (!isChange(change)) continue;
-    state[at] = change.tag;
-    state[at + 1] = (change.value === undefined ? 0 : HAS_VALUE) | (change.stored ? STORED : 0);
-    writeU32(state, at + 2, sizes[i] as number);
-    at += 6;
-    block(change.key);
-    block(change.value);
-  }
+  writeU32(state, at, countBefore(value, count, end));
+  const start = writeRanges(state, at + 4, dropped);
+  if (kept !== undefined) state.set(kept.encoded, start);
+  at = start + (kept?.encoded.length ?? 0);
+  for (let i = first; i < staged.length; i++)
+    at = writeChange(state, at, staged[i] as StagedElement, sizes[i] as number);
+  if (state.length > MAX_KEPT_BYTES) return state;
+  for (let i = first; i < staged.length; i++) detach(staged[i] as StagedElement);
+  lastDelta = new LastDelta(elements, dropped, sizes, state.subarray(start));
   return state;
+}
+
+/** Gives a change its own bytes, since those that a command has staged are valid only until the tick ends. */
+function detach(change: StagedElement): void {
+  change.key = pooledCopy(change.key);
+  change.value &&= pooledCopy(change.value);
 }
 
 function isChange({ value, stored }: StagedElement): boolean {
   return value !== undefined || stored;
 }
 
+function encodedLength(change: StagedElement): number {
+  return isChange(change) ? CHANGE_OVERHEAD + change.key.length + (change.value?.length ?? 0) : 0;
+}
+
+/** Writes the number of ranges and the ranges. Like the next two functions, it returns where it has ended. */
+function writeRanges(state: Uint8Array, start: number, dropped: readonly DeltaRange[]): number {
+  writeU32(state, start, dropped.length);
+  let at = start + 4;
+  for (const { tag, lower, upper, bytes } of dropped) {
+    state[at] = tag;
+    writeU32(state, at + 1, bytes);
+    at = writeBlock(state, writeBlock(state, at + 5, lower), upper);
+  }
+  return at;
+}
+
+function writeChange(state: Uint8Array, at: number, change: StagedElement, sizeBefore: number): number {
+  if (!isChange(change)) return at;
+  state[at] = change.tag;
+  state[at + 1] = (change.value === undefined ? 0 : HAS_VALUE) | (change.stored ? STORED : 0);
+  writeU32(state, at + 2, sizeBefore);
+  return writeBlock(state, writeBlock(state, at + 6, change.key), change.value ?? EMPTY);
+}
+
+function writeBlock(state: Uint8Array, at: number, bytes: Uint8Array): number {
+  writeU32(state, at, bytes.length);
+  copyInto(state, at + 4, bytes);
+  return at + 4 + bytes.length;
+}
+
 /** Packed size of the element in the base. Throws `Miss`. */
-function sizeIn(base: ElementBase, { tag, key, stored }: StagedElement, earlier: DeltaChange | undefined): number {
-  if (!stored) return 0;
-  if (earlier !== undefined) return earlier.sizeBefore;
+function sizeIn(base: ElementBase, { tag, key }: StagedElement): number {
   const value = base.find(tag, key);
   return value === undefined ? 0 : elementLength(key, value);
 }
@@ -210,7 +290,9 @@ function sizeAfter(
 ): number {
   let size = sizeBefore;
   for (const { bytes } of dropped) size -= bytes;
-  for (const [i, { tag, key, value }] of elements.staged.entries()) {
+  const { staged } = elements;
+  for (let i = 0; i < staged.length; i++) {
+    const { tag, key, value } = staged[i] as StagedElement;
     if (value !== undefined) size += elementLength(key, value);
     // An element in a dropped range was subtracted with the range.
     if (!elements.isDropped(tag, key)) size -= sizes[i] as number;

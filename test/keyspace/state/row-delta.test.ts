@@ -161,6 +161,57 @@ void test('changes of one ACCEPT build on one another; a lock and a deadline tou
   assert.deepEqual(whole(owner), expected);
 });
 
+void test('many changes of one ACCEPT give what they give on the whole state, also if some are abandoned', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const random = new Prng(seed);
+    const { store, owner } = newOwner();
+    const keyspace = keyspaceOf(store);
+    accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
+    let delta = owner.held(ROW)?.value;
+    let expected = whole(owner);
+    for (let i = 0; i < 60; i++) {
+      const key = `field${random.between(95, 205)}`;
+      const range = { reverse: seed % 2 === 0, ...(random.chance(0.2) ? { upper: Buffer.from(key) } : {}) };
+      const pop: Edit = (elements) => {
+        let first: Uint8Array | undefined;
+        elements.each(ELEMENT, range, (found) => {
+          first = Uint8Array.from(found);
+          return false;
+        });
+        if (first !== undefined) elements.drop(ELEMENT, first);
+      };
+      const lent: Buffer[] = [];
+      const set: Edit = (elements) => {
+        lent.push(Buffer.from(key), Buffer.from(`value ${i}`));
+        elements.set(ELEMENT, lent.at(-2) as Buffer, lent.at(-1) as Buffer);
+      };
+      const edit = random.pick<Edit>([pop, pop, set, (elements) => void elements.delete(ELEMENT, Buffer.from(key))]);
+      if (random.chance(0.1)) edited(store, delta, ballot(2), put(key, 'abandoned'), keyspace);
+      expected = edited(store, expected, ballot(2), edit, keyspace);
+      delta = edited(store, delta, ballot(2), edit, keyspace);
+      // What a command has staged is valid only until its tick ends.
+      for (const bytes of lent) bytes.fill(0);
+    }
+    assert.equal(accept(owner, ballot(2), delta), 'accepted');
+    assert.deepEqual(whole(owner), expected);
+    assert.equal(wholeLength(owner.held(ROW)?.value as Uint8Array), expected?.length);
+  }
+});
+
+void test('a change takes over the changes before it in its ACCEPT, instead of decoding them', () => {
+  const { store, owner } = newOwner();
+  accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
+  const firsts = new Set<unknown>();
+  let state = owner.held(ROW)?.value;
+  for (let i = 0; i < 10; i++) {
+    state = edited(store, state, ballot(2), (elements) => {
+      put(`new${i}`, 'value')(elements);
+      firsts.add(elements.staged[0]);
+    });
+  }
+  assert.equal(firsts.size, 1);
+});
+
 void test('what a transaction told against one copy with its lock says the same against any other with it', () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = new Prng(seed);
