@@ -274,8 +274,9 @@ async function runSeed(seed: number): Promise<number> {
     const pair = await subject.step(cursor, () =>
       target === undefined ? cursor.next() : cursor.seek(bytesOf(target)),
     );
-    const maySkip = options.skipsTombstones === true;
-    while (maySkip && pairs[walk.at]?.[1] === GONE && pairs[walk.at]?.[0] !== pair?.[0]) walk.at++;
+    if (options.skipsTombstones === true) {
+      while (pairs[walk.at]?.[1] === GONE && pairs[walk.at]?.[0] !== pair?.[0]) walk.at++;
+    }
     assert.deepEqual(pair, pairs[walk.at++], `seed ${seed}`);
     return pair !== undefined;
   };

@@ -79,7 +79,8 @@ export class MergedKeys {
     this.current = sources[first] as Source;
     this.records = 1;
     states[first] = state.OWES_STEP;
-    for (let i = first + 1; isShared && i < sources.length; i++) {
+    if (!isShared) return lookup.FOUND;
+    for (let i = first + 1; i < sources.length; i++) {
       if (states[i] !== state.FOUND || this.#compare(i, first) !== 0) continue;
       states[i] = state.OWES_STEP;
       this.records++;

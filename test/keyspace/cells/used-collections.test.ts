@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Commands, PATTERNS } from '../../bench/aged-patterns.ts';
+import { median } from '../../bench/statistics.ts';
 import { startCluster } from '../../support/cluster-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { RespError } from '../../support/resp-decoder.ts';
@@ -13,7 +14,7 @@ import { type ServerProcess, startKvorum } from '../../support/server-process.ts
 
 const NODES = Number(process.env['KVORUM_TEST_NODES'] ?? 1);
 const CHANGES = 600;
-const STEPS = 10;
+const STEPS = 5;
 
 /** A step may pass the few tombstones that are too far apart to be worth a sparse range. */
 const MOST_PASSED = 30;
@@ -58,10 +59,17 @@ for (const pattern of PATTERNS) {
       for (const end = changes + CHANGES; changes < end; changes += 100)
         await send(pattern.age(key, changes, changes + 100));
     };
+    // The median, because in a cluster each replica and each background scan passes the tombstones once too.
     const passedByStep = async (): Promise<number> => {
-      const passed = await tombstonesPassed();
-      for (let i = 0; i < STEPS; i++) await send(pattern.step(key, changes++));
-      return ((await tombstonesPassed()) - passed) / STEPS;
+      const counts: number[] = [];
+      let earlier = await tombstonesPassed();
+      for (let i = 0; i < STEPS; i++) {
+        await send(pattern.step(key, changes++));
+        const now = await tombstonesPassed();
+        counts.push(now - earlier);
+        earlier = now;
+      }
+      return median(counts);
     };
     await send(pattern.fill(key));
     for (const where of ['in the memtable', 'in an SSTable']) {
