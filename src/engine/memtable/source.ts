@@ -141,17 +141,23 @@ export class MemtableSource implements Source {
     this.valueEnd = this.keyEnd + (arena.words[word + 1] as number);
   }
 
-  #sort(): boolean {
+  #sort(budget = SORT_SLICE_KEYS): boolean {
     if (this.#ready) return true;
-    this.#ready = this.#memtable.sortPending(this.#fromPrefix, this.#toPrefix, SORT_SLICE_KEYS, this.#pinned);
+    this.#ready = this.#memtable.sortPending(this.#fromPrefix, this.#toPrefix, budget, this.#pinned);
     return this.#ready;
   }
 
-  /** Sorts one slice per tick until one more slice is enough. */
+  /**
+   * Sorts one slice per tick until one more slice is enough. Each slice grows by the keys that were added since the last
+   * one. Otherwise a busy writer could keep the walk waiting until the memtable is full.
+   */
   load(): Promise<void> {
+    let { keyCount } = this.#memtable;
     return new Promise((resolve) => {
       const slice = (): void => {
-        if (this.#sort()) resolve();
+        const added = this.#memtable.keyCount - keyCount;
+        keyCount += added;
+        if (this.#sort(SORT_SLICE_KEYS + added)) resolve();
         else this.#timers.atTurnEnd(slice);
       };
       slice();

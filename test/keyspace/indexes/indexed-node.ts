@@ -6,7 +6,7 @@ import type { Reply } from '../../../src/commands/reply.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
 import type { EngineOptions } from '../../../src/engine/options.ts';
 import { lookup } from '../../../src/engine/store.ts';
-import { type Env, sleep } from '../../../src/env/env.ts';
+import { type Env, sleep, turnEnd } from '../../../src/env/env.ts';
 import type { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
@@ -90,6 +90,10 @@ export class IndexedNode {
 
   finish<T>(slices: Sliced<T>): Promise<T> {
     return this.loop.settle(this.begin(slices));
+  }
+
+  endTick(): Promise<void> {
+    return this.loop.settle(turnEnd(this.life));
   }
 
   wait(ms: number): Promise<void> {

@@ -193,3 +193,20 @@ void test('a hash that is renamed in slices, and one with too many entries, are 
   assert.equal(node.indexes.figures(INDEX.id).entries, 1);
   assert.deepEqual([await totalOf(node, '@color:{t999}'), await totalOf(node, '*')], [1, 2]);
 });
+
+void test('a search ends while a writer adds thousands of entries in every tick', async () => {
+  const node = await IndexedNode.start(1, { memtableBytes: 8 << 20 });
+  node.indexes.follow([INDEX]);
+  const write = (i: number): Promise<unknown> =>
+    node.run('HSET', `doc:${i}`, 'color', Array.from({ length: 3_000 }, (_, tag) => `t${tag}`).join(','));
+  await write(0);
+  const compiled = compileSearch(INDEX.definition, { query: '@color:{t1}', dialect: 2 });
+  const request = { id: INDEX.id, search: compiled, statistics: NO_STATISTICS, nowMs: node.nowMs, limit: 2 };
+  let answer: LocalMatches | undefined;
+  void node.begin(node.indexes.search(request)).then((matches) => (answer = matches));
+  for (let tick = 1; tick <= 5; tick++) {
+    await write(tick);
+    await node.endTick();
+  }
+  assert.equal(answer?.counts[0], 1);
+});
