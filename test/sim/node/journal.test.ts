@@ -52,7 +52,7 @@ async function expectMoved(stage: Stage, indexes: readonly number[], moved: numb
 scenario(
   'transactions that come often on one slot run in its journal, and every node sees them at once',
   async (seed) => {
-    const stage = await Stage.open({ nodes: 3, seed });
+    const stage = await withFastDisks(seed);
     const { moved, writer } = await withJournal(stage);
     for (let more = 1; more <= 10; more++) {
       assert.equal(await move(stage, more % 3), `:${moved + more}`);
@@ -229,7 +229,7 @@ scenario('an owner that has missed changes of a large list gets them while the j
 scenario(
   'an owner that has missed entries takes part again, though each of them changes a large list',
   async (seed) => {
-    const stage = await Stage.open({ nodes: 3, seed });
+    const stage = await withFastDisks(seed);
     const { writer } = await withJournal(stage);
     const behind = (writer + 1) % 3;
     // Long enough for the list to be copied in parts, whichever way it comes.
