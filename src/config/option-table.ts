@@ -423,6 +423,10 @@ export const options = {
     change: 'start',
     summary: 'bytes of the longest string that SET stores in one record instead of in pieces',
   }),
+  'preserve-downgrade': yesNo({
+    initial: false,
+    summary: 'start to use no stored format that the previous release cannot read',
+  }),
   'index-backfill-rate': integer({
     initial: 50_000,
     min: 1,
@@ -486,6 +490,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'block-cache-size',
     'string-piece-size',
     'string-max-whole-size',
+    'preserve-downgrade',
     'index-backfill-rate',
     'compaction-rate-limit',
     'compression',

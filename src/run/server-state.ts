@@ -199,6 +199,9 @@ export class Server {
       this.notify.expiredFields(this.keyspace, head, isGone);
       if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
     };
+    this.keyspace.features.onStored = (feature) => {
+      env.log.info('switched on a feature; earlier releases can no longer open this data', { feature });
+    };
     this.followConfig();
   }
 
@@ -251,6 +254,9 @@ export class Server {
     const { config } = this;
     config.follow('proto-max-bulk-len', (bytes) => {
       this.settings.maxBulkBytes = bytes;
+    });
+    config.follow('preserve-downgrade', (isHeld) => {
+      this.keyspace.features.isHeld = isHeld;
     });
     config.follow('requirepass', (password) => this.users.setPassword(password));
     config.follow('slowlog-log-slower-than', (us) => {

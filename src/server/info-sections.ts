@@ -323,6 +323,7 @@ export function kvorumFields(server: Server): InfoFields {
     ['kvorum_version', server.version],
     ['node_id', server.nodeId],
     ['runtime', server.machine.runtime],
+    ['stored_features', server.keyspace.features.names.join(',')],
     ['appendfsync', server.config.get('appendfsync')],
     ['writes_refused', server.keyspace.store.refusal?.code ?? 'no'],
     ['write_delay_ms', server.keyspace.store.writeDelayMs],

@@ -41,9 +41,12 @@ export function unpack(release: string, name: string, directory: string): void {
   if (status !== 0) throw new Error(`tar cannot unpack ${name} of ${release}: ${stderr}`);
 }
 
-/** Unpacks the released program and returns the path of its main module. */
-export function releasedMain(release: string): string {
-  const directory = join(PROGRAMS, release);
+/**
+ * Unpacks the released program and returns the path of its main module. Test files that may run at the same time name
+ * different copies.
+ */
+export function releasedMain(release: string, copy = ''): string {
+  const directory = join(PROGRAMS, release, copy);
   unpack(release, 'kvorum-0.1.0.tgz', directory);
   return join(directory, 'package/dist/src/main.js');
 }

@@ -34,6 +34,10 @@ export function encodeFeatures(names: Iterable<string>): Uint8Array {
 export class Features {
   /** Undefined on a standalone node. */
   agreement: FeatureAgreement | undefined = undefined;
+  /** The value of `preserve-downgrade`: this node switches no feature on, but still follows its cluster. */
+  isHeld = false;
+  /** Called when a feature has been stored. */
+  onStored: (feature: Feature) => void = () => undefined;
   private readonly values: DurableValues | undefined;
   private readonly stored = new Set<Feature>();
   private readonly attempts = new Map<Feature, Promise<void>>();
@@ -70,7 +74,7 @@ export class Features {
    */
   refusal(feature: Feature): string | undefined {
     if (this.isOn(feature)) return undefined;
-    const obstacle = this.agreement?.obstacle(feature);
+    const obstacle = this.obstacle(feature);
     if (obstacle !== undefined) return obstacle;
     const attempt = this.attempt(feature);
     // After a failure the next attempts run in the background, so that a write which can do without the feature does
@@ -83,10 +87,15 @@ export class Features {
   /** Like `refusal`, for callers that can wait. Never rejects. */
   async enable(feature: Feature): Promise<string | undefined> {
     if (this.isOn(feature)) return undefined;
-    const obstacle = this.agreement?.obstacle(feature);
+    const obstacle = this.obstacle(feature);
     if (obstacle !== undefined) return obstacle;
     await this.attempt(feature);
     return this.failures.get(feature);
+  }
+
+  private obstacle(feature: Feature): string | undefined {
+    if (this.isHeld && this.agreement?.has(feature) !== true) return 'preserve-downgrade is set';
+    return this.agreement?.obstacle(feature);
   }
 
   /** Never rejects; a failure is noted in `failures`. */
@@ -115,5 +124,6 @@ export class Features {
     if (this.stored.has(feature)) return;
     await this.values?.setValue(FEATURES_VALUE, encodeFeatures([...this.stored, feature]));
     this.stored.add(feature);
+    this.onStored(feature);
   }
 }

@@ -12,7 +12,7 @@ import { TopologyError, type TopologyRegister } from './topology-register.ts';
 const SWITCH_TIMEOUT_MS = 3_000;
 
 export interface TopologyFeaturesOptions {
-  readonly env: Pick<Env, 'clock' | 'log'>;
+  readonly env: Pick<Env, 'clock'>;
   readonly keeper: TopologyKeeper;
   readonly register: TopologyRegister;
   readonly bus: Pick<Bus, 'lastCapabilitiesOf'>;
@@ -41,7 +41,6 @@ export class TopologyFeatures implements FeatureAgreement {
     const obstacle = this.obstacle(feature);
     if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
     await register.change((topology) => this.plan(topology, feature), monotonicMs(env.clock) + SWITCH_TIMEOUT_MS);
-    env.log.info('switched on a feature; releases that lack it can no longer be members', { feature });
   }
 
   /** The members are checked again, because one may have joined since. */

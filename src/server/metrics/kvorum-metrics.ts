@@ -112,6 +112,7 @@ const LEFT_OUT = new Set([
   'kvorum_version',
   'node_id',
   'runtime',
+  'stored_features',
   'appendfsync',
   'cluster_id',
   'total_cluster_links_buffer_limit_exceeded',

@@ -1,0 +1,63 @@
+/** The latest release can take over until a new stored format is used, and is refused afterwards. */
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
+import { needs } from '../support/programs.ts';
+import { type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
+import { releasedMain } from './release.ts';
+
+const LONG = 'x'.repeat(5_000);
+let released: string | undefined;
+const old = (): string => (released ??= releasedMain('f7e18b6', 'features'));
+
+async function withNode(options: StartOptions, use: (client: Redis, node: ServerProcess) => Promise<void>) {
+  const node = await startKvorum(options);
+  const client = new Redis({ host: '127.0.0.1', port: node.port });
+  try {
+    await use(client, node);
+  } finally {
+    client.disconnect();
+    await node.stop();
+  }
+}
+
+void test('preserve-downgrade keeps a directory readable; a feature locks the release out', needs('tar'), async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  await withNode({ directory, flags: ['--preserve-downgrade', 'yes'] }, async (client) => {
+    await client.append('log', LONG);
+    await client.append('log', LONG);
+    await assert.rejects(client.call('JSON.SET', 'doc', '$', '1'), /preserve-downgrade is set/);
+  });
+  await withNode({ directory, main: old() }, async (client) => assert.equal(await client.get('log'), LONG + LONG));
+  await withNode({ directory }, async (client) => {
+    await client.append('log', LONG);
+    assert.match(await client.info('everything'), /^stored_features:string-pieces\r$/m);
+  });
+  await assert.rejects(startKvorum({ directory, main: old() }), /unknown format version 2/);
+});
+
+void test('a member of an earlier release holds a feature back', needs('tar'), async () => {
+  await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {
+    await withNode({ flags: ['--join', `127.0.0.1:${port}`], main: old() }, async () => {
+      while (!(await client.cluster('INFO')).includes('cluster_known_nodes:2')) await sleep(20);
+      const refused = /the feature json cannot be switched on yet: .*the member 127.0.0.1:\d+/;
+      await assert.rejects(client.call('JSON.SET', 'doc', '$', '1'), refused);
+    });
+  });
+});
+
+void test('a cluster that uses a feature does not admit an earlier release', needs('tar'), async () => {
+  await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, node) => {
+    assert.equal(await client.call('JSON.SET', 'doc', '$', '1'), 'OK');
+    await withNode({ flags: ['--cluster-enabled', 'yes'], main: old() }, async (other) => {
+      await assert.rejects(other.cluster('MEET', '127.0.0.1', node.port), /uses the feature json/);
+      assert.match(await client.cluster('INFO'), /cluster_known_nodes:1\r/);
+    });
+  });
+});
