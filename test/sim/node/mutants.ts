@@ -264,7 +264,7 @@ export const mutants = {
     nodes: 3,
     swarm: {},
     schedule: 'lostPop',
-    seed: 7,
+    seed: 1,
   },
   forgetsChangesSinceCopy: {
     why: 'an owner that has copied a large collection takes the next change without those made since the copy began',

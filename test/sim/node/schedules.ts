@@ -452,7 +452,8 @@ async function lostPop(seed: number): Promise<string | undefined> {
   await loop.advance(WRITTEN_MS);
   const pushing = stage.begin(second, 'RPUSH', 'q', 'a');
   await stage.forwards(last);
-  network.cut(machineName(first), machineName(last));
+  // With an answer from any other node, it would find out what has become of the pop.
+  stage.isolate(last, 'in');
   const pushed = await loop.settle(pushing);
   await loop.advance(2 * NOTICED_MS);
   network.mendAll();
