@@ -3,7 +3,6 @@
 import { utf8 } from '../util/bytes.ts';
 import type { Answer } from '../cluster/bus.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
-import { DamagedError } from '../cluster/byte-cursor.ts';
 import { priority } from '../cluster/frame.ts';
 import type { Store } from '../engine/store.ts';
 import { type Env, sleep } from '../env/env.ts';
@@ -26,6 +25,12 @@ const PART_TIMEOUT_MS = 10_000;
 
 /** How long a transaction waits before it looks again for a copy that is not ready. */
 const COPY_WAIT_MS = 5;
+
+/**
+ * How long after a lock's deadline a replica that keeps an upload still waits for a reachable node to commit. No client
+ * waits for the key then, and the transaction may have further values to upload over a slow link.
+ */
+const PATIENCE_MS = 600_000;
 
 /** The parts that are created after the uploads, and are used only later. */
 interface LaterParts {
@@ -53,7 +58,7 @@ export function newUploads({ env, store, keyspace, calls }: UploadsDeps, parts: 
         coordinator.read(row, 'none', coordinator.nowMs() + PHASE_TIMEOUT_MS, (read) => {
           const lock = read.kind === 'done' && isLockedState(read.state) ? lockOfState(read.state) : undefined;
           const isLocked = lock !== undefined && equalVersions(lock.id, id);
-          if (isLocked) coordinator.endLock?.(row, lock);
+          if (isLocked) coordinator.endLock?.(row, { ...lock, deadlineMs: lock.deadlineMs + PATIENCE_MS });
           resolve(read.kind === 'done' && !isLocked);
         });
       }),
@@ -95,15 +100,6 @@ export function newTransfers(
   { env, calls, keeper }: SendingDeps,
   { owner, coordinator, uploads, copies }: TransferParts,
 ): TransferDeps {
-  const storeHere = async (payload: Uint8Array, epoch: number): Promise<boolean> => {
-    try {
-      return !('failed' in (await uploads.answer(payload, epoch)));
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      env.log.error('failed to store a large value', { cause: thrown.message });
-      return false;
-    }
-  };
   return {
     env,
     view: keeper,
@@ -111,7 +107,7 @@ export function newTransfers(
     limit: () => copies.limit,
     ask: (to, payload, epoch, answered) => {
       if (to === keeper.self) {
-        void storeHere(payload, epoch).then(answered);
+        void uploads.answer(payload, epoch).then((told) => answered(!('failed' in told)));
         return;
       }
       const deadlineMs = coordinator.nowMs() + PART_TIMEOUT_MS;

@@ -18,7 +18,9 @@ class CountingStore extends MemoryStore {
   override snapshot(): Snapshot {
     const snapshot = super.snapshot();
     this.openSnapshots++;
-    snapshot.release = () => void this.openSnapshots--;
+    snapshot.release = () => {
+      this.openSnapshots--;
+    };
     return snapshot;
   }
 }

@@ -13,9 +13,10 @@
  */
 
 import { ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import type { PackedElement } from '../../keyspace/cells/element-steps.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { isDelta } from '../../keyspace/state/row-state.ts';
+import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { readName } from '../register/row-writes.ts';
@@ -34,6 +35,8 @@ export interface UploadPart extends UploadName {
   readonly elements: readonly PackedElement[];
   /** Set in the last part. */
   readonly state: Uint8Array | undefined;
+  /** In the last part, the number of counted elements that the state says the value has. */
+  readonly count?: number;
 }
 
 /** Begins a part. `state` is given for the last one; to any other the caller appends elements with `putElement`. */
@@ -71,5 +74,5 @@ export function decodeUploadPart(payload: Uint8Array): UploadPart {
   const state = reader.block();
   reader.finish();
   if (!isDelta(state)) throw new DamagedError('the last part of an upload does not describe a large value');
-  return { row, id, lockedAt, number, elements, state };
+  return { row, id, lockedAt, number, elements, state, count: readCollectionHead(decodeRowState(state).value).count };
 }

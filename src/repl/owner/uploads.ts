@@ -20,16 +20,14 @@
  */
 
 import { copyOf, EMPTY } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { lookup, type Store, whenDurable } from '../../engine/store.ts';
 import { type Env, sleep, type Timer } from '../../env/env.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
-import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import { type Version, versionText } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { readName } from '../register/row-writes.ts';
@@ -44,6 +42,10 @@ const SWEEP_MS = 1_000;
 
 /** An incomplete upload is dropped after so many sweeps without a part. */
 const IDLE_SWEEPS = 15;
+
+/** How long a part waits for an overloaded store, and how often it checks. The sender waits twice as long. */
+const MAX_STALL_MS = 5_000;
+const STALL_POLL_MS = 10;
 
 const PREFIX = localKey('upload');
 
@@ -85,6 +87,8 @@ export class Uploads {
   private readonly complete = new Map<string, CompleteUpload>();
   /** The complete uploads whose rows are being read. */
   private readonly checked = new Set<CompleteUpload>();
+  /** Resolves when the last part that waits for an overloaded store may be stored. Later parts wait behind it. */
+  private waiting: Promise<void> | undefined = undefined;
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
@@ -133,7 +137,31 @@ export class Uploads {
 
   /** Answers an UPLOAD request, whose payload it reads during the call. Throws `DamagedError`. */
   answer(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
-    const part = decodeUploadPart(payload);
+    if (this.waiting === undefined && !this.isOverloaded) return this.answerPart(decodeUploadPart(payload), epoch);
+    // A stall of the store passes, and failing would waste all earlier parts. Senders wait for their answers, so each
+    // has only a few parts here.
+    const part = decodeUploadPart(copyOf(payload));
+    const waiting = this.untilWritable(this.waiting);
+    this.waiting = waiting;
+    return waiting.then(() => {
+      if (this.waiting === waiting) this.waiting = undefined;
+      return this.answerPart(part, epoch);
+    });
+  }
+
+  private get isOverloaded(): boolean {
+    return this.options.store.refusal?.code === 'overloaded' && !this.isClosed;
+  }
+
+  /** Resolves after `earlier`, once the store accepts writes again or MAX_STALL_MS have passed since the call. */
+  private async untilWritable(earlier: Promise<void> | undefined): Promise<void> {
+    for (let waitedMs = 0; this.isOverloaded && waitedMs < MAX_STALL_MS; waitedMs += STALL_POLL_MS) {
+      await sleep(this.options.env.timers, STALL_POLL_MS);
+    }
+    await earlier;
+  }
+
+  private answerPart(part: UploadPart, epoch: number): Promise<Uint8Array | Failed> {
     const { env, store } = this.options;
     let failed: string | undefined;
     try {
@@ -152,7 +180,7 @@ export class Uploads {
     return delayMs === 0 ? Promise.resolve(EMPTY) : sleep(env.timers, delayMs).then(() => EMPTY);
   }
 
-  /** Returns the reason if the part is refused. Throws `EngineError` and `DamagedError`. */
+  /** Returns the reason if the part is refused. Throws `EngineError`. */
   private store(part: UploadPart, epoch: number): string | undefined {
     const { row, id, state } = part;
     const key = keyOf(part);
@@ -166,8 +194,8 @@ export class Uploads {
     for (const { tag, key: element, value } of part.elements) cells.add(tag, element, value);
     cells.write();
     if (state === undefined) return undefined;
-    if (cells.count !== readCollectionHead(decodeRowState(state).value).count)
-      throw new DamagedError('an upload does not have as many elements as its state says');
+    // The sender's copy of the value may have lost elements to a damaged SSTable.
+    if (cells.count !== part.count) return 'the upload does not have as many elements as its state says';
     const upload = { row, id, epoch, generation: cells.generation, state: copyOf(state) };
     const batch = this.options.store.newBatch();
     batch.put(recordKey(upload), encodeRecord(upload));
