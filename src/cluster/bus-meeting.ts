@@ -78,6 +78,17 @@ export interface DuplicateNode {
   readonly isOlder: boolean;
 }
 
+/**
+ * What another node is to this one (repl/topology/lost-members.ts). A `guest` is not a member but may connect, for
+ * example in order to join. Nodes that are `lost` or `unknown` are refused.
+ */
+export type Admission = 'member' | 'guest' | 'lost' | 'unknown';
+
+const ADMISSION_REFUSALS: Readonly<Partial<Record<Admission, Refusal>>> = {
+  lost: { code: refusal.LOST, reason: 'the data centre of the refused node was declared lost with KV.FORGETCENTRE' },
+  unknown: { code: refusal.NO_MEMBER, reason: 'the refused node is not known as a member of this cluster' },
+};
+
 /** The maximum length of an address in a refusal, whose whole text must fit into 255 bytes. */
 const MAX_TOLD_ADDRESS = 64;
 
@@ -88,6 +99,9 @@ export interface MeetingHost {
   hello(): HelloSelf;
   /** The features that every peer must support. */
   features(): readonly Feature[];
+  admission(name: NodeName, clusterId: string | undefined): Admission;
+  /** Called when a member refuses this node because its data centre was declared lost. */
+  foundLost(): void;
   nowMs(): number;
   listeningMs(): number;
   /** Hands a connection to its peer after the handshake. */
@@ -145,6 +159,19 @@ export class BusMeeting implements LinkOwner {
   /** Returns why the last attempt to reach this address failed, or undefined if it succeeded. */
   whyMissed(address: string): string | undefined {
     return this.reasons.get(address);
+  }
+
+  /** Returns the refusal for a node that must be kept out of the cluster, or undefined for any other node. */
+  refusalOf(name: NodeName, clusterId: string | undefined): Refusal | undefined {
+    return ADMISSION_REFUSALS[this.host.admission(name, clusterId)];
+  }
+
+  /** Ends the handshakes with nodes that must be kept out, since they may have been judged before that was so. */
+  expel(): void {
+    for (const link of this.meetings) {
+      const refused = link.claimed && this.refusalOf(link.claimed.identity, link.claimed.clusterId);
+      if (refused !== undefined) link.close(refused.reason);
+    }
   }
 
   // --- calls and accepted connections ------------------------------------------------------------------------------
@@ -254,6 +281,8 @@ export class BusMeeting implements LinkOwner {
   judge(link: BusLink, hello: HelloPeer): Judgement {
     const { identity } = hello;
     if (identity === this.identity) return judgeOwn(link, hello);
+    const keptOut = this.refusalOf(identity, hello.clusterId);
+    if (keptOut !== undefined) return keptOut;
     const missing = missingFeature(this.host.features(), hello.capabilities);
     if (missing !== undefined) {
       return { code: refusal.VERSION, reason: `the cluster uses the feature ${missing}, which needs a later release` };
@@ -307,6 +336,9 @@ export class BusMeeting implements LinkOwner {
     if (isRivalled && byPeer && refused.isProven) {
       this.host.foundDuplicate({ reason, isOlder: code === refusal.OLDER_LIFE });
     }
+    // If each side has declared the other lost, neither is a member to the other, and both keep running.
+    const isByMember = byPeer && refused.isProven && this.host.admission(found ?? '', undefined) === 'member';
+    if (code === refusal.LOST && isByMember) this.host.foundLost();
     if (call !== undefined) {
       this.missed(call, reason);
       return;

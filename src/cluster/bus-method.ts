@@ -84,6 +84,8 @@ export const busMethod = {
   UPLOAD: 70,
   /** Fetches a part of a long string in the reply to a forwarded read. */
   STREAM: 71,
+  /** Asks a survivor whether it reaches the members of a lost data centre, or to fence them. */
+  LOST_CENTRE: 80,
 } as const;
 
 /** The method of a successful answer. */

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - The core is up exactly while there is a link.
- * - `isHealthy` requires a link to a node of the same cluster that was heard within UNHEALTHY_MS of listening time.
+ * - `isHealthy` requires a link to a node of the same cluster that was heard within `patienceMs` of listening time.
  * - `capabilities` is set only while there is a link, and describes the process at the other end of that link.
  */
 
@@ -24,7 +24,7 @@ import {
 import type { BusCounters } from './bus-counters.ts';
 import type { BusLink, LinkPeer } from './bus-link.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from './bus-method.ts';
-import { HEARTBEAT_MS, LATE_MS, RTT_MS, SILENCE_MS, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
+import { allowanceMs, HEARTBEAT_MS, LATE_MS, RTT_MS, SILENCE_MS, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
 import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
 import { messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
@@ -142,7 +142,12 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /** Whether something arrived on its connection recently. */
   get isHeard(): boolean {
-    return this.link !== undefined && this.owner.listeningMs() - this.heardMs < UNHEALTHY_MS;
+    return this.link !== undefined && this.owner.listeningMs() - this.heardMs < this.patienceMs;
+  }
+
+  /** How long the peer may be silent. TCP needs a round trip longer to resend a lost packet to a distant one. */
+  private get patienceMs(): number {
+    return UNHEALTHY_MS + allowanceMs(this.rttMs);
   }
 
   /** Whether messages that arrive now may have been delayed by a pause, so that their sender has given up. */
@@ -329,7 +334,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /**
    * Checks whether the process at the other end is alive now; bytes can still arrive after it has ended. It counts as
-   * dead if the connection ends or a ping is unanswered for UNHEALTHY_MS. `ended` is called in a later tick.
+   * dead if the connection ends or a ping is unanswered for `patienceMs`. `ended` is called in a later tick.
    */
   probe(ended: (isAlive: boolean) => void): void {
     const probe = { sinceMs: this.owner.listeningMs(), ended };
@@ -394,9 +399,9 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   round(nowMs: number): void {
     const { link } = this;
     if (link === undefined) return;
-    for (const probe of this.probes) if (nowMs - probe.sinceMs >= UNHEALTHY_MS) this.endProbe(probe, false);
+    for (const probe of this.probes) if (nowMs - probe.sinceMs >= this.patienceMs) this.endProbe(probe, false);
     const silentMs = nowMs - this.heardMs;
-    const isDoubtful = this.heardMs <= this.doubtedMs && nowMs - this.doubtedMs >= UNHEALTHY_MS;
+    const isDoubtful = this.heardMs <= this.doubtedMs && nowMs - this.doubtedMs >= this.patienceMs;
     if (silentMs >= SILENCE_MS || isDoubtful) {
       this.lost(link, `silent for ${Math.round(silentMs)} ms`);
       return;

@@ -13,6 +13,17 @@ export const HEARTBEAT_MS = 100;
 /** A peer that is silent for this long is unhealthy. This allows three heartbeats and a short pause of the peer. */
 export const UNHEALTHY_MS = 400;
 
+/** Round trips below this are those of a local network, even a busy one, and extend no timeout. */
+const MIN_DISTANT_RTT_MS = 20;
+
+/** Longer round trips extend timeouts only by this much, so that a congested link cannot delay failover without limit. */
+const MAX_DISTANT_RTT_MS = 300;
+
+/** Returns the time that timeouts allow for each round trip to a peer. `rttMs` is Infinity until it is measured. */
+export function allowanceMs(rttMs: number): number {
+  return rttMs < MIN_DISTANT_RTT_MS || !Number.isFinite(rttMs) ? 0 : Math.ceil(Math.min(rttMs, MAX_DISTANT_RTT_MS));
+}
+
 /**
  * If nothing was read from a connection for this long in real time, the sender of the next message may have given up on
  * it already (`Arrival.isLate`). This is less than any sender waits for an unhealthy peer.

@@ -23,6 +23,7 @@ import { UNSENT, type Inbound, type Outgoing } from './bus-core.ts';
 import { BusCounters } from './bus-counters.ts';
 import type { BusLink } from './bus-link.ts';
 import {
+  type Admission,
   BusMeeting,
   type EndedAt,
   type AddressedMessage,
@@ -65,6 +66,10 @@ export interface BusOptions {
   clusterId(): string | undefined;
   /** Returns the features that the cluster has switched on. A node that lacks one is refused in the handshake. */
   features?(): readonly Feature[];
+  /** Decides whether a node may connect. By default every node may. */
+  admission?(name: NodeName, clusterId: string | undefined): Admission;
+  /** Called when a member refuses this node because its data centre was declared lost. */
+  onLost?(): void;
   /** Returns the topology epoch that answers carry. The default is 0. */
   epoch?(): number;
   /** Called when another running process has this node's identity, because a data directory was copied. */
@@ -218,6 +223,14 @@ export class Bus {
     this.peers.delete(name);
     if (peer.isUp) peer.lost(peer.link, 'forgotten');
     else peer.missed();
+  }
+
+  /** Closes the connections of all nodes that `admission` no longer admits. */
+  expel(): void {
+    this.meeting.expel();
+    for (const { name, clusterId } of this.peers.values()) {
+      if (this.meeting.refusalOf(name, clusterId) !== undefined) this.forget(name);
+    }
   }
 
   /** Sends a request, and takes ownership of its payload. Calls `ended` exactly once, possibly before returning. */
@@ -420,6 +433,8 @@ export class Bus {
       writer: this.writer,
       hello: () => this.hello(),
       features: () => this.options.features?.() ?? [],
+      admission: (name, clusterId) => this.options.admission?.(name, clusterId) ?? 'guest',
+      foundLost: () => this.options.onLost?.(),
       nowMs: () => this.clockMs(),
       listeningMs: () => this.listening.nowMs,
       met: (link, hello) => this.met(link, hello),

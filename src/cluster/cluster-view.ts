@@ -38,6 +38,11 @@ export interface ClusterView {
   supports(id: MemberId, capability: Capability): boolean;
   /** Smoothed round trip in milliseconds; 0 to this node itself. */
   rttMs(id: MemberId): number;
+  /**
+   * The round trip to the farthest healthy member in another data centre, or 0 if there is none. A timeout that spans
+   * round trips adds this once for each.
+   */
+  remoteRttMs(): number;
   /** Notes that `from` has the document of this epoch, and fetches it if it is newer than this node's. */
   learn(from: MemberId, epoch: number): void;
   /** Calls the listener whenever a new document comes into force. Returns a function that unsubscribes. */

@@ -25,7 +25,7 @@
  *
  * The caller proves first, so that connecting to a node yields nothing against which to guess the secret. The nonces
  * prevent replay, and the roles keep a proof from being reflected to its sender. Later traffic is neither encrypted nor
- * signed unless TLS is used. A refusal that makes a node exit (OLDER_LIFE) counts only if it has a valid proof.
+ * signed unless TLS is used. A refusal that makes a node exit (OLDER_LIFE, LOST) counts only if it has a valid proof.
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
@@ -60,6 +60,10 @@ export const refusal = {
   OLDER_LIFE: 6,
   /** Another running process has the refused node's identity, and started later. */
   YOUNGER_LIFE: 7,
+  /** The refused node's data centre was declared lost. */
+  LOST: 8,
+  /** The cluster has lost a data centre, and the refused node is not known to be a member. */
+  NO_MEMBER: 9,
 } as const;
 
 export interface Refusal {

@@ -32,6 +32,22 @@ export function sameMembers(a: readonly MemberId[], b: readonly MemberId[]): boo
   return a.length === b.length && a.every((id) => b.includes(id));
 }
 
+/** Whether a majority of `members` survives. */
+export function hasQuorumWithout(members: readonly MemberId[], isLost: (id: MemberId) => boolean): boolean {
+  return 2 * members.filter(isLost).length < members.length;
+}
+
+/**
+ * Whether every majority of the survivors intersects every majority of all `members`. If so, the survivors can replace
+ * the set at once without missing a chosen write. That holds for two survivors of three or of four, but not for three
+ * of five or of six.
+ */
+export function isSafeToShrink(members: readonly MemberId[], isLost: (id: MemberId) => boolean): boolean {
+  const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
+  const survivors = members.filter((id) => !isLost(id)).length;
+  return survivors > 0 && majorityOf(members.length) + majorityOf(survivors) > members.length;
+}
+
 /** A compact index from slot to replicas. Going through the document's entries would cost two CPU cache misses. */
 export class OwnersBySlot {
   private readonly distinct: readonly Owners[];

@@ -12,6 +12,7 @@
  * u16  distinct sets of owners, each: owners
  * 16,384 × { u16 index of the set of owners, u32 epoch − since }
  * version 2 only: u8 features, each: text
+ * with the feature lost-centres only: u16 lost members, each: 20 bytes identity, text data centre
  *
  * owners = u8 current, u8 incoming, then u16 index of the member for each        text = u8 length, UTF-8
  * ```
@@ -32,7 +33,7 @@ import type { Member, MemberId } from './member.ts';
 import type { Owners } from './owners.ts';
 import type { Policy } from './policy.ts';
 import { SLOT_COUNT } from './slot.ts';
-import { checkTopology, MAX_MEMBERS, type SlotEntry, type Topology } from './topology.ts';
+import { checkTopology, type LostMember, MAX_MEMBERS, type SlotEntry, type Topology } from './topology.ts';
 
 const MAGIC = 0x4b_76_54_70;
 const PLAIN_VERSION = 1;
@@ -64,6 +65,8 @@ export function encodeTopology(topology: Topology): Uint8Array {
   const version = features.length > 0 ? FEATURES_VERSION : PLAIN_VERSION;
   if (version === FEATURES_VERSION) body.u8(features.length);
   for (const feature of features) body.text(feature);
+  if (features.includes('lost-centres')) body.u16(topology.lost.length);
+  for (const { identity, dataCentre } of topology.lost) body.raw(Buffer.from(identity, 'hex')).text(dataCentre);
   const bytes = body.written();
   return new ByteWriter().u32(MAGIC).u16(version).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
 }
@@ -122,8 +125,13 @@ function readBody(body: ByteReader, version: number): Topology {
   const sets = Array.from({ length: body.u16() }, () => resolve(readIndexes(body), members));
   const slots = readSlots(body.raw(SLOT_BYTES * SLOT_COUNT), sets, epoch);
   const features = version === FEATURES_VERSION ? Array.from({ length: body.u8() }, () => readFeature(body)) : [];
+  const lost = features.includes('lost-centres') ? Array.from({ length: body.u16() }, () => readLost(body)) : [];
   body.finish();
-  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, slots };
+  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, slots };
+}
+
+function readLost(body: ByteReader): LostMember {
+  return { identity: Buffer.from(body.raw(IDENTITY_BYTES)).toString('hex'), dataCentre: body.text() };
 }
 
 function readFeature(body: ByteReader): Feature {

@@ -9,6 +9,7 @@
  * - Every replica and voter is a member, and member numbers are never reused.
  * - A slot has at most one move at a time, which is either finished or cancelled as a whole.
  * - Voters change by one member at a time, so any majority of the old voters intersects any majority of the new ones.
+ *   The exception is `lose-members`, which all surviving voters must accept (docs/design/centres.md).
  *
  * Documents are immutable. A slot whose replicas do not change keeps its `Owners` object.
  */
@@ -16,7 +17,7 @@
 import { assert, unreachable } from '../util/assert.ts';
 import type { Feature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
-import { distinctOwners, sameMembers, sameOwners, type Owners } from './owners.ts';
+import { distinctOwners, hasQuorumWithout, isSafeToShrink, sameMembers, sameOwners, type Owners } from './owners.ts';
 import { planTable, type SlotTable } from './placement.ts';
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
@@ -26,6 +27,7 @@ import { SLOT_COUNT } from './slot.ts';
 export const MAX_MEMBERS = 1_024;
 const MAX_POLICIES = 1_024;
 export const MAX_REPLICAS = 9;
+const MAX_LOST_MEMBERS = 2 * MAX_MEMBERS;
 
 /** A cluster with at least this many members has five voters instead of three. */
 const MEMBERS_FOR_FIVE_VOTERS = 7;
@@ -35,6 +37,8 @@ export interface SlotEntry {
   /** Epoch in which `owners` last changed. */
   readonly since: number;
 }
+
+export type LostMember = Pick<Member, 'identity' | 'dataCentre'>;
 
 export interface Topology {
   /** 32 hexadecimal digits, drawn at random when the cluster is founded. */
@@ -50,6 +54,8 @@ export interface Topology {
   readonly policies: readonly Policy[];
   /** The stored formats that are switched on. Every member supports them, and none is ever removed. */
   readonly features: readonly Feature[];
+  /** The nodes that were declared lost with their data centre, and may never return. Needs `lost-centres`. */
+  readonly lost: readonly LostMember[];
   /** One entry for each of the 16,384 slots. */
   readonly slots: readonly SlotEntry[];
 }
@@ -66,6 +72,8 @@ export type TopologyChange =
   | { readonly kind: 'change-member'; readonly member: Member }
   /** Requires: the member owns no slot and is not a voter. */
   | { readonly kind: 'remove-member'; readonly id: MemberId }
+  /** Requires: every other member has fenced these, and one of the others has a weight. */
+  | { readonly kind: 'lose-members'; readonly ids: readonly MemberId[] }
   | { readonly kind: 'start-moves'; readonly moves: readonly Move[] }
   | { readonly kind: 'finish-moves'; readonly slots: readonly number[] }
   | { readonly kind: 'cancel-moves'; readonly slots: readonly number[] }
@@ -88,6 +96,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
     voters: owners,
     policies: [],
     features: [],
+    lost: [],
     slots: Array.from({ length: SLOT_COUNT }, () => entry),
   };
 }
@@ -116,6 +125,8 @@ function apply(topology: Topology, change: TopologyChange): Topology {
     }
     case 'remove-member':
       return { ...topology, members: topology.members.filter((each) => each.id !== change.id) };
+    case 'lose-members':
+      return loseMembers(topology, change.ids);
     case 'start-moves':
       return { ...topology, slots: startMoves(topology, change.moves) };
     case 'finish-moves':
@@ -141,6 +152,45 @@ function apply(topology: Topology, change: TopologyChange): Topology {
     default:
       return unreachable(change);
   }
+}
+
+/**
+ * Takes members out of the voters and the replica sets, without a move. A member that remains a replica of some slot
+ * (see `replicasAfterLoss`) stays in the document with weight 0, so that the rebalancer drains it.
+ */
+function loseMembers(topology: Topology, ids: readonly MemberId[]): Topology {
+  const isLost = (id: MemberId): boolean => ids.includes(id);
+  const survivors = topology.members.filter(({ id }) => !isLost(id));
+  const heirs = survivors.filter(({ weight }) => weight > 0);
+  assert(heirs.length > 0, 'a survivor has a weight');
+  const entries = new Map<string, SlotEntry>();
+  const slots = topology.slots.map((entry, slot) => {
+    if (!distinctOwners(entry.owners).some(isLost)) return entry;
+    const left = replicasAfterLoss(entry.owners, isLost);
+    const current = left.length > 0 ? left : [(heirs[slot % heirs.length] as Member).id];
+    const next = entries.get(current.join()) ?? { owners: { current, incoming: [] }, since: topology.epoch };
+    entries.set(current.join(), next);
+    return next;
+  });
+  const owning = new Set([...entries.values()].flatMap(({ owners }) => owners.current));
+  const members = topology.members
+    .filter(({ id }) => !isLost(id) || owning.has(id))
+    .map((member) => (isLost(member.id) ? { ...member, weight: 0 } : member));
+  const voting = topology.voters.current.filter((id) => !isLost(id));
+  const voters = { current: voting.length > 0 ? voting : [(heirs[0] as Member).id], incoming: [] };
+  const added = topology.members
+    .filter(({ id, identity }) => isLost(id) && !topology.lost.some((each) => each.identity === identity))
+    .map(({ identity, dataCentre }) => ({ identity, dataCentre }));
+  return { ...topology, members, voters, slots, lost: [...topology.lost, ...added] };
+}
+
+/**
+ * Returns the surviving replicas of a slot, whose move is cancelled. If the slot still has a quorum, but its survivors
+ * alone could miss a write, the set stays as it is and an ordinary move replaces the lost replicas.
+ */
+function replicasAfterLoss({ current, incoming }: Owners, isLost: (id: MemberId) => boolean): readonly MemberId[] {
+  if (hasQuorumWithout(current, isLost) && !isSafeToShrink(current, isLost)) return current;
+  return (current.every(isLost) ? incoming : current).filter((id) => !isLost(id));
 }
 
 /** If only the order of a slot's replicas changes, no data moves, so neither its quorums nor `since` change. */
@@ -201,8 +251,8 @@ export function planMoves(topology: Topology): Move[] {
  * Returns the next single step towards the ideal voters, or undefined if they are ideal or already changing.
  *
  * There should be three voters, five in a large cluster, and one below three members. The preferences are, in order:
- * members that are not being drained, as many racks as possible, current voters. Only members that pass `mayVote` are
- * considered; if none does, nothing changes.
+ * members that are not being drained, an even spread over data centres, then over racks, current voters. Only members
+ * that pass `mayVote` are considered; if none does, nothing changes.
  */
 export function planVoters(
   topology: Topology,
@@ -217,6 +267,9 @@ export function planVoters(
     const racks = chosen.map(rackName);
     const better = (a: Member, b: Member): boolean => {
       if (a.weight > 0 !== b.weight > 0) return a.weight > 0;
+      const inCentre = ({ dataCentre }: Member): number =>
+        chosen.filter((each) => each.dataCentre === dataCentre).length;
+      if (inCentre(a) !== inCentre(b)) return inCentre(a) < inCentre(b);
       const [inA, inB] = [a, b].map((each) => racks.filter((rack) => rack === rackName(each)).length) as [
         number,
         number,
@@ -262,6 +315,8 @@ export function checkTopology(topology: Topology): void {
   assert(members.length >= 1 && members.length <= MAX_MEMBERS, `1 to ${MAX_MEMBERS} members`);
   assert(topology.policies.length <= MAX_POLICIES, `at most ${MAX_POLICIES} policies`);
   assert(topology.replicas >= 1 && topology.replicas <= MAX_REPLICAS, `1 to ${MAX_REPLICAS} replicas`);
+  assert(topology.lost.length <= MAX_LOST_MEMBERS, `at most ${MAX_LOST_MEMBERS} lost members`);
+  assert(topology.lost.length === 0 || topology.features.includes('lost-centres'), 'lost members need their feature');
   const ids = new Set(members.map((member) => member.id));
   assert(ids.size === members.length && members.every((member) => member.id < topology.nextId), 'members are distinct');
   assert(new Set(members.map((member) => member.identity)).size === members.length, 'identities are distinct');

@@ -60,7 +60,7 @@ export class MemberCalls {
   }
 
   /** Asks all other reachable members, and returns copies of the answers that arrive in time. */
-  async askAll(method: number, payload: Uint8Array, timeoutMs = ANSWER_TIMEOUT_MS): Promise<Uint8Array[]> {
+  async askAll(method: number, payload: Uint8Array, timeoutMs = this.timeoutMs()): Promise<Uint8Array[]> {
     const { topology, self } = this.keeper;
     const others = (topology?.members ?? []).filter(({ id }) => id !== self && this.keeper.isHealthy(id));
     const answers = others.map(
@@ -82,7 +82,7 @@ export class MemberCalls {
     name: string,
     { method, payload }: { method: number; payload: Uint8Array },
     answered: (answer: Uint8Array | undefined) => void,
-    timeoutMs = ANSWER_TIMEOUT_MS,
+    timeoutMs = this.timeoutMs(),
   ): void {
     const deadlineMs = monotonicMs(this.env.clock) + timeoutMs;
     const { epoch } = this.keeper;
@@ -100,5 +100,10 @@ export class MemberCalls {
   tell(name: string, method: number, payload: Uint8Array): void {
     const { epoch } = this.keeper;
     this.bus.notice(name, { method, priority: priority.CLIENT, deadlineMs: Number.POSITIVE_INFINITY, epoch, payload });
+  }
+
+  /** The member may make a quorum read, with a no-op write, before it answers. */
+  private timeoutMs(): number {
+    return ANSWER_TIMEOUT_MS + 4 * this.keeper.remoteRttMs();
   }
 }

@@ -1,5 +1,9 @@
-/** Logs the events of the cluster: members that die, stop, return or are forgotten, and the progress of rebalancing. */
+/**
+ * Logs the events of the cluster: members that die, stop, return or are forgotten, the progress of rebalancing, and data
+ * centres whose loss the cluster would not survive.
+ */
 
+import { centreNames, centreText, criticalCentres } from '../cluster/centres.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { Known, MemberStatus, NodeName } from '../cluster/swim-message.ts';
 import type { Topology } from '../cluster/topology.ts';
@@ -12,7 +16,7 @@ const SETTLED_MS = 2_000;
 export interface ClusterLogOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly membership: Pick<Membership, 'onChange'>;
-  readonly keeper: Pick<TopologyKeeper, 'onTopology'>;
+  readonly keeper: Pick<TopologyKeeper, 'topology' | 'onTopology'>;
   /** Returns the number of rows that still have to be copied to this node. */
   rowsToCopy(): number;
 }
@@ -23,6 +27,9 @@ export class ClusterLog {
   private readonly statuses = new Map<NodeName, MemberStatus>();
   private isMoving = false;
   private settled: Timer | undefined = undefined;
+  private centresCheck: Timer | undefined = undefined;
+  /** What the last warnings about data centres were about, so that they are not repeated. */
+  private centresWarned = '';
   private readonly stops: readonly (() => void)[];
 
   constructor({ env, membership, keeper, ...options }: ClusterLogOptions) {
@@ -32,11 +39,13 @@ export class ClusterLog {
       membership.onChange((member) => this.noteStatus(member)),
       keeper.onTopology((next, previous) => this.noteTopology(next, previous)),
     ];
+    if (keeper.topology !== undefined) this.checkCentresSoon(keeper.topology);
   }
 
   close(): void {
     for (const stop of this.stops) stop();
     this.settled?.cancel();
+    this.centresCheck?.cancel();
   }
 
   private noteStatus({ name, status, address }: Readonly<Known>): void {
@@ -54,6 +63,7 @@ export class ClusterLog {
 
   private noteTopology(next: Topology, previous: Topology | undefined): void {
     const { log, timers } = this.env;
+    this.checkCentresSoon(next);
     for (const member of previous?.members ?? []) {
       if (next.members.some(({ id }) => id === member.id)) continue;
       log.info('a member was forgotten', { node: member.identity, address: busAddress(member) });
@@ -66,6 +76,27 @@ export class ClusterLog {
       this.settled = undefined;
     } else if (this.isMoving) {
       this.settled ??= timers.after(SETTLED_MS, () => this.noteSettled(true));
+    }
+  }
+
+  /** Waits until the topology has stopped changing, because a cluster that is still forming has critical centres. */
+  private checkCentresSoon(topology: Topology): void {
+    this.centresCheck?.cancel();
+    if (centreNames(topology).length < 2) return;
+    this.centresCheck = this.env.timers.after(SETTLED_MS, () => this.checkCentres(topology));
+  }
+
+  private checkCentres(topology: Topology): void {
+    if (topology.slots.some(({ owners }) => owners.incoming.length > 0)) return;
+    const { log } = this.env;
+    const critical = criticalCentres(topology);
+    const warned = critical.map((each) => [each.name, each.slotsStopped > 0, each.stopsTopology]).join();
+    if (warned === this.centresWarned) return;
+    this.centresWarned = warned;
+    if (critical.length === 0) log.info('the cluster now survives the loss of any one data centre');
+    for (const { name, slotsStopped, stopsTopology } of critical) {
+      const stopped = [slotsStopped > 0 ? `${slotsStopped} slots` : [], stopsTopology ? 'changes of the topology' : []];
+      log.warn(`the loss of one data centre would stop ${stopped.flat().join(' and ')}`, { centre: centreText(name) });
     }
   }
 

@@ -14,6 +14,8 @@ import type { Policy } from '../cluster/policy.ts';
 import type { Engine } from '../engine/engine.ts';
 import { SlotMoves } from '../repl/moves/slot-moves.ts';
 import type { Version } from '../keyspace/versions/version.ts';
+import { CentreForget } from '../repl/topology/centre-forget.ts';
+import type { LostMembers } from '../repl/topology/lost-members.ts';
 import { Rebalancer } from '../repl/topology/rebalancer.ts';
 import { TopologyFeatures } from '../repl/topology/topology-features.ts';
 import { type Entry, RESTORED_POLICIES, TopologyJoin } from '../repl/topology/topology-join.ts';
@@ -27,6 +29,7 @@ import { OwnRows } from './own-rows.ts';
 export interface ClusterTopologyOptions extends NodeStorage {
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
+  readonly lostMembers: LostMembers;
   /** The entry that this node wants to have in the topology. */
   readonly entry: Entry;
   readonly rows: ClusterRows;
@@ -36,16 +39,19 @@ export interface ClusterTopologyOptions extends NodeStorage {
 export class ClusterTopology {
   readonly register: TopologyRegister;
   readonly joining: TopologyJoin;
+  readonly centres: CentreForget;
   private readonly keeper: TopologyKeeper;
   private readonly voter: TopologyVoter;
   private readonly moves: SlotMoves;
   private readonly rebalancer: Rebalancer;
 
   constructor(options: ClusterTopologyOptions) {
-    const { env, config, engine, identity, bus, keeper, entry, rows, promisedBefore } = options;
+    const { env, config, engine, identity, bus, keeper, lostMembers, entry, rows, promisedBefore } = options;
     const { hlc, actor } = identity;
     this.keeper = keeper;
-    const mayVote = (): boolean => rows.rollCall.mayVote(keeper.topology?.voters);
+    // Fenced voters never answer the roll call, and a survivor that has restarted must be able to vote them out.
+    const mayVote = (): boolean =>
+      rows.rollCall.mayVote(keeper.topology && lostMembers.surviving(keeper.topology.voters));
     const voter = new TopologyVoter({
       values: engine,
       view: keeper,
@@ -58,6 +64,7 @@ export class ClusterTopology {
     this.voter = voter;
     const register = new TopologyRegister({ env, keeper, voter, bus, hlc, actor: () => actor });
     this.register = register;
+    this.centres = new CentreForget({ env, keeper, register, lostMembers, bus, hlc });
     const deps = moveDeps({
       env,
       keeper,

@@ -39,6 +39,7 @@ import type { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
 import type { Owner } from '../repl/owner/owner.ts';
 import { Leases } from '../repl/lease/leases.ts';
 import { RowLists } from '../repl/reads/row-lists.ts';
+import { LostMembers } from '../repl/topology/lost-members.ts';
 import type { Entry } from '../repl/topology/topology-join.ts';
 import { busAddress, TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
@@ -46,6 +47,10 @@ import { ceilingVersion } from '../keyspace/versions/version.ts';
 /** How long a stopping node may take to finish the changes that it coordinates, and how often it checks. */
 const FINISH_TIMEOUT_MS = 1_000;
 const FINISH_POLL_MS = 2;
+
+const DECLARED_LOST =
+  "the other members have declared this node's data centre lost with KV.FORGETCENTRE, so its data is out of date for " +
+  'good: start it with an empty dir, and it joins as a new member';
 
 export interface NodeClusterOptions extends NodeStorage {
   readonly dispatcher: Dispatcher;
@@ -56,10 +61,10 @@ export interface NodeClusterOptions extends NodeStorage {
   /** Called once everything that may have been lost has been fetched from the other replicas. */
   recovered(): Promise<void>;
   /**
-   * Another running process has this node's identity. This one is already disconnected from the others, and must
-   * exit.
+   * Another running process has this node's identity, or its data centre was declared lost. This process is already
+   * disconnected from the others, and must exit.
    */
-  foundDuplicate(reason: string): void;
+  excluded(reason: string): void;
   /** Called if the data directory is an older copy. The node must exit, and recovers the missing writes next time. */
   outdated(): void;
 }
@@ -99,8 +104,13 @@ export class NodeCluster {
     const entry = entryOf(config, identity.nodeId);
     const address = formatHostPort({ host: entry.host, port: entry.busPort });
     // The bus and the topology keeper refer to each other, so callbacks find them in `made` once they exist.
-    const made: { keeper?: TopologyKeeper; membership?: Membership; cluster?: NodeCluster; duplicate?: DuplicateNode } =
-      {};
+    const made: {
+      keeper?: TopologyKeeper;
+      lostMembers?: LostMembers;
+      membership?: Membership;
+      cluster?: NodeCluster;
+      duplicate?: DuplicateNode;
+    } = {};
     const bus = new Bus({
       env,
       identity: identity.nodeId,
@@ -109,6 +119,8 @@ export class NodeCluster {
       ...busTls(config, env.disk),
       clusterId: () => made.keeper?.clusterId,
       features: () => made.keeper?.topology?.features ?? [],
+      admission: (name, clusterId) => made.lostMembers?.admission(name, clusterId) ?? 'guest',
+      onLost: () => made.cluster?.foundLost(),
       epoch: () => made.keeper?.epoch ?? 0,
       onDuplicate: (duplicate) => {
         if (made.cluster === undefined) made.duplicate = duplicate;
@@ -130,6 +142,8 @@ export class NodeCluster {
       isGone: (name) => made.membership?.isGone(name) === true,
     });
     made.keeper = keeper;
+    const lostMembers = new LostMembers(engine, keeper);
+    made.lostMembers = lostMembers;
     const membership = await Membership.open({
       env,
       bus,
@@ -145,17 +159,17 @@ export class NodeCluster {
       outdated: () => made.cluster?.outdated(),
     });
     made.membership = membership;
-    made.cluster = new NodeCluster(options, { bus, keeper, membership, entry });
+    made.cluster = new NodeCluster(options, { bus, keeper, lostMembers, membership, entry });
     await made.cluster.rows.uploads.load();
     return made.cluster;
   }
 
   private constructor(
     options: NodeClusterOptions,
-    made: { bus: Bus; keeper: TopologyKeeper; membership: Membership; entry: Entry },
+    made: { bus: Bus; keeper: TopologyKeeper; lostMembers: LostMembers; membership: Membership; entry: Entry },
   ) {
     const { env, config, engine, identity, dispatcher, server } = options;
-    const { bus, keeper, membership, entry } = made;
+    const { bus, keeper, lostMembers, membership, entry } = made;
     this.options = options;
     this.bus = bus;
     this.keeper = keeper;
@@ -166,6 +180,8 @@ export class NodeCluster {
     // A restored snapshot has an older clock ceiling than the lost run had, so use the present time in that case.
     const promisedBefore = ceilingVersion(options.mayHaveLostWrites ? identity.hlc.newest : identity.ceilingBefore);
     keeper.load();
+    // `callFormer` may have connected to a lost member that has this node's former address.
+    bus.expel();
     this.news = new ChangeNews({ env, hlc: identity.hlc, keeper, calls: this.calls, server, state: options.state });
     this.rows = new ClusterRows({
       ...options,
@@ -189,13 +205,22 @@ export class NodeCluster {
     this.owner = owner;
     this.endpoint = endpoint;
     this.coordinator = coordinator;
-    this.topology = new ClusterTopology({ ...options, bus, keeper, entry, rows: this.rows, promisedBefore });
+    this.topology = new ClusterTopology({
+      ...options,
+      bus,
+      keeper,
+      lostMembers,
+      entry,
+      rows: this.rows,
+      promisedBefore,
+    });
     server.cluster = new ClusterFacade({
       env,
       keeper,
       membership,
       joining: this.topology.joining,
       register: this.topology.register,
+      centres: this.topology.centres,
       bus,
       version: server.version,
       ports: () => this.reach.told(),
@@ -272,7 +297,13 @@ export class NodeCluster {
       return;
     }
     void this.bus.close();
-    this.options.foundDuplicate(reason);
+    this.options.excluded(reason);
+  }
+
+  /** Stops a node of a lost data centre, whose clients would otherwise go on using a second history of the keys. */
+  foundLost(): void {
+    void this.bus.close();
+    this.options.excluded(DECLARED_LOST);
   }
 
   private followCertificates(): void {
@@ -398,6 +429,7 @@ export class NodeCluster {
   private listenTo({ forwardServer, systemRows }: ClusterRun): void {
     const { bus } = this;
     this.topology.serve(bus);
+    this.calls.serve(busMethod.LOST_CENTRE, this.topology.centres.onRequest);
     // Release f7e18b6 asks this before it sends fast-path writes.
     this.calls.serve(busMethod.TAKES_DIRECT, (_arrival, answer) => answer(EMPTY));
     bus.onNotice(busMethod.SWIM, this.membership.onNotice);

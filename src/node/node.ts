@@ -206,7 +206,7 @@ export class Node {
       hasLostRecords,
       whyForgotten,
       recovered: () => boot.recovered(),
-      foundDuplicate: (reason) => this.giveUp(options, { what: 'this node is shutting down', reason, graceMs: 0 }),
+      excluded: (reason) => this.giveUp(options, { what: 'this node is shutting down', reason, graceMs: 0 }),
       outdated: () => void this.endOutdated(options, boot),
     });
   }

@@ -4,6 +4,7 @@ import { aclCommands } from './acl.ts';
 import { backupCommands } from './backup.ts';
 import { bitmapCommands } from '../commands/strings/bitmap.ts';
 import { clientCommands } from './client-commands.ts';
+import { centreCommand } from './centre-command.ts';
 import { clusterCommands } from './cluster.ts';
 import { commandCommands } from './command-commands.ts';
 import type { AnyCommand } from '../run/client.ts';
@@ -74,7 +75,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(siblingCommands),
     ...about(monitorCommands),
     ...about(commandCommands),
-    ...about(clusterCommands),
+    ...about([...clusterCommands, centreCommand]),
     ...about(aclCommands),
     ...about(debugCommands),
   ];

@@ -4,6 +4,7 @@
  */
 
 import { formatHostPort } from '../config/cluster-options.ts';
+import { centreNames, centreText, criticalCentres } from '../cluster/centres.ts';
 import type { Member, MemberId } from '../cluster/member.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import type { Topology } from '../cluster/topology.ts';
@@ -89,6 +90,8 @@ export function sharedInfo(
   const { byOwner, served, moving, shortOfReplicas } = slotCountsOf(cluster, topology);
   const owners = [...byOwner.values()].filter((slots) => slots > 0).length;
   const metrics = cluster.busMetrics();
+  const critical = criticalCentres(topology);
+  const namesOf = (centres: typeof critical): string => centres.map(({ name }) => centreText(name)).join();
   return [
     ['cluster_enabled', 1],
     ['cluster_state', served === SLOT_COUNT ? 'ok' : 'fail'],
@@ -110,6 +113,9 @@ export function sharedInfo(
     ['cluster_voters_changing', Number(topology.voters.incoming.length > 0)],
     ['cluster_slots_moving', moving],
     ['cluster_slots_short_of_replicas', shortOfReplicas],
+    ['cluster_centres', centreNames(topology).length],
+    ['cluster_centres_critical_for_slots', namesOf(critical.filter(({ slotsStopped }) => slotsStopped > 0))],
+    ['cluster_centres_critical_for_topology', namesOf(critical.filter(({ stopsTopology }) => stopsTopology))],
   ];
 }
 

@@ -205,20 +205,20 @@ function links(_view: View, _args: Args, context: ServerContext): Reply {
 
 // --- nodes come and go -----------------------------------------------------------------------------------------------
 
-function facadeOf({ server }: ServerContext): ClusterFacade {
+export function facadeOf({ server }: ServerContext): ClusterFacade {
   if (server.cluster === undefined) throw new CommandError(NO_CLUSTER);
   return server.cluster;
 }
 
+/** Returns the reply for a `TopologyError`, and rethrows any other error. */
+export function topologyErrorReply(thrown: unknown): Reply {
+  if (!(thrown instanceof TopologyError)) throw thrown;
+  return new ErrorReply(`${thrown.code === 'refused' ? 'ERR' : 'TRYAGAIN'} ${thrown.message}`);
+}
+
 /** OK, or the reason why it was refused. */
-async function whenChanged(changed: Promise<void>): Promise<Reply> {
-  try {
-    await changed;
-    return OK;
-  } catch (thrown) {
-    if (!(thrown instanceof TopologyError)) throw thrown;
-    return new ErrorReply(`${thrown.code === 'refused' ? 'ERR' : 'TRYAGAIN'} ${thrown.message}`);
-  }
+function whenChanged(changed: Promise<void>): Promise<Reply> {
+  return changed.then(() => OK, topologyErrorReply);
 }
 
 const MAX_PORT = 65_535;

@@ -18,7 +18,7 @@ void test('the log tells once who is gone, back or forgotten, and when slots hav
     rowsToCopy: () => rowsToCopy,
     env: { timers: loop.life(), log },
     membership: { onChange: (listener) => ((listeners.member = listener), () => undefined) },
-    keeper: { onTopology: (listener) => ((listeners.topology = listener), () => undefined) },
+    keeper: { topology: undefined, onTopology: (listener) => ((listeners.topology = listener), () => undefined) },
   });
   const become = (status: MemberStatus): void =>
     listeners.member?.({ name: 'b', status, incarnation: 1, address: 'b:1', about: '', sinceMs: 0 });

@@ -91,6 +91,9 @@ export class BenchView implements ClusterView {
   isHealthy(_id: MemberId): boolean {
     return true;
   }
+  remoteRttMs(): number {
+    return 0;
+  }
   rttMs(): number {
     return 0;
   }

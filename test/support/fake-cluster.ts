@@ -318,6 +318,10 @@ export class FakeView implements ClusterView {
     return capability !== 'client-lists';
   }
 
+  remoteRttMs(): number {
+    return 0;
+  }
+
   rttMs(): number {
     return 2 * DELAY_MS;
   }

@@ -25,6 +25,7 @@ export interface CoordinatorView {
   nameOf(id: MemberId): string;
   isHealthy(id: MemberId): boolean;
   rttMs(id: MemberId): number;
+  remoteRttMs(): number;
   learn(from: MemberId, epoch: number): void;
 }
 

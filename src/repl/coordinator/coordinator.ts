@@ -196,6 +196,7 @@ export class Coordinator {
         learnersOf,
         looks: (task) => task.looks === true,
         needsNewStamp: (row, ballot, value) => links?.needsNewStamp(row, ballot, value) === true,
+        remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
         run: (row, changes, value, ballot) => this.runner.run(row, changes, value, ballot),
       },

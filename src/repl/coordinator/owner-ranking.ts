@@ -8,6 +8,7 @@
  * Ranks and delays affect only the cost of a read, never its result.
  */
 
+import { allowanceMs } from '../../cluster/bus-silence.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Clock, Random } from '../../env/env.ts';
 
@@ -18,7 +19,7 @@ import type { Clock, Random } from '../../env/env.ts';
 const MIN_HEDGE_MS = 8;
 const MAX_HEDGE_MS = 250;
 
-/** The hedging delay for a replica whose latency has not been measured yet. */
+/** The hedging delay for a replica whose latency has not been measured yet, in addition to its round trip. */
 const FIRST_HEDGE_MS = 50;
 
 /**
@@ -53,6 +54,7 @@ export interface RankingView {
   readonly self: MemberId;
   isHealthy(id: MemberId): boolean;
   rttMs(id: MemberId): number;
+  remoteRttMs(): number;
 }
 
 interface Latency {
@@ -90,11 +92,15 @@ export class OwnerRanking {
   hedgeAfterMs(members: readonly MemberId[]): number {
     let longest = MIN_HEDGE_MS;
     for (let i = 0; i < members.length; i++) {
-      const latency = this.latencies.get(members[i] as MemberId);
-      const ms = latency === undefined ? FIRST_HEDGE_MS : latency.meanMs + 4 * latency.deviationMs;
+      const member = members[i] as MemberId;
+      const latency = this.latencies.get(member);
+      const ms =
+        latency === undefined
+          ? FIRST_HEDGE_MS + allowanceMs(this.view.rttMs(member))
+          : latency.meanMs + 4 * latency.deviationMs;
       if (ms > longest) longest = ms;
     }
-    return longest < MAX_HEDGE_MS ? longest : MAX_HEDGE_MS;
+    return longest < MAX_HEDGE_MS ? longest : Math.min(longest, MAX_HEDGE_MS + this.view.remoteRttMs());
   }
 
   /** Returns `members` in order of preference. The result for the same array is cached for `RANK_MS`. */

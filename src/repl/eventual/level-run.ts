@@ -3,6 +3,7 @@
  *
  * ```
  * read     Ask as many replicas as the level needs, and the others after the hedging delay. The highest version wins.
+ *            At `local-quorum`, other data centres are asked only if the replicas in this one fail or stay silent.
  * write    Send an ACCEPT with a new stamp to every replica, without a PREPARE. Succeed when enough have it.
  *            A replica has promised a higher ballot:  try again with a higher stamp.
  *            A replica has a newer version:           the write has lost. It counts as written, and goes to the ledger.
@@ -248,6 +249,8 @@ class ReadRun implements Run {
   private tally!: Tally;
   private round = 0;
   private ranked: readonly MemberId[] = [];
+  /** How many replicas at the start of `ranked` are asked before any in another data centre; 0 if that is no concern. */
+  private nearby = 0;
   private asked = 0;
   private answered = 0;
   private failed = 0;
@@ -289,7 +292,10 @@ class ReadRun implements Run {
     // newer version.
     if (this.level.name === 'available' && this.answered !== 0) this.finish();
     else if (this.level.isEnoughToRead(this.tally, this.answered, this.levels.centres)) this.finish();
-    else if (missing > 0) {
+    else if (this.asked < this.nearby) {
+      this.dueMs = Math.min(this.deadlineMs, nowMs + this.levels.coordinator.hedgeAfterMs(this.ranked));
+      this.askUpTo(this.nearby);
+    } else if (missing > 0) {
       this.askUpTo(this.ranked.length);
       this.dueMs = Math.min(this.deadlineMs, nowMs + WRITE_PHASE_MS);
     } else this.ask();
@@ -304,6 +310,7 @@ class ReadRun implements Run {
     // enough for the consistency level.
     const isEnough = this.level.isEnoughToRead(tally, tally.currentMask, levels.centres);
     this.ranked = levels.coordinator.rank(isEnough ? owners.current : tally.members);
+    this.nearby = this.level.name === 'local-quorum' ? this.rankNearbyFirst() : 0;
     this.spared = isEnough ? ~tally.currentMask : 0;
     this.asked = this.answered = this.failed = 0;
     this.best = ZERO_VERSION;
@@ -319,6 +326,24 @@ class ReadRun implements Run {
       levels.nowMs() + levels.coordinator.hedgeAfterMs(this.ranked.slice(0, needed)),
     );
     this.askUpTo(needed);
+  }
+
+  /** Moves the healthy replicas of this data centre to the front, if they are enough. Returns their number, or 0. */
+  private rankNearbyFirst(): number {
+    const { levels, tally, ranked } = this;
+    const [local = 0] = levels.centres(tally);
+    const nearby = ranked.filter((id) => (tally.bitOf(id) & local) !== 0 && levels.view.isHealthy(id));
+    if (nearby.length === ranked.length || !this.isEnough(tally.maskOf(nearby))) return 0;
+    this.ranked = [...nearby, ...ranked.filter((id) => !nearby.includes(id))];
+    return nearby.length;
+  }
+
+  private isEnough(mask: number): boolean {
+    return this.level.isEnoughToRead(this.tally, mask, this.levels.centres);
+  }
+
+  private get nearbyMask(): number {
+    return this.tally.maskOf(this.ranked.slice(0, this.nearby));
   }
 
   private askUpTo(count: number): void {
@@ -352,8 +377,9 @@ class ReadRun implements Run {
     if (this.level.isEnoughToRead(this.tally, this.answered, levels.centres)) {
       if (this.mayBeElsewhere()) this.askOthers();
       else this.finish();
-    } else if (this.failed !== 0 && this.asked < this.ranked.length) this.askUpTo(this.ranked.length);
-    else if (this.tally.isAll(this.answered | this.failed | this.spared)) {
+    } else if (this.failed !== 0 && this.asked < this.ranked.length) {
+      this.askUpTo(this.isEnough(this.nearbyMask & ~this.failed) ? this.nearby : this.ranked.length);
+    } else if (this.tally.isAll(this.answered | this.failed | this.spared)) {
       if (this.level.name === 'available' && this.answered !== 0) this.finish();
       else this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS);
     }
@@ -362,17 +388,19 @@ class ReadRun implements Run {
   /**
    * Returns whether the read must wait for more answers before it concludes that the row does not exist. That is the
    * case if no answer so far has the row, the slot has a new replica that may still lack rows, and some replicas have
-   * yet to answer.
+   * yet to answer. A move leaves each row at a majority, so a read that stays nearby stops once no majority is left.
    */
   private mayBeElsewhere(): boolean {
     if (this.best.stamp !== 0 || !this.levels.hasNewOwner(slotOfRow(this.row))) return false;
+    if (this.nearby > 0 && this.tally.isHopeless(this.answered)) return false;
     return !this.tally.isAll(this.answered | this.failed | this.spared);
   }
 
   private askOthers(): void {
-    if (this.asked === this.ranked.length) return;
+    const count = this.tally.isHopeless(this.nearbyMask & ~this.failed) ? this.nearby : this.ranked.length;
+    if (this.asked >= count) return;
     this.dueMs = Math.min(this.deadlineMs, this.levels.nowMs() + WRITE_PHASE_MS);
-    this.askUpTo(this.ranked.length);
+    this.askUpTo(count);
   }
 
   private finish(): void {

@@ -45,6 +45,9 @@ const requestKind = { QUERY: 1, ANNOUNCE: 2 } as const;
  */
 const WINDOW_MS = 400;
 
+/** Between data centres a request travels, waits for the key's previous write, and may need a PREPARE. */
+const WINDOW_ROUND_TRIPS = 3;
+
 /**
  * After coordinators have returned a request this many times without running it, the request is sent without an expiry,
  * so that it cannot starve. Its outcome can then not be looked up.
@@ -139,7 +142,7 @@ export class Outcomes {
   track(target: MemberId, row: RowName, kind: WriteKind, postponed: number): Tracking | undefined {
     const id = postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
     if (id === undefined) return undefined;
-    const windowMs = WINDOW_MS * 2 ** postponed;
+    const windowMs = (WINDOW_MS + WINDOW_ROUND_TRIPS * this.deps.view.remoteRttMs()) * 2 ** postponed;
     const beganMs = this.nowMs();
     const tracking: Tracking = {
       origin: this.deps.view.self,
@@ -253,7 +256,8 @@ export class Outcomes {
     writeLock(lockBytes, 0, lock);
     const writer = new ByteWriter().u8(requestKind.ANNOUNCE).u64(id).raw(lockBytes);
     if (answer.length <= MAX_RECEIPT_BYTES) writer.raw(answer);
-    return (await this.deps.ask(origin, writer.finish(), ANNOUNCE_TIMEOUT_MS))?.[0] === 1;
+    const timeoutMs = ANNOUNCE_TIMEOUT_MS + this.deps.view.remoteRttMs();
+    return (await this.deps.ask(origin, writer.finish(), timeoutMs))?.[0] === 1;
   }
 
   // --- for the bus -------------------------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ import type { HashTrees } from '../owner/hash-trees.ts';
 import type { Owner } from '../owner/owner.ts';
 import type { Span } from '../owner/span.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
-import { LEASE_LIMITS } from './lease-limits.ts';
+import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { encodeMessage, type LeaseMessage } from './lease-message.ts';
 
 export interface LeaseDeps {
@@ -71,7 +71,8 @@ export function otherReplicas({ view }: LeaseDeps, owners: Owners): readonly Mem
 /** Resolves with the replica's answer, or with undefined if there is none. */
 export function askReplica(deps: LeaseDeps, to: MemberId, message: LeaseMessage): Promise<Uint8Array | undefined> {
   return new Promise((resolve) => {
-    deps.ask(to, encodeMessage(message), (answer) => resolve(answer?.slice()), LEASE_LIMITS.requestTimeoutMs);
+    const timeoutMs = LEASE_LIMITS.requestTimeoutMs + ROUND_TRIPS.request * deps.view.remoteRttMs();
+    deps.ask(to, encodeMessage(message), (answer) => resolve(answer?.slice()), timeoutMs);
   });
 }
 

@@ -91,3 +91,15 @@ export const LEASE_LIMITS = {
   /** How long a stopping node waits for other leaseholders to close their journals. */
   shutdownMs: 200,
 } as const;
+
+/** How many round trips to another data centre are added to the limits that span any. */
+export const ROUND_TRIPS = {
+  /** A write in flight may need a PREPARE and an ACCEPT. */
+  drain: 2,
+  /** The candidate drains its own writes, gets the answers to HOLD, and opens the journal. */
+  hold: 6,
+  /** A replica drains its writes before it answers HOLD. */
+  request: 3,
+  /** WANTED travels to the leaseholder, which ends its round and then closes the journal. */
+  revoke: 3,
+} as const;

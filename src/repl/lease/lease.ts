@@ -10,6 +10,7 @@ import { decodeJournal, encodeJournal, type Journal, MAX_PAST, pastWith } from '
 import type { Span } from '../owner/span.ts';
 import { LeaseCore, type LeaseEffect, type LeaseEvent } from './lease-core.ts';
 import { askReplica, type LeaseDeps, notifyReplicas, otherReplicas, writeJournal } from './lease-deps.ts';
+import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { kind } from './lease-message.ts';
 import { Leaseholder, type LeaseholderDeps } from './leaseholder.ts';
 import { compareRows } from './same-rows.ts';
@@ -66,6 +67,10 @@ export class Lease {
       isTransfer,
       mayOpen: () => table.mayOpen(span, owners),
       isTopologyUnchanged: () => view.owners(span.home) === owners && owner.journals.spans.isInForce(span),
+      limits: {
+        drainMs: LEASE_LIMITS.drainMs + ROUND_TRIPS.drain * view.remoteRttMs(),
+        holdMs: LEASE_LIMITS.holdMs + ROUND_TRIPS.hold * view.remoteRttMs(),
+      },
     });
     this.holder = new Leaseholder(this.holderDeps());
   }

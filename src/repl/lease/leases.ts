@@ -20,7 +20,7 @@ import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { JournalOutcome } from './journal-round.ts';
 import { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, writeJournal } from './lease-deps.ts';
-import { LEASE_LIMITS } from './lease-limits.ts';
+import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { decodeMessage, encodeMessage, kind } from './lease-message.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
@@ -80,9 +80,10 @@ export class Leases implements RowLeases {
       for (const member of view.owners(home).current) if (member !== view.self) deps.suspect(member, slots);
     };
     coordinator.leases = this;
-    this.unsubscribe = view.onTopology(() =>
-      this.closeWhere(({ owners, span }) => view.owners(span.home) !== owners || !this.spans.isInForce(span)),
-    );
+    this.unsubscribe = view.onTopology((next, previous) => {
+      this.closeWhere(({ owners, span }) => view.owners(span.home) !== owners || !this.spans.isInForce(span));
+      if (previous !== undefined && next.lost.length > previous.lost.length) this.revokeAll();
+    });
     this.reviewTimer = env.timers.every(LEASE_LIMITS.reviewMs, () => {
       for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
     });
@@ -327,6 +328,11 @@ export class Leases implements RowLeases {
     for (const lease of this.leases.values()) if (isWanted(lease)) lease.step({ kind: 'close' });
   }
 
+  /** Ends every lease that this replica knows. Unlike a move, the loss of a data centre has not waited for them. */
+  private revokeAll(): void {
+    for (const { home, id } of this.deps.owner.journals.opened) this.requestClose(home, id);
+  }
+
   /**
    * Gets the journal `id` closed, because a request waits for rows that the journal covers. The leaseholder is asked
    * first. If it is unreachable or does not close the journal in time, this node revokes the lease.
@@ -345,7 +351,7 @@ export class Leases implements RowLeases {
       return;
     }
     this.deps.tell(leaseholder, encodeMessage({ kind: kind.WANTED, slot: home, version: id }));
-    env.timers.after(LEASE_LIMITS.revokeAfterMs, () => {
+    env.timers.after(LEASE_LIMITS.revokeAfterMs + ROUND_TRIPS.revoke * view.remoteRttMs(), () => {
       if (!this.isClosed && owner.journals.has(home, id)) this.revoker.revoke(home);
     });
   }

@@ -66,7 +66,7 @@ const NO_SLOTS: readonly number[] = [];
 export interface OwnerJournalsDeps extends EntryRowsDeps {
   readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
   readonly promises: PromiseTable;
-  readonly view: Pick<ClusterView, 'topology'>;
+  readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs'>;
 }
 
 export class OwnerJournals implements RowListener {
@@ -417,7 +417,8 @@ export class OwnerJournals implements RowListener {
       else {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
-        const line = (): WaitingLine => new WaitingLine(this.deps.timers, () => this.onCloseWanted(slot, id));
+        const line = (): WaitingLine =>
+          new WaitingLine(this.deps.timers, this.deps.view.remoteRttMs(), () => this.onCloseWanted(slot, id));
         this.open.set(slot, { home: slot, id, slots, pending, readers: line(), others: line() });
         for (const each of slots) {
           this.covers[each] = slot + 1;
@@ -450,11 +451,15 @@ export class OwnerJournals implements RowListener {
     if (open === undefined) return undefined;
     this.open.delete(slot);
     stopTimers(open);
+    const mayHide = open.slots !== NO_SLOTS && (this.deps.view.topology?.lost.length ?? 0) > 0;
     for (const each of open.slots) {
       if (this.covers[each] !== slot + 1) continue;
       this.covers[each] = 0;
-      this.states[each] = state;
+      // The loss of a data centre merges replica sets while their journals are open. A wide journal that was read from
+      // disk afterwards may then have hidden the journals of other slots, so these are looked up again.
+      this.states[each] = mayHide ? slotState.UNKNOWN : state;
     }
+    if (mayHide) this.homesKnown = 0;
     return open;
   }
 

@@ -82,7 +82,7 @@ export interface OwnerOptions {
    * that ceiling, so it is at least every promise made before the restart.
    */
   readonly promisedBefore: Version;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'onTopology'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'onTopology' | 'remoteRttMs'>;
   /** The caches for large collections (cell-memory.ts), which the replica keeps up to date. */
   readonly cells?: CellMemory;
   /** A listener that is called for every row that is written. */

@@ -22,18 +22,21 @@ export interface Waiter {
 export class WaitingLine {
   private readonly timers: Pick<Timers, 'after'>;
   private readonly requestClose: () => void;
+  private readonly closeAfterMs: number;
   private waiting: Waiter[] = [];
   private timer: Timer | undefined = undefined;
   private serving: Promise<void> | undefined = undefined;
 
-  constructor(timers: Pick<Timers, 'after'>, requestClose: () => void) {
+  /** The outcome of an entry follows it by one round trip of the leaseholder, which may take `remoteRttMs`. */
+  constructor(timers: Pick<Timers, 'after'>, remoteRttMs: number, requestClose: () => void) {
+    this.closeAfterMs = CLOSE_AFTER_MS + remoteRttMs;
     this.timers = timers;
     this.requestClose = requestClose;
   }
 
   add(waiter: Waiter): void {
     this.waiting.push(waiter);
-    this.timer ??= this.timers.after(CLOSE_AFTER_MS, () => this.onTimeout(CLOSE_AFTER_MS));
+    this.timer ??= this.timers.after(this.closeAfterMs, () => this.onTimeout(this.closeAfterMs));
   }
 
   private onTimeout(waitedMs: number): void {

@@ -60,7 +60,7 @@ export class Tally {
     return !this.isQuorum(this.all & ~no);
   }
 
-  private maskOf(members: readonly MemberId[]): number {
+  maskOf(members: readonly MemberId[]): number {
     let mask = 0;
     for (const member of members) mask |= this.bitOf(member);
     return mask;
@@ -80,6 +80,19 @@ export function tallyOf(owners: Owners): Tally {
     tallies.set(owners, tally);
   }
   return tally;
+}
+
+class UnanimousTally extends Tally {
+  override isQuorum(mask: number): boolean {
+    return this.isAll(mask);
+  }
+}
+
+/** Returns a set of acceptors whose only quorum is all of them. */
+export function unanimous(members: readonly MemberId[]): Owners {
+  const owners = { current: members, incoming: [] };
+  tallies.set(owners, new UnanimousTally(owners));
+  return owners;
 }
 
 /** Whether the members in `mask` are a majority of those in `of`. Returns false if `of` is empty. */

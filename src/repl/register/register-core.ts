@@ -409,7 +409,8 @@ export class RegisterCore<V, C, R> {
   private judgePrepare(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
     if (!attempt.isPromised) {
       if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.backOff(work, nowMs);
-    } else if (wantsAll(work, attempt, this.deps.looks)) work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS);
+    } else if (wantsAll(work, attempt, this.deps.looks))
+      work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS + (this.deps.remoteRttMs?.() ?? 0));
     else this.promised(work, attempt, nowMs);
   }
 
@@ -588,7 +589,7 @@ export class RegisterCore<V, C, R> {
   /** Backs off exponentially and with jitter, so that one of several competing proposers succeeds. */
   private backOff(work: RowWork<V, C, R>, nowMs: number): void {
     this.attempts.end(work);
-    work.dueMs = nowMs + backoffMs(work.tries++, this.deps.random());
+    work.dueMs = nowMs + backoffMs(work.tries++, this.deps.random(), this.deps.remoteRttMs?.());
   }
 
   // --- helpers -------------------------------------------------------------------------------------------------------

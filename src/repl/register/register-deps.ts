@@ -52,6 +52,8 @@ export interface RegisterDeps<V, C, R> {
   needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
   /** Returns the extra time that a phase is allowed for sending this state to the replicas. The default is 0. */
   transferMs?(value: V | undefined): number;
+  /** Returns the round trip to the farthest data centre. The default is 0. */
+  remoteRttMs?(): number;
   /**
    * Runs the handlers of these writes in order on `value`, which has the version `built`. `modified` is the version to
    * record as the row's modification time: the ballot, or a fresh version if the ballot is old. Instead of a result,

@@ -50,7 +50,13 @@ export const DEFAULT_LIMITS: RegisterLimits = {
   tickMs: REGISTER_TICK_MS,
 };
 
-/** Returns the backoff before attempt `tries` + 1. `chance`, in [0, 1), adds a jitter of ±50 %. */
-export function backoffMs(tries: number, chance: number): number {
-  return Math.min(MAX_BACKOFF_MS, BACKOFF_MS * 2 ** Math.min(tries, 20)) * (0.5 + chance);
+/**
+ * Returns the backoff before attempt `tries` + 1. `chance`, in [0, 1), adds a jitter of ±50 %.
+ *
+ * A competing proposer needs two round trips to finish. So between data centres, repeated refusals add a random wait
+ * of up to that long, and more after further ones. The first refusal usually means only that the ballot was too low.
+ */
+export function backoffMs(tries: number, chance: number, remoteRttMs = 0): number {
+  const remoteMs = 2 * Math.min(tries, 2) * remoteRttMs * chance;
+  return Math.min(MAX_BACKOFF_MS, BACKOFF_MS * 2 ** Math.min(tries, 20)) * (0.5 + chance) + remoteMs;
 }

@@ -6,6 +6,8 @@
  * where it stopped.
  */
 
+import { centreText, lossOf, membersIn, unreachableCentres } from '../../cluster/centres.ts';
+import type { Member } from '../../cluster/member.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
@@ -29,6 +31,7 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
   const { keeper, register, name, deadlineMs } = options;
   const member = keeper.topology?.members.find((each) => each.identity === name);
   if (keeper.topology === undefined || member === undefined) return;
+  checkCentres(keeper.topology, member, (id) => keeper.isHealthy(id));
   const owned = slotsOf(keeper.topology, member.id);
   if (owned > 0) {
     if (keeper.isHealthy(member.id) && member.weight > 0) {
@@ -50,6 +53,18 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
     const next = await register.change(removing(name), deadlineMs);
     if (!next.members.some((each) => each.identity === name)) return;
   }
+}
+
+/** Throws if the removal could never finish, because the majority that it needs is in an unreachable data centre. */
+function checkCentres(topology: Topology, member: Member, isHealthy: (id: number) => boolean): void {
+  const centres = unreachableCentres(topology, isHealthy);
+  const { stopsTopology, slotsStopped } = lossOf(topology, membersIn(topology, centres));
+  if (!stopsTopology && !(slotsStopped > 0 && centres.includes(member.dataCentre))) return;
+  const names = centres.map(centreText);
+  throw new TopologyError(
+    'refused',
+    `no node of the data centre ${names.join(' or ')} is reachable, and the other nodes lack a majority; if it is lost for good, start with KV.FORGETCENTRE DRYRUN ${names.join(' ')}`,
+  );
 }
 
 /** Returns a plan that sets the member's weight to 0, so that the rebalancer moves its slots away. */

@@ -21,6 +21,7 @@ import { EMPTY } from '../../util/bytes.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
+import { allowanceMs } from '../../cluster/bus-silence.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { type Capability, type CapabilitySet, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -79,6 +80,8 @@ export class TopologyKeeper implements ClusterView {
   private readonly bus: KeeperOptions['bus'];
   private readonly isGone: (name: NodeName) => boolean;
   private members: ReadonlyMap<MemberId, Member> = new Map();
+  /** The members in other data centres than this node's. */
+  private remote: readonly Member[] = [];
   /**
    * The document of the single-node cluster that this node is leaving. It is set by `withdraw`, and cleared when the
    * next document takes effect.
@@ -125,6 +128,11 @@ export class TopologyKeeper implements ClusterView {
     return this.topology === undefined ? 0 : this.topology.epoch;
   }
 
+  /** The epoch of the newest document that is known to be chosen, even if it is not durable yet. */
+  get newestEpoch(): number {
+    return this.newest?.epoch ?? 0;
+  }
+
   get clusterId(): string | undefined {
     return this.topology?.clusterId;
   }
@@ -163,6 +171,14 @@ export class TopologyKeeper implements ClusterView {
 
   rttMs(id: MemberId): number {
     return id === this.self ? 0 : this.bus.rttMs(this.nameOf(id));
+  }
+
+  remoteRttMs(): number {
+    let longest = 0;
+    for (const { identity } of this.remote) {
+      if (this.bus.isHealthy(identity)) longest = Math.max(longest, allowanceMs(this.bus.rttMs(identity)));
+    }
+    return longest;
   }
 
   learn(from: MemberId, epoch: number): void {
@@ -327,10 +343,13 @@ export class TopologyKeeper implements ClusterView {
     this.bySlot = undefined;
     this.members = new Map(next.members.map((member) => [member.id, member]));
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
+    const centre = this.members.get(this.self)?.dataCentre;
+    this.remote = next.members.filter(({ dataCentre }) => dataCentre !== centre);
     // A node that CLUSTER FORGET has removed (`self` is 0) owns nothing. It counts as `isShared`, so that it sends
-    // every request to the members.
+    // every request to the members. The only survivor of a lost data centre counts too, because its rows may have locks
+    // and open journals, which only the replicated path resolves.
     const isMoving = next.slots.some(({ owners }) => owners.incoming.length > 0);
-    this.isShared = next.members.length > 1 || isMoving || this.self === 0;
+    this.isShared = next.members.length > 1 || isMoving || this.self === 0 || next.lost.length > 0;
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
     if (wasMember && this.self === 0) {
       this.env.log.warn('this node was removed from its cluster by CLUSTER FORGET', { epoch: next.epoch });
@@ -371,7 +390,7 @@ export class TopologyKeeper implements ClusterView {
   private takeFetched(from: NodeName, payload: Uint8Array): void {
     try {
       const next = decodeTopology(payload);
-      if (next.clusterId === this.newest?.clusterId) void this.adopt(next);
+      if (next.clusterId === this.newest?.clusterId && knowsLosses(next, this.newest)) void this.adopt(next);
       else this.env.log.error('ignored a topology document of another cluster', { from, cluster: next.clusterId });
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
@@ -387,6 +406,12 @@ export class TopologyKeeper implements ClusterView {
     });
     this.timers.add(timer);
   }
+}
+
+/** Whether `next` lists all members that `known` lists as lost. If not, a lost data centre has made it on its own. */
+function knowsLosses(next: Topology, known: Topology): boolean {
+  const listed = new Set(next.lost.map(({ identity }) => identity));
+  return next.epoch <= known.epoch || known.lost.every(({ identity }) => listed.has(identity));
 }
 
 /** Returns the member's `host:busPort`. */

@@ -23,6 +23,7 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import type { Owners } from '../../cluster/owners.ts';
 import { adoptTopology, applyChanges, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
@@ -119,6 +120,8 @@ export class TopologyRegister {
    * The topology document on which the current attempt builds. The attempt asks the voters that this document names.
    */
   private basis: Topology | undefined = undefined;
+  /** Replaces the document's voters while `changeWith` runs. */
+  private acceptorsOf: ((topology: Topology) => Owners) | undefined = undefined;
   private waiting: Planned[] = [];
   /** Whether a batch of changes is being proposed, or is chosen and waits for this node to store the new document. */
   private isBusy = false;
@@ -143,7 +146,7 @@ export class TopologyRegister {
         random: () => env.random.next(),
         owners: () => {
           this.basis = must(keeper.topology, 'only a member changes the topology');
-          return this.basis.voters;
+          return this.acceptorsOf?.(this.basis) ?? this.basis.voters;
         },
         // No check is needed here: requests carry the epoch of `basis`, and a voter at a later epoch answers `stale`.
         mayAccept: () => true,
@@ -167,6 +170,24 @@ export class TopologyRegister {
       this.waiting.push({ plan, deadlineMs, resolve, reject });
       this.begin();
     });
+  }
+
+  /**
+   * Like `change`, but asks other acceptors than the document's voters. So do this node's other changes meanwhile, which
+   * would otherwise hold this one up. Requires: the acceptors' quorum intersects every quorum that can still form.
+   */
+  async changeWith(
+    acceptorsOf: (topology: Topology) => Owners,
+    plan: TopologyPlan,
+    deadlineMs: number,
+  ): Promise<Topology> {
+    assert(this.acceptorsOf === undefined, 'only one change at a time replaces the voters');
+    this.acceptorsOf = acceptorsOf;
+    try {
+      return await this.change(plan, deadlineMs);
+    } finally {
+      this.acceptorsOf = undefined;
+    }
   }
 
   /** Cancels the timers. The promises of unfinished changes never settle. */

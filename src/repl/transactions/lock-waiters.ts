@@ -7,6 +7,20 @@
 import type { Timer, Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 
+/** How long a key's coordinator waits for a lock to be released before the lock's transaction record is checked. */
+const LOCK_WAIT_MS = 30;
+
+/**
+ * The round trips between data centres that are added to the wait. A request that left the queue too early would lose
+ * its turn, and a nearer node could starve it.
+ */
+const ROUND_TRIPS = {
+  /** For the lock's transaction to commit and write the row. */
+  transaction: 6,
+  /** For a write that is removing the lock already. */
+  write: 2,
+} as const;
+
 interface Waiter {
   readonly ended: (isWoken: boolean) => void;
   timer: Timer | undefined;
@@ -14,14 +28,19 @@ interface Waiter {
 
 export class LockWaiters {
   private readonly timers: Timers;
+  private readonly remoteRttMs: () => number;
   private readonly rows = new Map<RowName, Waiter[]>();
 
-  constructor(timers: Timers) {
+  constructor(timers: Timers, remoteRttMs: () => number) {
     this.timers = timers;
+    this.remoteRttMs = remoteRttMs;
   }
 
-  /** Resolves to true when a lock on the row is released, or to false after `maxMs`. */
-  wait(row: RowName, maxMs: number): Promise<boolean> {
+  /** Resolves to true when a lock on the row is released, or to false after a timeout. `leftMs` is the request's time. */
+  wait(row: RowName, awaited: keyof typeof ROUND_TRIPS, leftMs: number): Promise<boolean> {
+    // Half of the time is kept for resolving the lock, in case its node has died.
+    const maxMs =
+      LOCK_WAIT_MS + Math.min(ROUND_TRIPS[awaited] * this.remoteRttMs(), Math.max(0, Math.floor(leftMs / 2)));
     return new Promise((resolve) => {
       const waiter: Waiter = { ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);

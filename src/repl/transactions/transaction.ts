@@ -64,6 +64,13 @@ import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-
 export const LOCK_MS = 500;
 
 /**
+ * The round trips between data centres that one step may take: it is forwarded to the row's coordinator, which needs a
+ * PREPARE and an ACCEPT. A transaction holds its locks for two steps before it is decided, and may wait for a third.
+ */
+const STEP_ROUND_TRIPS = 3;
+const LOCK_ROUND_TRIPS = 3 * STEP_ROUND_TRIPS;
+
+/**
  * The longest time that other nodes wait before they abort an undecided transaction. It limits how long the locks of a
  * dead node can block other transactions.
  */
@@ -124,6 +131,8 @@ export interface TransactionDeps extends LockingDeps, RecordPoolDeps {
    * cannot issue a timestamp at the moment.
    */
   newId(): Version;
+  /** Returns the round trip to the farthest data centre. The default is 0. */
+  remoteRttMs?(): number;
 }
 
 /** A transaction with the rows that it is known to need. */
@@ -194,7 +203,7 @@ export class Transactions {
   private async runOne(transaction: TransactionRun, entered?: Ticket): Promise<TransactionOutcome> {
     const { deps } = this;
     const rows = new Map(transaction.rows);
-    let lockMs = transaction.inParts === undefined ? LOCK_MS : MAX_LOCK_MS;
+    let lockMs = transaction.inParts === undefined ? LOCK_MS + this.remoteMs(LOCK_ROUND_TRIPS) : MAX_LOCK_MS;
     let ticket = entered;
     let mayScout = transaction.scouts === true || rows.size === 0;
     for (let round = 0; round < MAX_ROUNDS;) {
@@ -580,7 +589,11 @@ export class Transactions {
         throw error;
       });
     });
-    await Promise.race([work.catch(() => undefined), this.deps.sleep(APPLY_WAIT_MS)]);
+    await Promise.race([work.catch(() => undefined), this.deps.sleep(APPLY_WAIT_MS + this.remoteMs(STEP_ROUND_TRIPS))]);
+  }
+
+  private remoteMs(roundTrips: number): number {
+    return roundTrips * (this.deps.remoteRttMs?.() ?? 0);
   }
 }
 

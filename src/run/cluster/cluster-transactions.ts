@@ -34,7 +34,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import { NOT_BEGUN } from './codecs/forward-codec.ts';
 import { LockHolders } from './lock-holders.ts';
 import { route, type RouteView } from './route.ts';
-import { answerTo, LOCK_WAIT_MS, OpTask } from './row-op-task.ts';
+import { answerTo, OpTask } from './row-op-task.ts';
 
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
@@ -71,7 +71,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.view = options.view;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
-    this.waiters = new LockWaiters(options.env.timers);
+    this.waiters = new LockWaiters(options.env.timers, () => this.remoteRttMs());
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
     options.coordinator.lookElsewhere = this.look;
@@ -134,6 +134,10 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   nowMs(): number {
     return this.coordinator.nowMs();
+  }
+
+  remoteRttMs(): number {
+    return this.view.remoteRttMs();
   }
 
   wallMs(): number {
@@ -243,7 +247,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     const { protocol } = this;
     const lock = lockOfState(state);
     const waited = async (): Promise<boolean> => {
-      if (await this.waiters.wait(row, LOCK_WAIT_MS)) return this.nowMs() < deadlineMs;
+      if (await this.waiters.wait(row, 'transaction', deadlineMs - this.nowMs())) return this.nowMs() < deadlineMs;
       const resolution = await protocol.resolveLock(row, lock, deadlineMs);
       if (this.nowMs() >= deadlineMs) return false;
       if (resolution !== 'gone') await this.sleep(protocol.waitMs());

@@ -18,9 +18,6 @@ import { lacksCells } from '../../keyspace/state/row-upload.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { encodeForwardAnswer, outcomeOf } from './codecs/forward-codec.ts';
 
-/** How long a key's coordinator waits for a lock to be released before the lock's transaction record is checked. */
-export const LOCK_WAIT_MS = 30;
-
 export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
   if (outcome.kind !== 'done') return encodeForwardAnswer(outcome);
   const reply = encodeRowOpResult(outcome.reply, op.lock.id);
@@ -115,7 +112,9 @@ export class OpTask implements RowTask, ForwardTask {
    * Waits for another transaction's lock, then tries again. After a wait that timed out, the step does not wait again.
    */
   private async wait(): Promise<void> {
-    this.hasWaited = !(await this.waiters.wait(this.row, LOCK_WAIT_MS));
+    // A request that may not wait is out of row order, so a long wait could be a deadlock.
+    const awaited = this.op.kind === 'lock' && this.op.waits ? 'transaction' : 'write';
+    this.hasWaited = !(await this.waiters.wait(this.row, awaited, this.deadlineMs - this.coordinator.nowMs()));
     this.runHere();
   }
 

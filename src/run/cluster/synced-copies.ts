@@ -103,7 +103,7 @@ export class SyncedCopies {
   private holdersOf(row: RowName, version: Version): Promise<MemberId[]> {
     const { view, runs } = this.deps;
     return new Promise((resolve) => {
-      runs.holders(row, version, runs.nowMs() + HOLDERS_MS, (mask, isLast) => {
+      runs.holders(row, version, runs.nowMs() + HOLDERS_MS + view.remoteRttMs(), (mask, isLast) => {
         const tally = tallyOf(view.owners(slotOfRow(row)));
         const has = (id: MemberId): boolean => (mask & tally.bitOf(id)) !== 0;
         const isDone = isLast || tally.members.every((id) => has(id) || (id !== view.self && !view.isHealthy(id)));

@@ -7,6 +7,7 @@ import { maxOf } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
+import { ofCentres } from './centres.ts';
 import { cli, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
 import {
@@ -47,6 +48,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
   const asked = nodes.find((node) => isThere(node) && node.failure === undefined);
   return [
     ...ofCluster(facts),
+    ...ofCentres(facts),
     ...nodes.flatMap((node) => ofNode(node, nodes, asked)),
     ...ofNotServing(facts),
     ...ofLostCopies(facts),

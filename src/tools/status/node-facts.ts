@@ -14,6 +14,8 @@ export interface Member {
   readonly status: string;
   readonly isReachable: boolean;
   readonly votes: boolean;
+  /** Absent if the node has no `data-centre`. */
+  readonly dataCentre?: string;
   readonly slots: number;
   /** Share of the slots of which it has a copy, 0 to 1. */
   readonly slotsShare: number;
@@ -161,6 +163,7 @@ export function membersIn(reply: Answer, isTls = false): Member[] {
       status: text('status'),
       isReachable: text('reachable') === '1',
       votes: text('votes') === '1',
+      ...(text('data-centre') === '' ? {} : { dataCentre: text('data-centre') }),
       slots: Number(text('slots')),
       slotsShare: Number(text('slots-share')),
       version: text('version'),

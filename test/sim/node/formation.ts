@@ -12,7 +12,9 @@ import { keepFormation, keptFormation } from './formation-cache.ts';
 import { isSettled } from './inside.ts';
 import { Machine } from './machine.ts';
 import { SimNetwork } from './network.ts';
-import { argumentsOf, machineName } from './setting.ts';
+import { argumentsOf, machineName, type Setting } from './setting.ts';
+
+type Shape = Pick<Setting, 'nodes' | 'replicas' | 'centres'>;
 
 export interface Formation {
   /** By index of the machine. */
@@ -30,8 +32,8 @@ const SEED = 20_261_121;
 
 const formations = new Map<string, Promise<Formation>>();
 
-export function formationOf(setting: { nodes: number; replicas: number }): Promise<Formation> {
-  const name = `${setting.nodes}-${setting.replicas}-${SLOT_COUNT}`;
+export function formationOf(setting: Shape): Promise<Formation> {
+  const name = `${setting.nodes}-${setting.replicas}-${SLOT_COUNT}${setting.centres?.slice(0, setting.nodes).join('') ?? ''}`;
   let formation = formations.get(name);
   if (formation === undefined) {
     formation = keptOrFormed(name, setting);
@@ -40,7 +42,7 @@ export function formationOf(setting: { nodes: number; replicas: number }): Promi
   return formation;
 }
 
-async function keptOrFormed(name: string, setting: { nodes: number; replicas: number }): Promise<Formation> {
+async function keptOrFormed(name: string, setting: Shape): Promise<Formation> {
   const kept = keptFormation(name);
   if (kept !== undefined) return kept;
   const formation = await form(setting);
@@ -48,7 +50,7 @@ async function keptOrFormed(name: string, setting: { nodes: number; replicas: nu
   return formation;
 }
 
-async function form({ nodes, replicas }: { nodes: number; replicas: number }): Promise<Formation> {
+async function form({ nodes, replicas, centres }: Shape): Promise<Formation> {
   const loop = new EventLoop();
   const random = new Prng(SEED);
   const network = new SimNetwork({ loop, random: random.split('network') });
@@ -72,6 +74,7 @@ async function form({ nodes, replicas }: { nodes: number; replicas: number }): P
       requestTimeoutMs: 1_000,
       copyThreshold: 1024 * 1024,
       seeds,
+      centres,
     });
     const machine = new Machine(world, { name: machineName(index), args, skewMs: 0, drift: 0 });
     machine.disk.faults = { ...machine.disk.faults, slowness: 0.1 };

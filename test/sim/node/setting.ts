@@ -20,6 +20,8 @@ export interface Setting {
   readonly isDirect?: boolean;
   /** Strings of a few hundred bytes are stored in pieces. */
   readonly hasSmallPieces?: boolean;
+  /** The `data-centre` of each machine, by index. */
+  readonly centres?: readonly string[] | undefined;
   /** Nodes to join at; a node without any founds a cluster, unless its disk knows one. */
   readonly seeds: readonly string[];
 }
@@ -34,6 +36,7 @@ export function argumentsOf(setting: Setting): string[] {
     appendfsync: setting.appendfsync,
     'memtable-size': '1mb',
     ...(setting.hasSmallPieces === true ? SMALL_PIECES : {}),
+    ...(setting.centres === undefined ? {} : { 'data-centre': setting.centres[setting.index] ?? '' }),
     ...clusterDirectives(setting),
   };
   return Object.entries(directives).flatMap(([name, value]) => [`--${name}`, value]);

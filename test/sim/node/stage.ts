@@ -36,6 +36,8 @@ export class Stage {
   readonly network: SimNetwork;
   readonly machines: Machine[] = [];
   readonly violations: string[] = [];
+  /** What the machines have done and logged. */
+  readonly events: string[] = [];
   private readonly operator: { readonly network: SimNetwork; readonly host: Host; readonly life: Life };
 
   private constructor(seed: number) {
@@ -52,23 +54,26 @@ export class Stage {
     isDirect?: boolean;
     hasSmallPieces?: boolean;
     later?: number;
+    replicas?: number;
+    requestTimeoutMs?: number;
+    /** The data centre of each machine, the later ones included. */
+    centres?: readonly string[];
   }): Promise<Stage> {
-    const { nodes, seed, later = 0 } = options;
+    const { nodes, seed, later = 0, replicas = Math.min(nodes, 3), requestTimeoutMs = 1_000, centres } = options;
     const stage = new Stage(seed);
-    const replicas = Math.min(nodes, 3);
-    const formation = nodes === 1 ? undefined : await formationOf({ nodes, replicas });
+    const formation = nodes === 1 ? undefined : await formationOf({ nodes, replicas, centres });
     stage.loop.wallOffsetMs += formation?.ms ?? 0;
     const world = {
       loop: stage.loop,
       network: stage.network,
       random: new Prng(seed),
-      note: () => {},
+      note: (event: string) => stage.events.push(event),
       violation: (what: string) => stage.violations.push(what),
     };
     const { appendfsync = 'always', copyThreshold = 1024 * 1024, isDirect = true, hasSmallPieces = false } = options;
-    const setting = { nodes, replicas, appendfsync, requestTimeoutMs: 1_000, copyThreshold, isDirect, hasSmallPieces };
+    const setting = { nodes, replicas, appendfsync, requestTimeoutMs, copyThreshold, isDirect, hasSmallPieces };
     for (let index = 0; index < nodes + later; index++) {
-      const args = argumentsOf({ ...setting, index, seeds: [machineName((index + 1) % nodes)] });
+      const args = argumentsOf({ ...setting, centres, index, seeds: [machineName((index + 1) % nodes)] });
       const name = machineName(index);
       stage.machines.push(new Machine(world, { name, args, skewMs: 0, drift: 0, image: formation?.images[index] }));
     }

@@ -9,6 +9,7 @@ import type { Topology } from '../../../cluster/topology.ts';
 import type { PortKind } from '../../client-connection.ts';
 import { formatHostPort } from '../../../config/cluster-options.ts';
 import { monotonicMs, type Env } from '../../../env/env.ts';
+import type { CentreForget } from '../../../repl/topology/centre-forget.ts';
 import { forgetMember } from '../../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../../repl/topology/topology-keeper.ts';
@@ -39,6 +40,7 @@ export interface ClusterFacadeOptions {
   readonly membership: Membership;
   readonly joining: TopologyJoin;
   readonly register: TopologyRegister;
+  readonly centres: Pick<CentreForget, 'dryRun' | 'forget'>;
   readonly bus: Pick<Bus, 'metrics' | 'onHealth'>;
   readonly version: string;
   /** Where clients reach this node. */
@@ -48,6 +50,8 @@ export interface ClusterFacadeOptions {
 }
 
 export class ClusterFacade {
+  /** Implements KV.FORGETCENTRE. */
+  readonly centres: ClusterFacadeOptions['centres'];
   private readonly env: ClusterFacadeOptions['env'];
   private readonly keeper: TopologyKeeper;
   private readonly membership: Membership;
@@ -66,6 +70,7 @@ export class ClusterFacade {
     this.membership = options.membership;
     this.joining = options.joining;
     this.register = options.register;
+    this.centres = options.centres;
     this.bus = options.bus;
     this.version = options.version;
     this.ownPorts = () => options.ports();

@@ -1,0 +1,284 @@
+/**
+ * KV.FORGETCENTRE: the survivors remove the members of lost data centres, although they may have no majority of the
+ * voters or of a slot's replicas. See docs/design/centres.md.
+ *
+ * ```
+ * SURVEY   every survivor answers, and none reaches a lost member; a dry run ends here
+ * FENCE    every survivor durably refuses the lost members (lost-members.ts)
+ * CHANGE   one CASPaxos round on the topology, in which all surviving voters replace the majority
+ * SPREAD   every survivor puts the new document in force
+ * ```
+ *
+ * Why the survivors agree on one document: after the fence, any quorum that a survivor can still complete includes a
+ * surviving voter, and so intersects the quorum of all of them. A document that was chosen before the fence is either
+ * known to a survivor, and is then adopted first, or never will be.
+ *
+ * Every step is idempotent, so the command can be repeated at any survivor after a failure.
+ */
+
+import { maxOf, minOf } from '../../util/arrays.ts';
+import { must } from '../../util/assert.ts';
+import { copyOf, utf8 } from '../../util/bytes.ts';
+import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
+import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
+import { centreNames, centreText, type Loss, lossOf, membersIn } from '../../cluster/centres.ts';
+import { priority } from '../../cluster/frame.ts';
+import type { Member } from '../../cluster/member.ts';
+import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import type { Topology, TopologyChange } from '../../cluster/topology.ts';
+import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
+import { unanimous } from '../register/quorum.ts';
+import {
+  type CentreAnswer,
+  type CentreRequest,
+  decodeCentreAnswer,
+  decodeCentreRequest,
+  encodeCentreAnswer,
+  encodeCentreRequest,
+} from './centre-message.ts';
+import type { LostMembers } from './lost-members.ts';
+import { slotsOf } from './topology-forget.ts';
+import type { TopologyKeeper } from './topology-keeper.ts';
+import { TopologyError, type TopologyRegister } from './topology-register.ts';
+
+/** How long a survivor may take to answer. It may first have to fetch and store a topology document. */
+const ANSWER_TIMEOUT_MS = 5_000;
+
+/** How long the command may take before it tells the operator to repeat it. */
+const COMMAND_TIMEOUT_MS = 20_000;
+
+/** The pause before the survivors are asked again, while this node fetches a newer document from one of them. */
+const CATCH_UP_MS = 100;
+
+export interface CentreForgetOptions {
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly keeper: TopologyKeeper;
+  readonly register: Pick<TopologyRegister, 'changeWith'>;
+  readonly lostMembers: LostMembers;
+  readonly bus: Pick<Bus, 'request' | 'isHealthy' | 'expel'>;
+  readonly hlc: Pick<Hlc, 'newest' | 'observe'>;
+}
+
+/** What the command has done, or would do. */
+export interface CentreReport extends Loss {
+  readonly lost: readonly Member[];
+  readonly survivors: readonly Member[];
+}
+
+/** The two sides of one topology document. */
+interface Sides {
+  readonly topology: Topology;
+  readonly lost: readonly Member[];
+  readonly survivors: readonly Member[];
+}
+
+export class CentreForget {
+  private readonly options: CentreForgetOptions;
+  private isRunning = false;
+
+  constructor(options: CentreForgetOptions) {
+    this.options = options;
+  }
+
+  /** Checks that the centres could be declared lost, and changes nothing. Rejects with a `TopologyError`. */
+  async dryRun(centres: readonly string[]): Promise<CentreReport> {
+    return reportOf(await this.survey(centres, this.nowMs() + COMMAND_TIMEOUT_MS));
+  }
+
+  /** Declares the centres lost. Resolves once every survivor uses the new topology. Rejects with a `TopologyError`. */
+  async forget(centres: readonly string[]): Promise<CentreReport> {
+    if (this.isRunning) throw new TopologyError('no-quorum', 'this node is declaring a data centre lost already');
+    this.isRunning = true;
+    try {
+      return await this.run(centres, this.nowMs() + COMMAND_TIMEOUT_MS);
+    } finally {
+      this.isRunning = false;
+    }
+  }
+
+  private async run(centres: readonly string[], deadlineMs: number): Promise<CentreReport> {
+    const { env, hlc, register } = this.options;
+    for (;;) {
+      const sides = await this.survey(centres, deadlineMs);
+      if (changesFor(sides.topology, centres).length === 0) return reportOf(sides);
+      const answers = await this.askAll(sides, 'fence');
+      // A survivor may still complete a round in which only lost voters have promised. This node's ballots must be
+      // higher than that round's.
+      if (!hlc.observe(maxOf(answers.map(({ stamp }) => stamp)))) {
+        throw new TopologyError('no-quorum', "a survivor's clock is ahead of this node's; repeat the command");
+      }
+      if (answers.some(({ epoch }) => epoch > sides.topology.epoch)) continue;
+      // A later document may have members that have not been asked. They must be fenced, or must fence, first.
+      const isFenced = (topology: Topology): boolean => hasSameSides(topology, sides, centres);
+      const next = await register.changeWith(
+        (topology) => (isFenced(topology) ? survivingVoters(topology, sides.survivors) : topology.voters),
+        (topology) => (isFenced(topology) ? changesFor(topology, centres) : []),
+        deadlineMs,
+      );
+      if (changesFor(next, centres).length > 0) continue;
+      const report = reportOf(sides);
+      const { slotsAtRisk, slotsWithoutReplica } = report;
+      env.log.warn('declared data centres lost', { centres: centres.join(), slotsAtRisk, slotsWithoutReplica });
+      await this.askAll(sides, 'survey');
+      return report;
+    }
+  }
+
+  /** Returns the sides of the newest document that any survivor has. Throws unless the centres may be declared lost. */
+  private async survey(centres: readonly string[], deadlineMs: number): Promise<Sides> {
+    while (this.nowMs() < deadlineMs) {
+      const sides = this.sidesOf(centres);
+      const answers = await this.askAll(sides, 'survey');
+      // Once one survivor has fenced a member there is no way back, so an interrupted command must be able to finish
+      // even if that member has returned.
+      const fenced = new Set(answers.flatMap((answer) => answer.fenced));
+      const reachable = new Set(answers.flatMap((answer) => answer.reachable));
+      const alive = sides.lost.find(({ identity }) => reachable.has(identity) && !fenced.has(identity));
+      if (alive !== undefined) {
+        const centre = centreText(alive.dataCentre);
+        throw new TopologyError('refused', `the data centre ${centre} is not lost: ${addressOf(alive)} is reachable`);
+      }
+      if (answers.every(({ epoch }) => epoch <= sides.topology.epoch)) return sides;
+      await sleep(this.options.env.timers, CATCH_UP_MS);
+    }
+    throw new TopologyError('no-quorum', 'the survivors did not agree on the topology in time; repeat the command');
+  }
+
+  private sidesOf(centres: readonly string[]): Sides {
+    const { keeper } = this.options;
+    const { topology, self } = keeper;
+    if (topology === undefined || self === 0) throw new TopologyError('refused', 'this node is not a cluster member');
+    const known = centreNames(topology);
+    const unknown = centres.find((name) => !known.includes(name) && !topology.lost.some((m) => m.dataCentre === name));
+    if (unknown !== undefined) {
+      const names = known.map(centreText).join(', ');
+      throw new TopologyError('refused', `no member is in the data centre ${centreText(unknown)}; there are: ${names}`);
+    }
+    if (centres.includes(keeper.memberOf(self).dataCentre)) {
+      throw new TopologyError('refused', 'a node cannot declare its own data centre lost');
+    }
+    const lost = membersIn(topology, centres);
+    const survivors = survivorsOf(topology, centres);
+    if (survivors.every(({ weight }) => weight === 0)) {
+      throw new TopologyError('refused', 'no survivor could take over the slots, because all have weight 0');
+    }
+    return { topology, lost, survivors };
+  }
+
+  /** Asks every survivor, this node included. Throws unless all of them answer. */
+  private async askAll({ lost, survivors }: Sides, kind: CentreRequest['kind']): Promise<CentreAnswer[]> {
+    const { keeper } = this.options;
+    for (const member of survivors) {
+      if (!keeper.isHealthy(member.id)) throw silence(member);
+      if (!keeper.supports(member.id, 'lost-centres')) {
+        throw new TopologyError('refused', `the survivor ${addressOf(member)} runs an earlier release; upgrade it`);
+      }
+    }
+    const request = { kind, names: lost.map(({ identity }) => identity) };
+    const answers = await Promise.all(survivors.map((member) => this.ask(member, request)));
+    return answers.map((answer, i) => {
+      const member = must(survivors[i], 'each answer is that of a survivor');
+      if (answer === undefined) throw silence(member);
+      keeper.learn(member.id, answer.epoch);
+      return answer;
+    });
+  }
+
+  private async ask({ id, identity }: Member, request: CentreRequest): Promise<CentreAnswer | undefined> {
+    const { bus, keeper } = this.options;
+    if (id === keeper.self) return await this.answer(request).catch(() => undefined);
+    const outgoing = {
+      method: busMethod.LOST_CENTRE,
+      priority: priority.CONTROL,
+      deadlineMs: this.nowMs() + ANSWER_TIMEOUT_MS,
+      epoch: keeper.epoch,
+      payload: encodeCentreRequest(request),
+    };
+    const payload = await new Promise<Uint8Array | undefined>((resolve) => {
+      bus.request(identity, outgoing, (outcome) => {
+        const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
+        resolve(isAnswer ? copyOf(outcome.message.payload) : undefined);
+      });
+    });
+    return payload === undefined ? undefined : decodeCentreAnswer(payload);
+  }
+
+  // --- as a survivor -----------------------------------------------------------------------------------------------
+
+  /** Handles LOST_CENTRE once the sender's document is in force here. Throws `DamagedError`. */
+  readonly onRequest = ({ message }: Arrival, answer: Answer): void => {
+    const request = decodeCentreRequest(message.payload);
+    const fail = (error: unknown): void => answer(utf8(messageOf(error)), METHOD_FAILED);
+    const isTaken = this.options.keeper.reach(message.epoch, () => {
+      this.answer(request).then((answered) => answer(encodeCentreAnswer(answered)), fail);
+    });
+    if (!isTaken) fail('too many requests wait for a newer topology');
+  };
+
+  private async answer({ kind, names }: CentreRequest): Promise<CentreAnswer> {
+    const { env, bus, hlc, keeper, lostMembers } = this.options;
+    if (kind === 'fence') {
+      const stored = lostMembers.fence(names);
+      bus.expel();
+      env.log.warn('KV.FORGETCENTRE: this node refuses the lost members from now on', { nodes: names.join() });
+      await stored;
+    }
+    return {
+      epoch: keeper.newestEpoch,
+      stamp: hlc.newest,
+      reachable: names.filter((name) => bus.isHealthy(name)),
+      fenced: names.filter((name) => lostMembers.has(name)),
+    };
+  }
+
+  private nowMs(): number {
+    return monotonicMs(this.options.env.clock);
+  }
+}
+
+/** Returns the changes that remove the centres' members. There are none while the rebalancer drains the last ones. */
+function changesFor(topology: Topology, centres: readonly string[]): TopologyChange[] {
+  const ids = membersIn(topology, centres)
+    .filter((member) => !isListed(topology, member) || slotsOf(topology, member.id) === 0)
+    .map(({ id }) => id);
+  if (ids.length === 0) return [];
+  const lose: TopologyChange = { kind: 'lose-members', ids };
+  return topology.features.includes('lost-centres') ? [lose] : [{ kind: 'add-feature', feature: 'lost-centres' }, lose];
+}
+
+function isListed({ lost }: Topology, member: Member): boolean {
+  return lost.some(({ identity }) => identity === member.identity);
+}
+
+/** A member that an earlier command has declared lost is no survivor, even if it is still being drained. */
+function survivorsOf(topology: Topology, centres: readonly string[]): Member[] {
+  return topology.members.filter((member) => !centres.includes(member.dataCentre) && !isListed(topology, member));
+}
+
+function hasSameSides(topology: Topology, { lost, survivors }: Sides, centres: readonly string[]): boolean {
+  const idsOf = (members: readonly Member[]): string => members.map(({ id }) => id).join();
+  return (
+    idsOf(membersIn(topology, centres)) === idsOf(lost) && idsOf(survivorsOf(topology, centres)) === idsOf(survivors)
+  );
+}
+
+/** The lowest-numbered survivor always takes part, so that two commands share an acceptor even if no voter survives. */
+function survivingVoters({ voters }: Topology, survivors: readonly Member[]): Owners {
+  const ids = survivors.map(({ id }) => id);
+  const lowest = minOf(ids);
+  return unanimous(ids.filter((id) => id === lowest || distinctOwners(voters).includes(id)));
+}
+
+function reportOf({ topology, lost, survivors }: Sides): CentreReport {
+  return { lost, survivors, ...lossOf(topology, lost) };
+}
+
+function silence(member: Member): TopologyError {
+  const reason = `the member ${addressOf(member)} in the data centre ${centreText(member.dataCentre)} does not answer`;
+  return new TopologyError('no-quorum', `${reason}; every survivor must take part, so repeat the command when it does`);
+}
+
+function addressOf({ host, port }: Member): string {
+  return `${host}:${port}`;
+}

@@ -1,0 +1,66 @@
+/**
+ * The bus method LOST_CENTRE, which KV.FORGETCENTRE sends to every survivor (centre-forget.ts). Big-endian.
+ *
+ * ```
+ * request  u8 1 survey, 2 fence | names of the members to be declared lost
+ * answer   u64 epoch | u64 stamp | names that are reachable | names that are fenced
+ * names    u16 count | text identity, for each
+ * ```
+ * Decoding any other bytes throws a `DamagedError`.
+ */
+
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
+
+const KINDS = ['survey', 'fence'] as const;
+
+export interface CentreRequest {
+  /** A survey changes nothing. */
+  readonly kind: (typeof KINDS)[number];
+  readonly names: readonly NodeName[];
+}
+
+export interface CentreAnswer {
+  /** The epoch of the newest chosen document that the survivor knows. */
+  readonly epoch: number;
+  /** An upper bound of the ballots that the survivor has issued. */
+  readonly stamp: number;
+  /** Those of the request's members that the survivor can reach. */
+  readonly reachable: readonly NodeName[];
+  /** Those of the request's members that the survivor refuses already. */
+  readonly fenced: readonly NodeName[];
+}
+
+export function encodeCentreRequest({ kind, names }: CentreRequest): Uint8Array {
+  return writeNames(new ByteWriter().u8(KINDS.indexOf(kind) + 1), names).finish();
+}
+
+export function decodeCentreRequest(bytes: Uint8Array): CentreRequest {
+  const reader = new ByteReader(bytes);
+  const kind = KINDS[reader.u8() - 1];
+  if (kind === undefined) throw new DamagedError('unknown kind of LOST_CENTRE request');
+  const names = readNames(reader);
+  reader.finish();
+  return { kind, names };
+}
+
+export function encodeCentreAnswer({ epoch, stamp, reachable, fenced }: CentreAnswer): Uint8Array {
+  return writeNames(writeNames(new ByteWriter().u64(epoch).u64(stamp), reachable), fenced).finish();
+}
+
+export function decodeCentreAnswer(bytes: Uint8Array): CentreAnswer {
+  const reader = new ByteReader(bytes);
+  const answer = { epoch: reader.u64(), stamp: reader.u64(), reachable: readNames(reader), fenced: readNames(reader) };
+  reader.finish();
+  return answer;
+}
+
+function writeNames(writer: ByteWriter, names: readonly NodeName[]): ByteWriter {
+  writer.u16(names.length);
+  for (const name of names) writer.text(name);
+  return writer;
+}
+
+function readNames(reader: ByteReader): NodeName[] {
+  return Array.from({ length: reader.u16() }, () => reader.text());
+}
