@@ -97,6 +97,16 @@ async function queries(peer: SearchPeer, report: Report, documents: number): Pro
   const other = (i: number): Command =>
     i % 2 === 0 ? ['HGET', `doc:${(i * STRIDE) % documents}`, 'user'] : ['SET', 'other', i];
   report('another client without a backfill: p50 / p99 ms', latencyText(await peer.latencyDuring(delay(1_000), other)));
+  if (peer.isKvorum) {
+    // The first index switches a stored format on, which in a cluster is a change of the topology. That happens only once.
+    const first = await peer.latencyDuring(
+      peer.call('FT.CREATE', 'first', 'PREFIX', 1, '{first}', 'SCHEMA', 'a', 'TAG'),
+      other,
+    );
+    report('another client during the first FT.CREATE: longest, ms', fixed(first.maxMs, 1));
+    await peer.call('FT.DROPINDEX', 'first');
+    await peer.untilQuiet();
+  }
   const beganMs = performance.now();
   const beforeUs = peer.cpuUs();
   const during = await peer.latencyDuring(peer.createIndex('docs', SCHEMA), other);
