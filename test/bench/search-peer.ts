@@ -96,8 +96,8 @@ export class SearchPeer {
   /** Runs one query after another, first to warm up the server, and then to measure it. */
   async latency(
     commandOf: (i: number) => Command,
-  ): Promise<Latency & { readonly cpuMs: number; readonly reply: RespValue }> {
-    let reply: RespValue = null;
+  ): Promise<Latency & { readonly cpuMs: number; readonly hasMatched: boolean }> {
+    let hasMatched = false;
     let count = 0;
     const round = async (): Promise<{ times: number[]; cpuMs: number }> => {
       const times: number[] = [];
@@ -106,14 +106,15 @@ export class SearchPeer {
       while (times.length < ROUND_RUNS && usedMs() < ROUND_CPU_MS) {
         const words = commandOf(count++);
         const beganMs = performance.now();
-        reply = await this.call(...words);
+        const [total] = (await this.call(...words)) as readonly RespValue[];
         times.push(performance.now() - beganMs);
+        hasMatched ||= total !== 0;
       }
       return { times, cpuMs: usedMs() / times.length };
     };
     await round();
     const { times, cpuMs } = await round();
-    return { ...latencyOf(times), cpuMs, reply };
+    return { ...latencyOf(times), cpuMs, hasMatched };
   }
 
   /** The latency of another client, which sends a command every millisecond until `work` is done. */

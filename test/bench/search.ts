@@ -5,7 +5,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Prng } from '../sim/prng.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
-import type { RespValue } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { hasKvrocks, KVROCKS_HELP, startKvrocks } from './kvrocks.ts';
 import { type Command, type Latency, SearchPeer } from './search-peer.ts';
@@ -54,10 +53,6 @@ function latencyText({ p50Ms, p99Ms }: Latency): string {
   return `${fixed(p50Ms, 2)} / ${fixed(p99Ms, 2)}`;
 }
 
-function totalOf(reply: RespValue): number {
-  return Number((reply as readonly RespValue[])[0]);
-}
-
 interface Query {
   readonly name: string;
   words(i: number): Command;
@@ -87,7 +82,7 @@ function queriesOver(documents: number): Query[] {
 
 async function measureQuery(peer: SearchPeer, report: Report, index: string, { name, words }: Query): Promise<void> {
   const latency = await peer.latency((i) => ['FT.SEARCH', index, ...words(i), 'LIMIT', 0, 10]);
-  if (totalOf(latency.reply) === 0) throw new Error(`the query '${name}' found nothing`);
+  if (!latency.hasMatched) throw new Error(`the query '${name}' never matched a document`);
   report(`${name}, LIMIT 10: p50 / p99 (CPU) ms`, `${latencyText(latency)} (${fixed(latency.cpuMs, 2)})`);
 }
 
