@@ -190,7 +190,9 @@ export class ClientListeners {
     try {
       wanted = this.readPlaces();
     } catch (error) {
-      this.log.warn('failed to load the listening options of CONFIG SET', { error: String(error) });
+      this.log.warn('CONFIG SET failed to load the TLS settings; keeping the previous listeners', {
+        error: String(error),
+      });
       throw new OptionError(refusal);
     }
     if (JSON.stringify(wanted) === JSON.stringify(before)) return;
@@ -200,7 +202,7 @@ export class ClientListeners {
       await this.open();
     } catch (error) {
       const { bind, port, tlsPort } = wanted;
-      this.log.warn('failed to listen with the options of CONFIG SET; restoring the previous listeners', {
+      this.log.warn('CONFIG SET failed to listen with the new settings; restoring the previous listeners', {
         bind,
         port,
         tlsPort,

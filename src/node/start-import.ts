@@ -31,7 +31,7 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
   if (chosen === undefined) return;
   const path = join(directory, chosen);
   if (config.get('join').length > 0) {
-    log.warn('this node joins a cluster, so the Redis data in its directory is not imported; use kvorum import --to', {
+    log.warn('not importing the Redis data in the directory, since this node joins a cluster; use kvorum import --to', {
       path,
     });
     return;
@@ -64,7 +64,7 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
     log.info(`imported the Redis data; ${chosen} is unchanged and no longer needed`, fields);
   } else log.error(`imported only part of the Redis data; keep ${chosen}, and see the warnings above`, fields);
   if (highestDatabase >= config.get('databases')) {
-    log.warn('keys in higher databases cannot be reached: set databases, and start again', {
+    log.warn('some imported keys are in databases that clients cannot select: raise the databases option and restart', {
       needed: highestDatabase + 1,
     });
   }

@@ -134,7 +134,7 @@ export class RespServer<Client> implements SessionHost {
   }
 
   brokenStream(session: AnySession, cause: string): void {
-    this.env.log.warn('closed a client connection, because the rest of a long reply could not be read', {
+    this.env.log.warn('failed to read the rest of a large value that was being sent; disconnected the client', {
       client: session.peer,
       cause,
     });

@@ -204,7 +204,7 @@ export class Wal {
       this.#remove(file);
     } catch (error) {
       // The file remains, without live records; the next open finds and reuses it.
-      log.warn('failed to release a WAL file', { path: file.path, cause: String(error) });
+      log.warn('failed to recycle or remove an obsolete WAL file', { path: file.path, cause: String(error) });
     }
   }
 

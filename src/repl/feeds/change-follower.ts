@@ -42,8 +42,8 @@ const SUBSCRIPTION_MS = 10_000;
 const INVALIDATE_INTERVAL_MS = 30_000;
 
 /**
- * How long reports that any row may have changed are collected into one invalidation of all caches. One FLUSHALL or
- * FLUSHDB causes many such reports, because it is reported slot by slot.
+ * How long this node waits before it tells clients to drop their whole cache. A FLUSHALL or FLUSHDB is reported slot by
+ * slot, and the delay merges those reports into one invalidation.
  */
 const GATHER_MS = 20;
 

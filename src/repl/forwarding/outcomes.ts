@@ -45,7 +45,10 @@ const requestKind = { QUERY: 1, ANNOUNCE: 2 } as const;
  */
 const WINDOW_MS = 400;
 
-/** Between data centres a request travels, waits for the key's previous write, and may need a PREPARE. */
+/**
+ * How many round trips between data centres are added to `WINDOW_MS`. The request must reach the coordinator, wait for
+ * the key's previous write, and may need a PREPARE.
+ */
 const WINDOW_ROUND_TRIPS = 3;
 
 /**
@@ -176,7 +179,10 @@ export class Outcomes {
     this.aheadMs.set(target, Math.max(0, Math.min(Math.ceil(aheadMs), MAX_AHEAD_MS)));
   }
 
-  /** Finds the outcome of a forwarded request, including its answer. Requires: `release` was called. */
+  /**
+   * Finds out whether a forwarded write whose answer was lost took effect, and what the answer was. The caller must
+   * have called `release`, so that this node agrees to no further two-phase commit of the write.
+   */
   async ofForwarded(tracking: Tracking, deadlineMs: number): Promise<Outcome<Uint8Array>> {
     const { id, announced } = tracking;
     let outcome: Outcome<Uint8Array>;

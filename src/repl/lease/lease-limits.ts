@@ -92,14 +92,17 @@ export const LEASE_LIMITS = {
   shutdownMs: 200,
 } as const;
 
-/** How many round trips to another data centre are added to the limits that span any. */
+/** In a cluster with several data centres, each of these timeouts is extended by this many round trips between them. */
 export const ROUND_TRIPS = {
-  /** A write in flight may need a PREPARE and an ACCEPT. */
+  /** For `drainMs`: a write in flight may need a PREPARE and an ACCEPT. */
   drain: 2,
-  /** The candidate drains its own writes, gets the answers to HOLD, and opens the journal. */
+  /** For `holdMs`: the acquiring node finishes its own writes, gets the answers to HOLD, and opens the journal. */
   hold: 6,
-  /** A replica drains its writes before it answers HOLD. */
+  /** For `requestTimeoutMs`: a replica finishes its writes in flight before it answers HOLD. */
   request: 3,
-  /** WANTED travels to the leaseholder, which ends its round and then closes the journal. */
+  /**
+   * For `revokeAfterMs`: the request to give up the lease (WANTED) must reach the leaseholder, which finishes the write
+   * in flight and then closes the journal.
+   */
   revoke: 3,
 } as const;

@@ -184,7 +184,10 @@ export class DamagedTables {
     regained();
     this.open = 0;
     this.healed += open;
-    env.log.info('damaged tables are healed', { tables: open, ms: Math.round(monotonicMs(env.clock) - this.beganMs) });
+    env.log.info('finished repairing damaged SSTables', {
+      tables: open,
+      ms: Math.round(monotonicMs(env.clock) - this.beganMs),
+    });
   }
 
   private writeCounts(): void {

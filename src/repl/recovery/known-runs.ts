@@ -111,7 +111,7 @@ export class KnownRuns {
       () => answer(0),
       (error: unknown) => {
         // The run is still remembered in memory until this process ends.
-        this.log.warn('failed to store the state of a peer that is used to detect a rollback of its data directory', {
+        this.log.warn('failed to record the latest run of a peer; a rollback of its data directory may go unnoticed', {
           node: name,
           reason: String(error),
         });

@@ -22,7 +22,7 @@
  * - While a higher priority is busy, a lower priority takes a step only after waiting for `maxWaitMs`. It always gets a
  *   step after that wait, so no priority starves.
  * - No step begins while more than `maxLackingRows` rows wait for repair. This bounds the memory that they take.
- * - The slots of an event job that fails are opened again.
+ * - If an event job fails, its slots are marked for comparison again.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -31,7 +31,7 @@ import { assert, must } from '../../util/assert.ts';
 import type { OpenSlots, Pair } from './open-slots.ts';
 import type { RangeOutcome, RangeTable, SharedRange } from './range-table.ts';
 
-/** Highest first. */
+/** The priorities, from the highest to the lowest. */
 export const PRIORITIES = ['event', 'manual', 'periodic'] as const;
 export type Priority = (typeof PRIORITIES)[number];
 type RangePriority = Exclude<Priority, 'event'>;
@@ -46,7 +46,7 @@ export interface SchedulerLimits {
    * bursts, and recent writes may still be in flight.
    */
   readonly eventDelayMs: number;
-  /** The wait after an event job has failed, or when no open slot can be compared yet. */
+  /** The wait after an event job has failed, or when none of the waiting slots can be compared yet. */
   readonly eventRetryMs: number;
   /** The time between two periodic comparisons of a range with one peer. */
   readonly periodMs: number;
@@ -206,7 +206,7 @@ export class SchedulerCore {
     return job;
   }
 
-  /** Grants the steps that may begin now, and sets `wakeAtMs`. */
+  /** Starts or resumes the job of each priority whose turn has come, and sets `wakeAtMs` to the next check. */
   private schedule(view: SchedulerView, nowMs: number, effects: SchedulerEffect[]): void {
     const { limits } = this;
     const isBacklogFull = view.lackingRows > limits.maxLackingRows;

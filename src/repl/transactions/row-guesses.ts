@@ -64,7 +64,7 @@ export class RowGuesses {
     return { value: free };
   };
 
-  /** All rows that were guessed. */
+  /** The rows that the transaction has read speculatively, without a lock. */
   get rows(): Iterable<RowName> {
     return this.guessed.keys();
   }
@@ -73,7 +73,10 @@ export class RowGuesses {
     return this.guessed.size;
   }
 
-  /** Whether all guesses were right. Requires: `found` has the state that each guessed row had when it was locked. */
+  /**
+   * Whether every speculative read returned the state that the row had when it was locked. `found` must contain those
+   * locked states.
+   */
   hold(found: States): boolean {
     const nowMs = this.deps.wallMs();
     try {

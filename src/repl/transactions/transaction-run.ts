@@ -64,8 +64,9 @@ export interface TransactionRun {
 }
 
 /**
- * The transfers of a transaction that moves large values in parts (docs/design/large-values.md). Such a transaction
- * runs alone and with locks. `body` may be given a large value without its cells, and lacks them if it reads them.
+ * Fetches and uploads the values of a transaction that are too large for one message (docs/design/large-values.md).
+ * Such a transaction always uses two-phase commit, and is not batched with others. `body` may be given a large value
+ * without its cells. If it reads them, it returns `Lacking`, and runs again once this node has fetched the value.
  */
 export interface InParts {
   /** The time that completed transfers have taken, which does not count against the deadline. */
@@ -74,7 +75,7 @@ export interface InParts {
   fetched(row: RowName): Held<Uint8Array> | undefined;
   /**
    * Uploads the large values among the writes, and resolves to writes that refer to the uploads. Resolves to undefined
-   * if an upload has failed. Requires: `body` has returned the writes in this tick.
+   * if an upload has failed. It must be called in the tick in which `body` returned the writes.
    */
   upload(writes: Writes, lock: RowLock): Promise<Writes | undefined>;
 }

@@ -68,7 +68,7 @@ export async function upload(
     return await run.send(state, scan);
   } catch (thrown) {
     if (!(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
-    options.env.log.error('failed to read a large value for its replicas', { cause: thrown.message });
+    options.env.log.error('failed to read a large value while uploading it to its replicas', { cause: thrown.message });
     return undefined;
   } finally {
     health.cancel();

@@ -198,9 +198,12 @@ export class Follower implements LocalCopy {
       if (this.isEnding) throw new CannotApply(messageOf(error));
       if (!(error instanceof NoReplication)) throw error;
       const reason = error.message;
-      deps.server.env.log.warn('the source refuses PSYNC: its keys are scanned in rounds, so this node lags', {
-        reason,
-      });
+      deps.server.env.log.warn(
+        'the source refuses PSYNC; scanning its keys repeatedly instead, so this node will lag',
+        {
+          reason,
+        },
+      );
       return stream.feeds.find(({ refusal }) => refusal === error)?.address;
     } finally {
       this.stream = undefined;

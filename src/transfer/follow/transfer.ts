@@ -69,7 +69,7 @@ export class Transfer implements TransferControl {
   resume(): void {
     const { follower } = this;
     if (follower === undefined) return;
-    this.parts.server.env.log.info('this node is a replica, and resumes following its source', { ...follower.source });
+    this.parts.server.env.log.info('resuming replication from the source of REPLICAOF', { ...follower.source });
     this.start(follower);
   }
 
@@ -286,7 +286,7 @@ export class Transfer implements TransferControl {
   }
 
   private async clearPartial(): Promise<void> {
-    this.parts.server.env.log.warn('REPLICAOF NO ONE came before the copy was complete: the partial copy is deleted');
+    this.parts.server.env.log.warn('REPLICAOF NO ONE interrupted a full synchronization; deleting the partial copy');
     await clearData(this.deps);
   }
 

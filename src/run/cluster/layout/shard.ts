@@ -53,7 +53,10 @@ export interface Layout {
 /** The most commands that `redis-cli --cluster` sends after its opening INFO and CLUSTER NODES. */
 const TOOL_COMMANDS = 5;
 
-/** How long a flush still covers a slot after this node has stopped being its master. */
+/**
+ * How long FLUSHALL and FLUSHDB at the shard port still delete the keys of a slot after this node has stopped being its
+ * master. A client with an old slot map may not send the command to the new master.
+ */
 const FLUSHED_MS = 10_000;
 
 interface Seen {
@@ -124,7 +127,7 @@ export function coverageOf(client: Client, cluster: ClusterFacade | undefined): 
   return (slot) => masters[slot] === cluster.self;
 }
 
-/** Returns the slots that a flush covers for this client, or undefined for all slots. */
+/** Returns the slots that FLUSHALL or FLUSHDB covers for this client, or undefined for all slots. */
 export function flushCoverageOf(client: Client, cluster: ClusterFacade | undefined): CoversSlot | undefined {
   const covers = coverageOf(client, cluster);
   const leftMs = cluster === undefined ? undefined : seen.get(cluster)?.leftMs;
