@@ -190,12 +190,14 @@ export class StringPieces {
     const end = offset + bytes.length;
     // Pieces beyond the old end are known to be absent, so they are not looked up.
     const oldPieces = Math.ceil(this.length / pieceBytes);
+    // In a string without gaps, neither are those that are overwritten entirely. Each lookup could throw `Miss`.
+    const hasGaps = this.count < oldPieces;
     this.growTo(end);
     for (let at = offset; at < end;) {
       const index = this.indexOf(at);
       const from = index * pieceBytes;
       const to = Math.min(end, from + pieceBytes);
-      const old = index < oldPieces ? this.piece(index) : undefined;
+      const old = index >= oldPieces ? undefined : hasGaps || to - at < pieceBytes ? this.piece(index) : EMPTY;
       const part = to - at === bytes.length ? bytes : bytes.subarray(at - offset, to - offset);
       const piece = withoutTrailingZeros(overwritten(old ?? EMPTY, at - from, part));
       if (old !== undefined) elements.replace(ELEMENT, pieceKey(index), piece);

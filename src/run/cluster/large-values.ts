@@ -11,12 +11,13 @@ import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { PackedElements } from '../../keyspace/cells/element-pack.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { GivenRows } from '../../keyspace/state/given-rows.ts';
 import type { GivenView } from '../../keyspace/state/given-view.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { changeBytes } from '../../keyspace/state/row-upload.ts';
-import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
+import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 
 /** A new value is uploaded if it exceeds `cluster-copy-threshold` by this factor. Below that, one round is faster. */
 const VALUE_FACTOR = 4;
@@ -76,6 +77,16 @@ export class LargeValues {
       total += bytes;
     }
     return total > MOST_BYTES || (this.exceeds(total, CHANGE_FACTOR) && this.isOn);
+  }
+
+  /**
+   * Whether the state is a string so long that a write which replies with it, such as GETDEL, should run in parts,
+   * where the reply is streamed. `avoids` limits this to strings that no message could hold.
+   */
+  isLongString(state: Uint8Array | undefined, avoids: boolean): boolean {
+    if (state === undefined || !isDelta(state) || state[1] !== rowType.PIECED_STRING || !this.isOn) return false;
+    const bytes = wholeLength(state);
+    return avoids ? bytes > MOST_BYTES : this.exceeds(bytes, CHANGE_FACTOR);
   }
 
   /**

@@ -10,6 +10,7 @@ import type { Writes } from '../../repl/transactions/row-op.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
 import type { Reply } from '../../commands/reply.ts';
+import { discardStreams } from '../../commands/streamed-bulk.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import type { RoamingScripts } from '../scripts/roaming-scripts.ts';
@@ -79,6 +80,15 @@ export class LocalTransaction {
 
   /** Runs the transaction on these keys, and retries it if an uncertain attempt turns out to have had no effect. */
   async run(rows: MarkedRows): Promise<TransactionOutcome> {
+    let outcome: TransactionOutcome | undefined;
+    try {
+      return (outcome = await this.settle(rows));
+    } finally {
+      if (outcome !== 'committed') discardStreams(this.last.replies);
+    }
+  }
+
+  private async settle(rows: MarkedRows): Promise<TransactionOutcome> {
     const { deps, calls, told, deadlineMs } = this.options;
     for (;;) {
       const outcome = await this.attempt(rows);
@@ -132,6 +142,7 @@ export class LocalTransaction {
   private body(states: States, guess: Guess): Writes | Lacking {
     const { deps, roaming, client, calls, told } = this.options;
     const { handler } = deps;
+    discardStreams(this.last.replies);
     this.last = NOTHING;
     if (told?.mayRun() === false) return NOTHING.changed;
     deps.levels.applyPolicies(handler);

@@ -40,6 +40,7 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { expiredNote, type NotifyFeed } from '../pubsub/notify-feed.ts';
 import { WholeWanted } from '../scripts/script-wholes.ts';
 import { inOneGo } from '../../commands/sliced.ts';
+import { StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './value-transfers.ts';
 
@@ -277,12 +278,23 @@ export class RowHandler {
     isEventual = false,
   ): Reply {
     if (ballot !== undefined && this.isPlainSet(call)) return this.runPlainSet(call.args, ballot);
-    this.begin(call.database, ballot === undefined && call.mayStream === true);
+    const mayStream =
+      ballot === undefined
+        ? call.mayStream === true
+        : call.command.runs === undefined &&
+          call.command.access !== 'read' &&
+          this.large.isLongString(state, isEventual);
+    this.begin(call.database, mayStream);
     this.given.give(row, state);
     const reply = this.reply(call.command, call.args, context);
     this.state = state;
     if (this.wanted !== undefined) return new ErrorReply(OTHER_ROWS);
-    return ballot === undefined || this.threw ? reply : this.become(row, state, ballot, reply, isEventual);
+    if (ballot === undefined || this.threw) return reply;
+    if (!(reply instanceof StreamedBulk)) return this.become(row, state, ballot, reply, isEventual);
+    // The reply of a proposal may be kept or sent to another node, which a stream cannot be.
+    reply.close();
+    this.notes = NO_NOTES;
+    return new ErrorReply(IN_PARTS);
   }
 
   /**
@@ -377,6 +389,7 @@ export class RowHandler {
     try {
       return this.ranRows(calls, client, states, ballot, options);
     } catch (thrown) {
+      this.view.closeStreams();
       const { fetch } = options;
       if (thrown instanceof CellsElsewhere && fetch !== undefined) return { load: () => fetch(thrown.row) };
       const missed = this.missIfDamaged(thrown);
@@ -394,7 +407,8 @@ export class RowHandler {
     ballot: Version,
     { guess, fetch }: RowsOptions,
   ): RanRows | { readonly missed: ReadonlySet<RowName> } {
-    this.begin(calls[0]?.database ?? 0);
+    const only = fetch !== undefined && calls.length === 1 ? calls[0] : undefined;
+    this.begin(calls[0]?.database ?? 0, only?.mayStream === true && only.command.runs === undefined);
     const { view, given } = this;
     for (const [row, state] of states) given.give(row, state);
     given.guess = guess;
@@ -402,7 +416,10 @@ export class RowHandler {
     for (const call of calls) {
       replies.push(this.observed(call, client));
       if (this.wanted !== undefined) throw this.wanted;
-      if (given.missed !== undefined) return { missed: given.missed };
+      if (given.missed !== undefined) {
+        view.closeStreams();
+        return { missed: given.missed };
+      }
       const { fault } = this;
       if (fault !== undefined) return this.refused(calls, fault);
     }
@@ -429,6 +446,7 @@ export class RowHandler {
 
   /** Discards the changes of a transaction, and gives each of its commands this error. */
   private refused(calls: readonly RowCommand[], error: ErrorReply): RanRows {
+    this.view.closeStreams();
     this.notes = NO_NOTES;
     return { replies: calls.map(() => error), writes: new Map(), uploads: NO_UPLOADS };
   }

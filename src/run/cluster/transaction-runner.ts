@@ -39,6 +39,7 @@ import { standInFor } from '../no-connection.ts';
 import { asksForParts } from './large-values.ts';
 import { isScript, LocalTransaction } from './local-transaction.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
+import { discardStreams } from '../../commands/streamed-bulk.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { RoamingScripts } from '../scripts/roaming-scripts.ts';
 import { ServedTransaction } from './served-transaction.ts';
@@ -185,7 +186,9 @@ export class TransactionRunner {
       }),
     );
     const level = missing.find((each) => each !== undefined);
-    return level === undefined ? reply : new ErrorReply(notEverywhere(levelText(level)));
+    if (level === undefined) return reply;
+    discardStreams(reply);
+    return new ErrorReply(notEverywhere(levelText(level)));
   }
 
   /**
