@@ -131,8 +131,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private bytesIn = 0;
   private bytesOut = 0;
   private lastActiveSeconds: number;
-  /** When output was last sent or received, or when closing began. */
-  private lastProgressSeconds = 0;
+  /** When output was last sent or received, when none was last found waiting, or when closing began. */
+  private lastProgressSeconds: number;
   /** When the soft output limit was exceeded; -1 below it. */
   private overSoftSinceSeconds = -1;
   /** Replies in progress, and finished ones after them. */
@@ -157,7 +157,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.host = host;
     this.parser = new RequestParser(host.limits, host.pool);
     this.output = new Output(host.pool);
-    this.lastActiveSeconds = host.nowSeconds;
+    this.lastActiveSeconds = this.lastProgressSeconds = host.nowSeconds;
   }
 
   /** The port has accepted this connection. */
@@ -322,6 +322,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       if (nowSeconds - this.lastProgressSeconds > CLOSE_GRACE_SECONDS) this.close();
       return;
     }
+    // A long reply may wait for the disk before its first byte is sent. The idle time before it must not count as a stall.
+    if (this.output.isEmpty && !this.isDraining) this.lastProgressSeconds = nowSeconds;
     const isHeldUp = (this.halted & halt.THROTTLED) !== 0 || this.output.hasStream;
     if (isHeldUp && nowSeconds - this.lastProgressSeconds > OUTPUT_STALL_SECONDS) {
       this.closeByLimit('the client does not read its pending output');

@@ -93,6 +93,20 @@ test('a client that stops reading a streamed reply is closed, which releases the
   assert.deepEqual([source.closed, resp.server.outputBytes], [1, 0]);
 });
 
+test('a client that was idle is not closed while its streamed reply waits to become durable', async () => {
+  const resp = await FakeRespServer.open(() => new StreamedBulk(LENGTH, new Pieces()));
+  const idle = resp.newConnection();
+  for (let i = 0; i <= OUTPUT_STALL_SECONDS; i++) resp.second();
+  const clients = [idle, resp.newConnection()];
+  resp.sequence = 1;
+  for (const client of clients) client.send('getdel\r\n');
+  resp.endTurn();
+  resp.second();
+  resp.makeDurable(1);
+  await resp.settle();
+  for (const client of clients) assert.ok(!client.isDestroyed && client.received === BULK);
+});
+
 test('a streamed reply that is never sent is released', async () => {
   const sources: Pieces[] = [];
   const stream = (): Reply => new StreamedBulk(LENGTH, sources[sources.push(new Pieces()) - 1] as Pieces);
