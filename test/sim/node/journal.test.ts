@@ -37,9 +37,7 @@ async function withJournal(stage: Stage): Promise<{ moved: number; writer: numbe
 
 /** A node whose disk stalls for 50 ms asks for no learner replies for a second, and is then not offered the lease. */
 async function withFastDisks(seed: number): Promise<Stage> {
-  const stage = await Stage.open({ nodes: 3, seed });
-  for (const { disk } of stage.machines) disk.faults.slowness = 0.1;
-  return stage;
+  return (await Stage.open({ nodes: 3, seed })).withFastDisks();
 }
 
 async function expectMoved(stage: Stage, indexes: readonly number[], moved: number): Promise<void> {

@@ -44,7 +44,8 @@ for (const [name, nodes, other] of [
 ] as const) {
   for (const survivor of [0, 1]) {
     scenario(`with ${name} open, weak levels are served by replica ${survivor} alone`, async (seed) => {
-      const stage = await Stage.open({ nodes, seed });
+      // At level `available` a write is answered from hints alone if the replica's disk stalls.
+      const stage = (await Stage.open({ nodes, seed })).withFastDisks();
       const owners = stage.ownersOf(KEY);
       const left = must(owners[survivor], 'an owner');
       const asked = [...stage.machines.keys()].find((index) => !owners.includes(index)) ?? left;

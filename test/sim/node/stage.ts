@@ -87,6 +87,12 @@ export class Stage {
     return stage;
   }
 
+  /** Keeps the disks from stalling for 100 ms now and then, for a scenario that counts on no timeout firing. */
+  withFastDisks(): this {
+    for (const { disk } of this.machines) disk.faults.slowness = 0.1;
+    return this;
+  }
+
   /** Lets time pass until it is so. Throws when it does not come to that. */
   async until(isSo: () => boolean, what: string, stepMs = SHORT_MS): Promise<void> {
     const untilUs = this.loop.nowUs + WAITING_MS * 1000;

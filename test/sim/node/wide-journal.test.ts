@@ -151,7 +151,7 @@ scenario('an owner that was cut off from the journal has its rows soon, though n
 scenario(
   'repairs close no journal: neither those that were held back while it was opened, nor a flood of them',
   async (seed) => {
-    const stage = await Stage.open({ nodes: 3, seed });
+    const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
     const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster').rows;
     let next = 0;
     const repair = (): void => coordinator.repairByNoOpWrite(rowOf(`row${next++ % 100}`));
