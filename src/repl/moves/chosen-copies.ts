@@ -1,4 +1,7 @@
-/** Sends this node's copy of a row to the replicas that lack it, for versions known to be chosen (move-core.ts). */
+/**
+ * During a slot move, sends this node's copy of a row to the replicas that lack it. This is done only for a version
+ * that is known to be chosen (move-core.ts), so it needs no PREPARE.
+ */
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';

@@ -16,8 +16,8 @@
  * Why nothing is lost: a version that was chosen before the fence is stored at a majority of O, so any majority of
  * fenced replicas includes one that lists it. A version that is chosen after the fence is also stored at a majority of
  * O', because a quorum of O alone would need a fenced replica, which refuses. So no replica lists rows, and no row is
- * settled, before the fence is complete. Neither a single source nor a list from before the fence would be enough; the
- * deliberately broken test variants (mutants) copiesFromOne and noFence show that.
+ * settled, before the fence is complete. It would not be enough to copy from a single replica, or to list rows before
+ * the fence. Two deliberately broken test variants, the mutants `copiesFromOne` and `noFence`, show that.
  *
  * Why a version that a majority of O lists may be copied: a majority has accepted it, so it is chosen. A newer version
  * that was chosen before the fence would be stored at a majority of O, and so at one of the replicas that listed the
@@ -47,14 +47,17 @@ const LIST_LIMIT = 256;
 /** How many rows a move copies or rewrites at once. The limit leaves capacity for clients. */
 const SETTLE_WINDOW = 16;
 
-/** How long to wait for a replica's answer. `MOVE_RETRY_MS` is the delay after a failure. */
+/**
+ * `MOVE_TIMEOUT_MS` is how long a move waits for a replica's answer. `MOVE_RETRY_MS` is its delay before it retries a
+ * failed request or copy.
+ */
 const MOVE_TIMEOUT_MS = 1_000;
 const MOVE_RETRY_MS = 50;
 
 /**
- * Before the move handles a row, it waits for the list of every current replica that remains a replica after the move,
- * because that list may show that the row needs no work. The move stops waiting for a replica that has been silent for
- * this many timeouts.
+ * A move compares the row lists of the slot's current replicas. Before it handles a row, it waits for the list of every
+ * replica that will keep the slot, because that list may show that the row needs no copying. The move stops waiting for
+ * a replica that has been silent for this many request timeouts.
  */
 const MAX_SILENT_TIMEOUTS = 3;
 
@@ -64,7 +67,10 @@ export interface MovingRow {
 }
 
 export type MoveRequest =
-  /** Asks the replica to answer once it has durably adopted this message's epoch. */
+  /**
+   * Asks the replica to answer once it has durably adopted the move's topology epoch. From then on the replica is
+   * *fenced*: it refuses requests from earlier epochs.
+   */
   | { readonly kind: 'fence'; readonly slot: number }
   /** Asks for the rows after `after`, sorted by name and including tombstones. */
   | { readonly kind: 'list'; readonly slot: number; readonly after: RowName | undefined; readonly limit: number };
@@ -89,7 +95,7 @@ export type MoveEffect =
    * reports the result with a `settled` event.
    */
   | { readonly kind: 'settle'; readonly row: RowName; readonly copy: ChosenCopy | undefined }
-  /** The topology may now name the incoming replicas as the slot's only replicas. */
+  /** The rows are copied, so a new topology may name the incoming replicas as the slot's only replicas. */
   | { readonly kind: 'done' };
 
 /** A version of a row that is known to be chosen, and the incoming replicas that lack it. */
@@ -112,7 +118,10 @@ const DEFAULT_LIMITS: MoveLimits = {
   retryMs: MOVE_RETRY_MS,
 };
 
-/** How far one of the slot's current replicas has got with the fence and with listing its rows. */
+/**
+ * The progress of one of the slot's current replicas in a move. The replica first adopts the move's epoch (`fenced`),
+ * and then lists its rows page by page (`listed` after the last page).
+ */
 interface Source {
   readonly member: MemberId;
   readonly bit: number;
@@ -122,15 +131,15 @@ interface Source {
   /** The id of the request that the replica has not answered yet, or 0 if no request is outstanding. */
   asked: number;
   /**
-   * When the replica was first asked after its last successful answer. Undefined if it has not been asked since that
-   * answer.
+   * Since when the move has been waiting for this replica: the time of the first request after the replica's last
+   * successful answer. Undefined if no request has been sent since that answer.
    */
   wantedMs: number | undefined;
 }
 
 /**
- * The version of a row in the first list that included the row. `at` is a bit mask of the replicas that have listed
- * that same version.
+ * What the replicas have listed for one row. `version` comes from the first list that included the row. `at` is a bit
+ * mask of the replicas that have listed that same version.
  */
 interface Listed {
   readonly version: Version;
@@ -151,8 +160,8 @@ export class MoveCore {
   private readonly incoming: readonly MemberId[];
   private horizon: Place = undefined;
   /**
-   * Rows that some replica has listed, but that lie beyond `horizon`, the position up to which enough replicas have
-   * listed their rows.
+   * The rows that some replica has listed, but that cannot be handled yet because too few replicas have listed that
+   * far.
    */
   private readonly ahead = new Map<RowName, Listed>();
   /**
@@ -320,8 +329,8 @@ export class MoveCore {
   }
 
   /**
-   * Whether a version that this many current replicas list is chosen. A test overrides this method with a deliberately
-   * wrong rule.
+   * Whether a version is chosen if `listedBy` of the slot's current replicas have it. A test overrides this method with
+   * a deliberately wrong rule.
    */
   protected isChosen(listedBy: number): boolean {
     return 2 * listedBy > this.sources.length;
@@ -352,7 +361,7 @@ export class MoveCore {
   }
 }
 
-/** Returns how far the replica has listed. */
+/** Returns the position, in the order of row names, up to which the replica has listed its rows. */
 function placeOf({ state, after }: Source): Place {
   return state === 'listed' ? END : after;
 }

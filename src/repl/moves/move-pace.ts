@@ -6,12 +6,14 @@
 import { monotonicMs, type Env } from '../../env/env.ts';
 
 /**
- * The cost of copying one row and of listing one page of rows, each as a share of one burst of work between two pauses.
- * A burst is about half a millisecond of work.
+ * The throttle lets a move work in bursts of about half a millisecond. These are the costs of copying one row and of
+ * listing one page of rows, as fractions of a burst.
  */
 export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
 
-/** The length of a pause relative to the burst before it. */
+/**
+ * The throttle pauses after each burst of work. This is the length of the pause as a fraction of the burst's duration.
+ */
 const PAUSE_SHARE = 0.5;
 const MIN_PAUSE_MS = 1;
 

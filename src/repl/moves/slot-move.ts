@@ -1,6 +1,7 @@
 /**
- * The shell of move-core.ts. It moves a batch of slots with the same current and incoming replicas as if they were one
- * slot. That works because a fence applies to the whole topology, and one list can cover all slots of the batch.
+ * Performs the I/O for the slot move state machine (move-core.ts). It moves a batch of slots with the same current and
+ * incoming replicas as if they were one slot. That works because adopting the move's epoch (the *fence*) applies to all
+ * slots of a replica, and one list of rows can cover all slots of the batch.
  *
  * ```
  * fence  ─▶ MOVE fence  ─▶ a replica answers once it uses that epoch, and reports its highest promise
@@ -23,7 +24,7 @@
  * The MOVE message is defined in owner/move-message.ts.
  *
  * Invariants:
- * - No row is settled in an epoch before that of the move.
+ * - No row is copied or rewritten under an epoch that is older than the move's.
  * - A batch may be cancelled at any moment, because the next attempt starts from scratch.
  */
 
@@ -47,7 +48,7 @@ import { MovePace, stepCost } from './move-pace.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
 import { maxVersion, readVersion, VERSION_BYTES, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
-/** The most slots in a batch. A batch of empty slots moves in about a tenth of a second. */
+/** The most slots that are moved together. A batch of empty slots moves in about a tenth of a second. */
 const MAX_BATCH_SLOTS = 1_024;
 
 /**
@@ -56,16 +57,19 @@ const MAX_BATCH_SLOTS = 1_024;
 const BATCH_SETTLE_WINDOW = 64;
 
 /**
- * The number of rows in one page of a list. A page is small, because a replica's clients wait while the replica reads
- * it.
+ * The number of rows that a replica lists in one answer. The number is small, because the replica's clients wait while
+ * it reads the rows.
  */
 const LIST_ROWS = 96;
 
-/** The delay before the incoming replicas that have not promised yet are asked again. */
+/**
+ * At the end of a move, the incoming replicas must promise the highest ballot that the current ones had promised. Those
+ * that have not done so are asked again after this delay.
+ */
 const RAISE_RETRY_MS = 50;
 
 export interface SlotBatch {
-  /** In ascending order, and at most `MAX_BATCH_SLOTS`. */
+  /** The slots to move, in ascending order. There are at most `MAX_BATCH_SLOTS`. */
   readonly slots: readonly number[];
   readonly owners: Owners;
   /** The epoch of the topology that orders the move. */
@@ -99,15 +103,18 @@ export class SlotMove {
   private readonly ranges: readonly SlotRange[];
   /** The slots whose rows have to be listed. */
   private listed: readonly SlotRange[];
-  /** The replicas that are both current and incoming, and that have been asked for more than one page of their list. */
+  /**
+   * The replicas that keep the slots and have more than one page of rows to list. If that is true of all incoming
+   * replicas, the move compares Merkle trees to avoid listing slots that are equal.
+   */
   private readonly listing = new Set<MemberId>();
   private readonly core: MoveCore;
   private readonly done: () => void;
   private readonly timer: WakeTimer;
   private over = false;
-  /** The highest promised ballot that any current replica has reported in its answer to the fence. */
+  /** The highest promised ballot that any current replica reported when it adopted the move's epoch. */
   private highest = ZERO_VERSION;
-  /** The incoming replicas that have promised at least `highest`. */
+  /** The incoming replicas that have promised the highest ballot of the current replicas (`highest`). */
   private readonly raised = new Set<MemberId>();
   private raiseTimer: Timer | undefined = undefined;
 
@@ -146,7 +153,7 @@ export class SlotMove {
   private carryOut(effect: MoveEffect): void {
     switch (effect.kind) {
       case 'ask':
-        // The first page is not throttled, so that empty slots move at once.
+        // The first page of a row list is not throttled, so that empty slots move at once.
         if (effect.request.kind === 'fence' || effect.request.after === undefined) this.ask(effect);
         else {
           this.inPace(stepCost.PAGE, () => {
@@ -212,8 +219,8 @@ export class SlotMove {
     const request = { kind: 'digests', slots: this.ranges } as const;
     const digests = await Promise.all(owners.incoming.map((owner) => this.deps.askTrees(owner, request)));
     const unequal = new Set(digests.flatMap((each) => unequalSlots(slots, digests[0], each) ?? slots));
-    // The first and the last slot stay in the list even if their trees match. A list continues after a given row, and
-    // that row must still lie within the range of slots that is requested.
+    // The first and the last slot are still listed even if their Merkle trees match. Each request for a page names the
+    // row after which to continue, and that row must lie within the requested range of slots.
     this.listed = slotRanges(slots.filter((slot, i) => unequal.has(slot) || i === 0 || i === slots.length - 1));
   }
 
@@ -230,14 +237,16 @@ export class SlotMove {
 
   /**
    * The last step of a move. It makes a majority of the incoming replicas promise the highest ballot that the current
-   * replicas reported in their answers to the fence.
+   * replicas had promised when the move began. Every later write then has a higher ballot than any write from before
+   * the move.
    */
   private raise(): void {
     const { epoch, owners } = this.batch;
     const payload = encodeMoveRequest({ kind: 'raise', version: this.highest, slots: this.ranges });
     const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
     const asked = owners.incoming.filter((to) => !this.raised.has(to));
-    // The count is set before the loop, because the callback for an unreachable member runs immediately.
+    // `open` counts the outstanding answers. It is set before the loop, because the callback for an unreachable member
+    // runs immediately.
     let open = asked.length;
     for (const to of asked) {
       this.deps.ask(to, { method: busMethod.MOVE, payload, epoch, timeoutMs }, (answered) => {

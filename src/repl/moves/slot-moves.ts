@@ -31,7 +31,7 @@ export interface SlotMovesOptions {
 export class SlotMoves {
   private readonly options: SlotMovesOptions;
   private readonly asked = new Map<number, Asked>();
-  /** The slots that were requested in this tick. */
+  /** The slots whose move was requested in this tick. They are grouped into batches at the end of the tick. */
   private fresh: number[] = [];
   private readonly running = new Set<Running>();
   private readonly stopListening: () => void;
@@ -96,8 +96,9 @@ export class SlotMoves {
   private giveUpEnded(next: Topology): void {
     for (const running of this.running) {
       const { owners, slots, epoch } = running.batch;
-      // `since` reveals a move that was cancelled and then ordered again with the same replicas. Such a move must start
-      // over, because writes in between did not have to reach the incoming replicas.
+      // `entry.since` is the epoch in which the slot's replicas last changed. It reveals a move that was cancelled and
+      // then ordered again with the same replicas. Such a move must start over, because writes in between did not have
+      // to reach the incoming replicas.
       const isUnchanged = slots.every((slot) => {
         const entry = next.slots[slot] as SlotEntry;
         return entry.since <= epoch && isSameMove(entry.owners, owners);

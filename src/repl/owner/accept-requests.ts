@@ -3,7 +3,7 @@
  * rule does not cover: a flush marker deletes the rows of its slot (mark-apply.ts), a journal entry changes many rows
  * (owner-journals.ts), and a delta may need earlier deltas or a copy of its base (row-copies.ts).
  *
- * Requires: the row was looked up in this tick (owner-rows.ts).
+ * Requires: the caller has looked up the request's row in this tick (`OwnerRows.lookUp`).
  */
 
 import { pooledCopy } from '../../util/bytes.ts';
@@ -43,8 +43,9 @@ export interface AcceptRequestsOptions {
   /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
   votesOn(slot: number, epoch: number): boolean;
   /**
-   * Passes `reply` to `answer` once the WAL is durable up to `sequence`. If `group` is given, the reply is passed at
-   * once and `group.sequence` is raised instead, so that whoever sends the group's answers does the waiting.
+   * Passes `reply` to `answer` once the WAL is durable up to `sequence`. A caller that sends several answers together
+   * passes `group`, and waits for the WAL itself. The reply is then passed at once, and `group.sequence` is raised to
+   * `sequence`.
    */
   readonly give: (sequence: number, reply: OwnerAnswer<Uint8Array>, answer: Answered, group?: DurableGroup) => void;
 }
@@ -72,7 +73,8 @@ export class AcceptRequests {
       return;
     }
     const { row, ballot, next, value, builtOn } = request;
-    // Decoding comes first, so that a malformed state is refused before the promise changes.
+    // The state is decoded before the acceptor runs, so that a malformed request fails without changing the row's
+    // promise.
     const state = value === undefined ? undefined : decodeRowState(value);
     if (isJournalRow(row) && !this.isJournalReady(request, state, epoch, answer, group)) return;
     const isMark = isMarkRow(row);
@@ -107,9 +109,9 @@ export class AcceptRequests {
   }
 
   /**
-   * Applies a delta whose base version this replica does not have. The replica reaches the base through earlier deltas
-   * from its delta log, or through a copy of the collection that it has fetched. If it has neither, it answers NEED,
-   * which asks the sender for the whole row.
+   * Serves an ACCEPT that carries a delta (a change to a large collection) against a base version that this replica
+   * does not have. The replica rebuilds the base from earlier deltas in its delta log, or uses a copy of the collection
+   * that it has fetched. If it can do neither, it answers NEED, which asks the sender for the whole row.
    */
   private acceptCopied(
     request: AcceptRequest<Uint8Array>,
@@ -124,16 +126,16 @@ export class AcceptRequests {
     const base = state.cells?.base as Version;
     const way = copies?.wayTo(row, rows.isInCells ? held : undefined, base, ballot);
     if (way === undefined) {
-      // NEED asks the sender for the whole row, but in two cases the sender will not send it: the collection is too
-      // large for one message, or the request only named a version (`Coordinator.deliverName`). This replica must then
-      // fetch the missing data itself. Fetching just the missed deltas is an option only if the local row is stored in
-      // cells, so any other row is fetched as if this replica had no version of it.
+      // The answer NEED asks the sender for the whole row. The sender will not send it if the collection is too large
+      // for one message, or if the request only announced a version without its data (`Coordinator.deliverName`). In
+      // those two cases this replica fetches the data itself. Missed deltas can be applied only to a row that is stored
+      // in cells, so for any other row the replica reports no version and gets all elements.
       const have = rows.isInCells ? held : ZERO_VERSION;
       if (copies?.isCopied(value) === true || equalVersions(base, ballot)) copies?.missed(row, have, base);
       answer(NEED);
       return;
     }
-    // `wayTo` may have written to the store, so the row must be looked up again.
+    // `copies.wayTo` may have written to the store, which invalidates the earlier lookup of the row.
     if (rows.lookUp(row) === lookup.MISS) {
       if (group === undefined) this.options.deferred.fetch(request, epoch, answer);
       return;
@@ -155,7 +157,8 @@ export class AcceptRequests {
     if (isMark) return marks.apply(ballot, state);
     if (isJournalRow(row)) {
       const sequence = journals.writing(() => rows.apply(ballot, state));
-      // The state is copied, because the request's buffer is reused after the answer.
+      // `journals.follow` keeps a reference to the bytes, so it gets a copy: the request's buffer is reused after the
+      // answer.
       journals.follow(slotOfRow(row), value === undefined ? undefined : decodeJournal(pooledCopy(value)));
       return sequence;
     }
@@ -165,9 +168,10 @@ export class AcceptRequests {
   }
 
   /**
-   * Whether the acceptor can decide this ACCEPT of a lease's journal now. If the replica lacks a delta's base, this
-   * method answers NEED, which asks the sender for the complete state. If the request must wait, this method defers it,
-   * unless the caller passed `group` and so wants only an immediate answer.
+   * Whether an ACCEPT of a lease's journal can be passed to the Paxos acceptor now. If this replica cannot take the
+   * journal's state, for example because it lacks the base version of a delta in the entry, the method answers NEED. If
+   * the request must wait, the method defers it, unless the caller passed `group` and so wants only an immediate
+   * answer.
    */
   private isJournalReady(
     request: AcceptRequest<Uint8Array>,

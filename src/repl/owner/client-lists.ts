@@ -58,7 +58,7 @@ export async function answerClientList(deps: ClientListDeps, payload: Uint8Array
   const [method] = payload;
   if (method !== busMethod.LIST && method !== busMethod.COUNT)
     throw new DamagedError('CLIENT_LIST request contains neither a LIST nor a COUNT');
-  // The request is copied, because the payload is valid only until the first `await`.
+  // The request is copied, because the payload's buffer may be reused after the first `await`.
   const request = Uint8Array.from(payload.subarray(1));
   const { slots, database } = method === busMethod.LIST ? decodeListRequest(request) : decodeCountRequest(request);
   if (!(await owner.journals.stillness(slots))) return { failed: 'a journal entry is still pending' };

@@ -24,13 +24,15 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Row } from '../../keyspace/rows/row.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 
-/** The number of entries of each expiry index that one sweep examines. */
+/** How many entries one expiry sweep examines in each of the two expiry indexes (for keys and for hash fields). */
 const SWEPT_ROWS = 200;
 
 /** Limits concurrent expiries, so that they leave capacity for clients. */
 const MAX_IN_FLIGHT = 256;
 
-/** If an expiry takes longer than this, a later sweep tries again. */
+/**
+ * The timeout of the replicated write that deletes an expired key or field. After a timeout, a later sweep tries again.
+ */
 const EXPIRY_TIMEOUT_MS = 2_000;
 
 /** The maximum number of hash fields that one write removes. */
@@ -88,7 +90,7 @@ export class ClusterExpiry {
       this.expire(latin1(key), options.changeHead, tombstoneIfExpired, (row) => options.onExpired(row)),
     );
     const moreFields = await this.hashes.sweep(options.nowMs(), mayWrite, (key) => {
-      // The write may be retried, which runs `expire` again. `left` holds the result of the last attempt.
+      // The replicated write calls `expire` once for each attempt. `left` holds the result of the last attempt.
       let left: WithoutDueFields | undefined;
       const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, nowMs))?.state;
       return this.expire(latin1(key), options.change, expire, (row) => {
@@ -131,7 +133,7 @@ function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
 
 /**
  * Returns a tombstone if the row has expired, and undefined otherwise. The tombstone keeps the row's `modified`
- * version, which WATCH compares, so that WATCH ignores the expiry, as it does in Redis.
+ * version, which is what WATCH compares. An expiry therefore does not abort a watching transaction, as in Redis.
  */
 function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8Array | undefined {
   if (state === undefined) return undefined;

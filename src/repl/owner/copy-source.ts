@@ -19,7 +19,7 @@
  * is answered with METHOD_FAILED.
  *
  * Invariants:
- * - A version is sent only after it is durable here.
+ * - This replica sends a version only after the version is durable on its own disk.
  * - The number of open cursors is bounded, because each one keeps compacted SSTables from being deleted.
  */
 
@@ -53,7 +53,9 @@ const PART_BYTES = 256 * 1024;
 
 const MAX_OPEN_COPIES = 16;
 
-/** A cursor is closed if the peer asks for no further part within this time. */
+/**
+ * The cursor over a collection that is being copied is closed if the peer asks for no further part within this time.
+ */
 const IDLE_MS = 10_000;
 
 /** If the deltas that a peer has missed total more bytes than this, the peer is sent the whole collection instead. */
@@ -74,7 +76,10 @@ export interface CopyPart {
   readonly elements: readonly PackedElement[];
 }
 
-/** The deltas that lead to the wanted version, oldest first. They point into the message's buffer. */
+/**
+ * The answer to a replica that has missed only a few writes of a collection: the deltas that lead from its version to
+ * the wanted one, oldest first. They point into the message's buffer.
+ */
 export interface CopiedChanges {
   readonly changes: readonly { readonly version: Version; readonly state: Uint8Array }[];
 }
@@ -83,8 +88,9 @@ export interface OpenedCopy extends CopyPart {
   readonly copy: number;
   readonly version: Version;
   /**
-   * The row's state without its elements, encoded as an empty delta (row-delta.ts). The generation number in the state
-   * identifies the cells on the sending node, and means nothing on the receiving node.
+   * The collection's state without its elements, encoded as a delta with no changes (row-delta.ts). The state includes
+   * a generation number, under which the sending node stores the cells. That number means nothing on the receiving
+   * node.
    */
   readonly state: Uint8Array;
 }
@@ -165,12 +171,12 @@ export interface SourceDeps {
   readonly deltas: DeltaLog | undefined;
   readonly uploads?: Pick<Uploads, 'at'> | undefined;
   /**
-   * The number from which this node counts the copies that it sends. It must be above every copy number that this node
-   * used before it restarted. Otherwise a peer that asks for the next part of an old copy could receive the elements of
-   * a different row.
+   * Each transfer of a collection gets a number, and this node counts them from this value. The value must be above
+   * every number that the node used before it restarted. Otherwise a peer that asks for the next part of an old
+   * transfer could receive the elements of a different row.
    */
   readonly firstNumber: number;
-  /** Whether this node is a replica of the slot and has deleted the rows left from an earlier assignment. */
+  /** Whether this node is a replica of the slot, and has deleted any stale rows from an earlier time as its replica. */
   isThere(slot: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
 }
@@ -223,7 +229,8 @@ export class CopySource {
     if (state === undefined || generation === undefined) return { failed: 'the key is not a large collection' };
     if (compareVersions(version, wanted) < 0) return { failed: 'this replica has only an older version of the key' };
     const changes = have.stamp === 0 ? undefined : deltas?.path(row, have, version, MAX_CHANGES);
-    // Copying a small collection is faster than replaying many deltas.
+    // Send the missed deltas only if they are much smaller than the collection. Otherwise copying all elements is
+    // faster than replaying the deltas.
     if (changes !== undefined && bytesOf(changes) <= Math.min(MAX_CHANGES_BYTES, wholeLength(state) / 2)) {
       await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
       const writer = new ByteWriter().u8(CHANGES);
@@ -233,7 +240,10 @@ export class CopySource {
     return await this.openElements(row, { version, state, generation, sequence });
   }
 
-  /** Opens a cursor on the elements in this tick, and answers once `sequence` is durable. */
+  /**
+   * Starts sending a collection's elements: opens a cursor on them in this tick, and returns the first part once the
+   * WAL is durable up to `sequence`.
+   */
   private async openElements(
     row: RowName,
     {

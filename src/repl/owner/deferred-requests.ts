@@ -45,9 +45,9 @@ export interface DeferredRequestsOptions {
   readonly limits: Partial<RoomLimits> | undefined;
   /** The replica's counters for INFO. */
   readonly counts: { refused: number; fetches: number };
-  /** Handles a request from the start. */
+  /** Submits a deferred request to the replica again, as if it had just arrived. */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void;
-  /** Returns the answer for an error of the engine. Rethrows any other error, which is a bug. */
+  /** Converts a storage engine error into the answer for the requester. Rethrows any other error, which is a bug. */
   unableFor(error: unknown): OwnerAnswer<Uint8Array>;
 }
 
@@ -56,7 +56,7 @@ export class DeferredRequests {
   readonly marks: MarkQueues;
   private readonly options: DeferredRequestsOptions;
   private readonly room: WaitingRoom;
-  /** Requests with an epoch that this node does not know yet. */
+  /** The requests that wait because their topology epoch is newer than this node's. */
   private early: { readonly epoch: number; readonly run: () => void }[] = [];
   private isClosed = false;
 
@@ -114,10 +114,11 @@ export class DeferredRequests {
   }
 
   /**
-   * Defers a request that conflicts with this node's undecided fast-path writes (own-proposals.ts). A READ waits for
-   * the write to its own row, and a PREPARE or ACCEPT waits for all such writes in its slot. If too many requests are
-   * waiting, a READ is refused; for a PREPARE or ACCEPT the method returns false, and the caller serves the request at
-   * once.
+   * Defers a request until the fast-path writes that this node has proposed are decided (own-proposals.ts). A READ
+   * waits only for the write to its own row. A PREPARE or ACCEPT waits for all such writes in its slot.
+   *
+   * If too many requests are waiting already, a READ is refused. For a PREPARE or ACCEPT the method then returns false,
+   * and the caller serves the request at once.
    */
   forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
@@ -128,9 +129,12 @@ export class DeferredRequests {
   }
 
   /**
-   * Defers the request if the journal of a lease on its slot blocks it. Returns false if the caller can serve the
-   * request now. A caller that passes `group` wants only an immediate answer, so a blocked request is then not
-   * deferred, and the caller must submit it again without `group`.
+   * Defers the request if a lease on its slot blocks it. A PREPARE or ACCEPT waits until the lease ends, and a READ
+   * waits until the undecided journal entry that writes its row is resolved. Returns false if the caller can serve the
+   * request now.
+   *
+   * A caller that passes `group` wants only an immediate answer. A blocked request is then not deferred, and the caller
+   * must submit it again without `group`.
    */
   forJournal(
     request: OwnerRequest<Uint8Array>,
@@ -148,12 +152,12 @@ export class DeferredRequests {
     }
     if (journals.isFree(slot)) return false;
     if (request.kind === 'read' && (request.skipsPending === true || !journals.isPending(slot, row))) return false;
-    // A higher ballot has been promised, so the request will be refused anyway. Its proposer should get the refusal
-    // now, instead of waiting for the journal to be closed.
+    // This replica has promised a higher ballot, so it will refuse the request anyway. The proposer should get the
+    // refusal now, instead of waiting for the lease to end.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
     if (group !== undefined) return true;
-    // Deferring a write makes this replica ask for the journal to be closed, which ends the lease. A fast-path write is
-    // not worth that: it is refused instead, and its sender then forwards it to the leaseholder.
+    // When this replica defers a write, it asks for the slot's lease to be ended. A fast-path write should not end a
+    // lease, so it is refused instead. Its sender then forwards it to the leaseholder.
     const kept = isDirect(request) ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);
@@ -201,7 +205,8 @@ export class DeferredRequests {
 
   private takeUp(kept: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
     this.room.leave(kept);
-    // The node saves its Merkle trees after `close`, so they would lack a row that is written now.
+    // Drop the request if the replica is closed. The node saves its Merkle trees at shutdown, and a row that was
+    // written afterwards would be missing from them.
     if (!this.isClosed) this.options.ask(kept, epoch, answer);
   }
 }

@@ -13,7 +13,7 @@
  * key     local row "delta" | u16 BE position
  * value   u64 BE stamp, u32 BE actor | u16 BE length, name of the row | delta
  * ```
- * The positions form a ring buffer. A record that does not contain a delta is ignored.
+ * The positions in the keys form a ring buffer. A stored record that does not contain a delta is ignored on loading.
  *
  * Invariants: the log is bounded, and drops its oldest deltas first. A delta's base is older than its version.
  */
@@ -130,7 +130,8 @@ export class DeltaLog {
   /** Adds a copy of the delta `state`, which produces `version` of the row, to the in-memory log. */
   add(row: RowName, version: Version, state: Uint8Array): void {
     const base = baseOf(state);
-    // A delta whose base is its own version changes nothing and only refers to that version, so it is not logged.
+    // A delta whose base equals its own version carries no change; it is sent only to announce that version. Such a
+    // delta is not logged.
     if (compareVersions(base, version) >= 0) return;
     let kept = this.rows.get(row);
     const name = versionText(version);
@@ -168,7 +169,10 @@ export class DeltaLog {
     return path.reverse();
   }
 
-  /** Returns the newest base of any logged delta of the row, or `ZERO_VERSION` if the row has no logged delta. */
+  /**
+   * Returns the highest base version (the version that a delta applies to) among the row's logged deltas, or
+   * `ZERO_VERSION` if the row has no logged delta.
+   */
   newestBase(row: RowName): Version {
     return this.rows.get(row)?.newestBase ?? ZERO_VERSION;
   }

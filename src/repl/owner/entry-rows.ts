@@ -1,4 +1,7 @@
-/** Writes the entries of journals to a replica's rows, and checks in advance whether that is possible. */
+/**
+ * Applies the entries of a lease's journal to this replica's rows, and checks in advance whether an entry can be
+ * applied.
+ */
 
 import { lookup } from '../../engine/store.ts';
 import type { BaseSource, OwnerRows } from './owner-rows.ts';
@@ -70,9 +73,9 @@ export class EntryRows {
   }
 
   /**
-   * Finds a way to reach a delta's base version, which this replica lacks: logged deltas or a fetched copy of the
-   * collection. If neither is available, it starts to fetch the missing data and returns undefined. Returns a `Promise`
-   * if the caller must wait for a disk read and try again.
+   * Finds a way to rebuild the version that a delta applies to (`base`), which this replica lacks. The way is either a
+   * chain of logged deltas or a fetched copy of the collection. If neither is available, the method starts to fetch the
+   * missing data and returns undefined. It returns a `Promise` if the caller must wait for a disk read and try again.
    */
   private wayTo(
     row: RowName,
@@ -83,8 +86,9 @@ export class EntryRows {
     const { rows, copies } = this.deps;
     const held = rows.isInCells ? rows.held : undefined;
     let way = copies?.wayTo(row, held, base, version);
-    // The copy may come from a replica that had already applied this entry, when the entry was proposed under an
-    // earlier version (`was`). Such a copy is at that earlier version instead of the delta's base, and is usable too.
+    // This entry may have been proposed before, under the versions in `was`. The replica from which the collection was
+    // copied may have applied the entry then. Such a copy has one of those versions instead of `base`, and is usable
+    // too.
     for (const earlier of was) way ??= copies?.wayTo(row, undefined, base, earlier);
     if (way === undefined) {
       copies?.missed(row, held ?? ZERO_VERSION, base);
@@ -94,10 +98,12 @@ export class EntryRows {
   }
 
   /**
-   * For a journal entry that is proposed again under a new version, checks that none of its rows has changed since the
-   * first proposal. A row can have changed if only one replica saw the journal closed: that replica and one that never
-   * saw the journal form a majority, which can accept an ordinary write. Applying the entry under its new version would
+   * A node that revokes a lease proposes the journal's last entry again under a new version. For such an entry, this
+   * method checks that none of its rows has been written since the first proposal, because applying the entry would
    * undo that write.
+   *
+   * Such a write is possible if only one replica saw the journal closed. That replica and one that never saw the
+   * journal form a majority, which can accept an ordinary write.
    */
   canRepeat({ version, was, writes }: Entry): Blocker | undefined {
     const { rows } = this.deps;
@@ -111,8 +117,8 @@ export class EntryRows {
   }
 
   /**
-   * Adds the deltas of a journal entry that this replica has refused to the delta log. A collection that is being
-   * copied to this replica needs them to catch up with the base version of a later entry.
+   * Adds the deltas in a refused journal entry to the delta log. If this replica is still copying one of the
+   * collections, it needs these deltas to bring the copy up to the version on which a later entry builds.
    */
   keepRefused({ version, writes }: Entry): void {
     for (const [row, state] of writes) if (isDelta(state)) this.deps.copies?.deltas.add(row, version, state);
@@ -129,8 +135,8 @@ export class EntryRows {
       const base = value === undefined ? undefined : decodeRowState(value).cells?.base;
       if (base === undefined) continue;
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
-      // The row already has this entry's write. An applied entry can arrive again, because repair re-proposes a
-      // journal's state as it does that of any row.
+      // Skip a row that already has this entry's write. An applied entry can arrive again, because anti-entropy repair
+      // proposes a journal's state again, as it does for any other row.
       if (equalVersions(version, rows.held) || isAmong(was, rows.held)) continue;
       if (equalVersions(base, rows.held) && rows.takesDelta()) continue;
       if (copies?.at(row, base) !== undefined) continue;

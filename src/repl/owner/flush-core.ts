@@ -7,13 +7,13 @@
  * promised a higher ballot since (promise-table.ts). From then on, each row of the slot with a version below M reads as
  * deleted at version M, whether the row has a record or not (owner-rows.ts).
  *
- * Flushing in this way is safe because each row sees exactly the rule of acceptor.ts, with one ballot for all rows. A
- * repair, hint or slot move may deliver the marker's register with older markers in its state. The ballot of that
- * delivery is promised for the whole slot too, so a write that was prepared earlier can no longer be accepted.
+ * This is safe because, for each row, the marker behaves like an ordinary Paxos write under ballot M (acceptor.ts). A
+ * repair, hint or slot move may also write the marker's register, with a state that holds older markers. The ballot of
+ * that write is promised for the whole slot too, so a write that was prepared earlier can no longer be accepted.
  *
- * A marker competes with every write to the slot. So after a refusal, the proposer picks a ballot that is ahead of the
- * clock (register-core.ts). In addition, a replica that has promised a marker's ballot briefly holds back the slot's
- * writes (mark-queue.ts).
+ * Any concurrent write to the slot can outbid a marker's ballot. So after a refusal, the marker's proposer picks a
+ * ballot that is ahead of the clock (register-core.ts). In addition, a replica that has promised a marker's ballot
+ * briefly holds back the slot's writes (mark-queue.ts).
  */
 
 import { rowType } from '../../keyspace/rows/head.ts';
@@ -29,8 +29,9 @@ export function marksOf(state: Uint8Array | undefined): DatabaseMark[] {
 }
 
 /**
- * Returns the state of a slot's flush-marker register after a flush of one database, or of all (`EVERY_DATABASE`),
- * under this ballot. Requires: the ballot was promised for the marker's register, so it is above every existing marker.
+ * Returns the new state of a slot's flush-marker register after a flush of one database, or of all (`EVERY_DATABASE`).
+ * `ballot` becomes the new marker. Requires: the replicas have promised `ballot` for this register, so it is above
+ * every existing marker.
  */
 export function raiseMarks(state: Uint8Array | undefined, database: number, ballot: Version): Uint8Array {
   // A marker for all databases replaces all older markers.

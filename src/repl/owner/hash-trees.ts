@@ -10,8 +10,8 @@
  * and reads nothing. Tombstones are included until they are purged (purge/purge.ts). Rows that a flush marker has
  * deleted are left out. Tombstones are also counted, which shows where there is something to purge.
  *
- * A slot's leaves are *known* from the moment a scan has built them (repair/tree-builder.ts) until a flush marker or a
- * slot deletion changes its rows in bulk.
+ * A slot's leaves are valid (*known*) once a scan has built them (repair/tree-builder.ts). They become invalid when a
+ * flush marker or the deletion of the slot changes its rows in bulk.
  *
  * A clean shutdown saves the trees:
  * ```
@@ -54,10 +54,13 @@ const BUFFERED_CHANGES = 128;
 
 const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
 
-/** Maintains the leaves for a set of rows. Adding and removing a row are the same XOR operation. */
+/**
+ * Maintains the Merkle leaves for a set of rows. A leaf is the XOR of its rows' hashes, so adding a row and removing it
+ * are the same operation.
+ */
 export class RowHasher {
   private readonly leaves: Uint32Array;
-  /** The buffered updates. Each is the index of a leaf, followed by the two words to XOR into it. */
+  /** The buffered leaf updates, three numbers each: the index of a leaf, and the two 32-bit words to XOR into it. */
   private readonly changes = new Int32Array(3 * BUFFERED_CHANGES);
   private end = 0;
 
@@ -81,7 +84,7 @@ export class RowHasher {
     this.end = 0;
   }
 
-  /** Returns the index, within its slot, of the leaf for the row with this head key. */
+  /** Returns which of its slot's Merkle leaves a row belongs to. key[start, end) is the row's name. */
   static leafOf(key: Bytes, start: number, end: number): number {
     return nameHash(key, start, end) >>> LEAF_SHIFT;
   }
@@ -146,7 +149,10 @@ export class HashTrees implements RowListener {
   private readonly states = new Uint8Array(SLOT_COUNT);
   private readonly deleted = new Int32Array(SLOT_COUNT);
   private readonly state: Pick<KeyspaceState, 'isGone'>;
-  /** The slots that were written before `load` finished. Their saved leaves are out of date. */
+  /**
+   * Has a 1 for each slot that was written before `load` finished reading the saved Merkle trees. The saved leaves of
+   * such a slot are out of date.
+   */
   private touched: Uint8Array | undefined = new Uint8Array(SLOT_COUNT);
 
   constructor(state: Pick<KeyspaceState, 'isGone'>) {
@@ -251,7 +257,10 @@ export class HashTrees implements RowListener {
 
   // --- saving and loading ------------------------------------------------------------------------------------------
 
-  /** Loads the trees that a clean shutdown saved, and durably marks the saved copy as invalid for later starts. */
+  /**
+   * Loads the Merkle trees that a clean shutdown saved. It also marks the saved trees as invalid on disk, so that a
+   * start after a crash does not use them.
+   */
   async load(store: Store, values: DurableValues): Promise<void> {
     const value = values.getValue(TREES);
     const touched = this.touched as Uint8Array;
@@ -279,8 +288,8 @@ export class HashTrees implements RowListener {
   }
 
   /**
-   * Saves the trees. Requires: no row will be written any more, and no earlier shutdown has used the shutdown id
-   * `stop`.
+   * Saves the Merkle trees at shutdown. `stop` identifies this shutdown, and must differ from the ids of all earlier
+   * ones. Requires: no row will be written any more.
    */
   async save(store: Store, values: DurableValues, stop: number): Promise<void> {
     if (!this.isListening || this.touched !== undefined) return;

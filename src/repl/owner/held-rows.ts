@@ -1,12 +1,15 @@
 /**
- * A cache of the version and type of the rows that this replica wrote last. With this cache, the next ACCEPT or digest
- * read of such a row needs no lookup in the engine. The entries are stored in the records of the promise table.
+ * A cache of the version and type of the rows that this replica wrote most recently. With this cache, the next ACCEPT
+ * or version-only (digest) read of such a row needs no lookup in the engine. The cached fields are stored beside the
+ * row's Paxos promise, in the in-memory promise table.
  *
- * Two rows whose names have the same hash share a record (register/row-records.ts). That is harmless for three reasons.
- * A version belongs to only one row, so any comparison of versions detects the collision. The shared promise is at
- * least the version of either row, so nothing older is accepted. And values always come from the engine.
+ * Two rows whose names have the same hash share a record of that table (register/row-records.ts). That is harmless for
+ * three reasons:
+ * - A version belongs to only one row, so any comparison of versions detects the collision.
+ * - The shared promise is at least the version of either row, so nothing older is accepted.
+ * - Values are never cached, but always come from the engine.
  *
- * Invariant: no entry is used after a write to the store that was not reported to this cache.
+ * Invariant: a write to the store that bypasses this cache invalidates all of its entries.
  */
 
 import type { Batch, Store } from '../../engine/store.ts';
@@ -15,7 +18,10 @@ import { Head, headFlag, rowType, type RowType } from '../../keyspace/rows/head.
 import { HELD_FIELD } from '../register/promise-table.ts';
 import type { RowRecords } from '../register/row-records.ts';
 
-/** The offsets of the cache's fields in a record. `TYPE` is the row's type plus 1, or 0 if nothing is cached. */
+/**
+ * The offsets of this cache's fields in a row's record in the promise table. `TYPE` holds the row's type plus 1, or 0
+ * if the row is not cached.
+ */
 const heldField = { STAMP: HELD_FIELD, ACTOR: HELD_FIELD + 1, SEQUENCE: HELD_FIELD + 2, TYPE: HELD_FIELD + 3 } as const;
 
 const NEEDS_MORE_THAN_HEAD = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
@@ -26,8 +32,12 @@ export function isSelfContained(head: Head): boolean {
 }
 
 /**
- * Whether the next write must see the row's modification version, which the cache lacks. A blocked client's try is a
- * no-op write of a collection. If it looked like a change, it would cause the next try (feeds/row-interest.ts).
+ * Whether this is a collection whose latest write was a no-op, so that its value last changed at an older version. Such
+ * a row is not cached, because the cache would lose that older version, and the next no-op write would look like a
+ * change.
+ *
+ * That matters for blocked commands such as BLPOP. Each unsuccessful attempt is a no-op write, and a change wakes the
+ * client for another attempt (feeds/row-interest.ts), so the client would retry in a loop.
  */
 function needsModification({ type, flags }: Head): boolean {
   return (flags & headFlag.MODIFIED) !== 0 && type !== rowType.STRING && type !== rowType.DELETED;
@@ -36,7 +46,10 @@ function needsModification({ type, flags }: Head): boolean {
 export class HeldRows {
   private readonly store: Store;
   readonly records: RowRecords;
-  /** The store's write count at the last write that this cache knows of. */
+  /**
+   * The store's write count after the last write that this cache has seen. If the store's count differs, some write has
+   * bypassed the cache.
+   */
   private seenAt = 0;
   /**
    * Cache entries whose WAL sequence number is at most this value are invalid, because a write that bypassed the cache
@@ -45,14 +58,14 @@ export class HeldRows {
   private otherWritesAt = 0;
 
   /**
-   * The result of `recall`: the cached row's type and version. The cache does not store the version of the last
-   * modification, so that field gets the row's version; the two are usually equal. The WAL must be durable up to
-   * `sequence` before the version may be revealed.
+   * `recall` puts its results in `head` and `sequence`. `head` gets the cached row's type and version. Its modification
+   * version is not cached and is set to the row's version, which is usually the same. `sequence` is the WAL sequence
+   * number that must be durable before the replica may reveal that version.
    */
   readonly head = new Head();
   sequence = 0;
 
-  /** `records` are the records of the promise table. */
+  /** `records` is the promise table's per-row storage, in which this cache keeps its fields. */
   constructor(store: Store, records: RowRecords) {
     this.store = store;
     this.records = records;
@@ -88,7 +101,10 @@ export class HeldRows {
     this.otherWritesAt = this.store.lastSequence;
   }
 
-  /** Writes records that belong to no slot, without invalidating the cache. Throws `EngineError`. */
+  /**
+   * Writes node-local records, which belong to no slot. They cannot change a row, so the cache stays valid. Throws
+   * `EngineError`.
+   */
   writeLocalRecords(batch: Batch): void {
     this.noteOtherWrites();
     this.store.write(batch);

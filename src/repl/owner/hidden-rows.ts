@@ -1,8 +1,9 @@
 /**
- * Makes readers see a client's pipelined fast-path writes in order (coordinator/fast-path.ts). While one of this node's
- * writes is undecided, a later write of the same pipeline may already be visible at another replica. That replica has
- * the earlier write too, so any majority that lacks the earlier write includes this node. This node therefore *hides*
- * the row of the earlier write: quorum reads, lists and counts wait here until that write is decided.
+ * Makes readers see a client's pipelined fast-path writes in order (coordinator/fast-path.ts).
+ *
+ * Suppose that this node proposes write A and then write B of one pipeline. Another replica may have stored both while
+ * this node has not stored A yet. A reader that sees B could then miss A, but only by asking a majority that includes
+ * this node. This node therefore *hides* the row of A: quorum reads, lists and counts wait here until A is decided.
  */
 
 import { assert } from '../../util/assert.ts';

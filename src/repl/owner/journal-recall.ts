@@ -1,8 +1,8 @@
 /**
- * How a recovering replica (recovery/slot-recovery.ts) restores a journal. The replica cannot wait until the other
- * replicas have applied their pending entries: resolving an entry takes a majority, and after a power failure a
- * majority may be recovering. So the replica reads the journal's register at the other replicas, and ends up as if it
- * had accepted the states that they hold:
+ * Restores a lease's journal at a replica that is recovering lost writes (recovery/slot-recovery.ts). The replica
+ * cannot wait until the other replicas have applied their pending (accepted but undecided) entries. Deciding an entry
+ * takes a majority, and after a power failure a majority may be recovering. So the replica reads the journal's register
+ * at the other replicas, and ends up as if it had accepted the states that they hold:
  *
  * ```
  * an entry that any of the states shows to be chosen    is written to the rows
@@ -15,7 +15,8 @@
  * entry, the recovery copies the entry's rows afterwards. Otherwise the entry is still pending at that replica. In that
  * case either the entry belongs to the newest state, or a newer state says that the entry was chosen.
  *
- * A state is skipped if no replica could ever accept its entry again, since the journal could then never be closed:
+ * The replica skips a state whose entry no replica could ever accept again, because the journal could then never be
+ * closed. There are two such cases:
  * - The entry changes a large collection whose previous version all replicas have lost.
  * - The entry is being proposed again, although another replica has closed the journal and one of the entry's rows has
  *   changed since (`EntryRows.canRepeat`).
@@ -44,8 +45,9 @@ export function journalCopy(version: Version, value: Uint8Array | undefined): Jo
 }
 
 /**
- * Returns the rows whose local versions `writeChosen` and `newest` will check for these journal states. The caller must
- * first fetch those rows from the other replicas.
+ * Returns the rows that a recovering replica must fetch from the other replicas before it restores a journal from these
+ * states. They are the rows that an entry changes by a delta, and all rows of an entry that was proposed more than
+ * once. `writeChosen` and `newest` check the local versions of these rows.
  */
 export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName> {
   const rows = new Set<RowName>();
@@ -73,7 +75,7 @@ export class JournalRecall {
     this.entries = new EntryRows(deps);
   }
 
-  /** Returns this replica's state of the journal. */
+  /** Reads this replica's own state of the journal that is stored in the slot `home`. */
   async own(home: number): Promise<JournalCopy> {
     const { rows } = this.deps;
     const row = journalRowOf(home);
@@ -82,8 +84,9 @@ export class JournalRecall {
   }
 
   /**
-   * Writes to the rows each journal entry that one of the states in `copies` shows to be chosen. `known` is a further
-   * entry that the caller knows to be chosen, if there is one. Returns false if the caller must try again later.
+   * Applies to the local rows each journal entry that is known to be chosen. `copies` are the journal's states at the
+   * replicas, and any of them may show that an entry was chosen. `known` is a further entry that the caller knows to be
+   * chosen, if there is one. Returns false if the caller must try again later.
    */
   async writeChosen(copies: readonly JournalCopy[], known: Entry | undefined): Promise<boolean> {
     const chosen = copies.flatMap((copy) => chosenEntryOf(copy, copies) ?? []).concat(known ?? []);
@@ -95,8 +98,9 @@ export class JournalRecall {
   }
 
   /**
-   * Returns the newest journal state in `copies` whose entry, if it has one, replicas could still accept. Returns
-   * undefined if there is no such state. The comment at the top of this file says when an entry can never be accepted.
+   * Returns the newest of the replicas' journal states (`copies`), or undefined if none is usable. A state is unusable
+   * if no replica could accept its entry again: the entry has a delta whose base version is lost, or it would undo a
+   * write that was made after the journal was closed.
    */
   async newest(copies: readonly JournalCopy[]): Promise<JournalCopy | undefined> {
     for (const copy of copies.toSorted((a, b) => compareVersions(b.version, a.version))) {
@@ -124,8 +128,8 @@ export class JournalRecall {
   }
 
   /**
-   * Advances this node's clock to the entry's version, since no row may be newer than the clock. Returns false if the
-   * version is too far ahead of the clock to be adopted yet.
+   * Advances this node's hybrid logical clock to the entry's version, because a node must not store a version that is
+   * ahead of its clock. Returns false if the version is too far in the future to be adopted yet.
    */
   private observe({ version, writes }: Entry): boolean {
     const [row] = writes.keys();

@@ -14,9 +14,10 @@
  *         its writes (register/row-writes.ts)
  * ```
  *
- * A version is u64 stamp, u32 actor. Decoding malformed bytes throws `DamagedError`. The record of earlier entries
- * tells a replica that has missed some states whether its pending entry was chosen. The record is dropped once a
- * journal has been opened at all replicas.
+ * A version is a u64 timestamp and a u32 node id. Decoding malformed bytes throws `DamagedError`.
+ *
+ * The lists of unchosen entries and earlier journals serve a replica that has missed some states. They tell it whether
+ * the last entry that it accepted was chosen. The lists are cleared once a journal has been opened at all replicas.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -34,26 +35,27 @@ const OPEN = 1;
 const OPEN_WIDE = 2;
 
 /**
- * A journal's state records at most this many earlier journals, and at most this many entries that were not chosen. If
- * a state would need more, writes go ahead without a lease.
+ * A journal's state lists at most this many earlier journals, and at most this many entries that were not chosen. If a
+ * list would grow longer, the slots get no lease, and transactions on them use locks.
  */
 export const MAX_PAST = 100;
 
 const NO_VERSIONS: readonly Version[] = [];
 
-/** Writes to several rows that are chosen together or not at all. */
+/** A journal entry: a batch of writes to several rows, which are committed together or not at all. */
 export interface Entry {
   /** The version that every row written by the entry gets. */
   readonly version: Version;
   /**
-   * The versions under which the entry was proposed before, oldest first. A replica that has applied the entry under
-   * one of those versions already has the entry's values.
+   * The versions under which this entry was proposed before, oldest first. A node that revokes a lease proposes the
+   * last entry again under a new version. A replica that has applied the entry under an earlier version already has its
+   * values.
    */
   readonly was: readonly Version[];
   readonly writes: Writes;
 }
 
-/** An earlier journal of the slot. */
+/** The journal of an earlier lease on the slot: its id, and the version of its newest chosen entry. */
 export interface PastJournal {
   readonly id: Version;
   readonly chosen: Version;
@@ -149,8 +151,8 @@ export function isJournalOf(journal: Journal | undefined, id: Version): journal 
 }
 
 /**
- * Returns the `past` list for the journal that follows this one: this journal's own list, plus this journal if any of
- * its entries was chosen.
+ * Returns the list of earlier journals (`past`) that the successor of this journal must carry. That is this journal's
+ * own list, plus this journal if any of its entries was chosen.
  */
 export function pastWith({ id, chosen, past }: Journal): readonly PastJournal[] {
   return chosen.stamp === 0 ? past : [...past, { id, chosen }];
@@ -160,8 +162,9 @@ export function pastWith({ id, chosen, past }: Journal): readonly PastJournal[] 
  * Returns the next journal state that a node proposes while it revokes a lease.
  *
  * The journal's last entry may or may not be chosen, so the node first proposes that entry again, with `ballot` as its
- * version. The new state also gets a new journal id. Under the old id, the leaseholder's other proposals would count as
- * chosen, because they are older than the entry's new version.
+ * version. The new state also gets a new journal id. The reason is that, within one journal, an entry that is older
+ * than a chosen entry counts as chosen too. Under the old id, that would wrongly include the leaseholder's other
+ * proposals.
  *
  * `known` is the version of an entry that the node knows to be chosen. Once that is the last entry, the returned state
  * closes the journal.
@@ -174,16 +177,18 @@ export function nextRevocationState(journal: Journal, known: Version | undefined
     return { ...journal, isOpen: false, chosen: version, last: undefined };
   }
   // If the list of the entry's earlier versions is full, a version from the middle is dropped. The oldest versions are
-  // kept, because the rows are most likely to have one of them.
+  // kept, because a replica that has applied the entry most likely did so under one of them.
   const kept = was.length < MAX_PAST ? was : was.toSpliced(MAX_PAST / 2, 1);
   const again = encodeEntry({ version: ballot, was: [...kept, version], writes });
   return { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past: pastWith(journal), last: again };
 }
 
 /**
- * Returns the outcome of an entry that was proposed in the journal `id`, according to a later state of the register. If
- * the later state has no record of that journal, none of the journal's entries was chosen. That conclusion is safe
- * because the record of a journal with chosen entries is dropped only when no replica needs it any more.
+ * Returns whether the entry with version `entry`, which was proposed in the journal `id`, was chosen. The third
+ * argument is a later state of the journal's register.
+ *
+ * If that state does not mention the journal `id`, none of that journal's entries was chosen. This conclusion is safe,
+ * because a journal with chosen entries stays listed for as long as any replica may need to know.
  */
 export function outcomeOfEntry(
   entry: Version,
@@ -198,10 +203,11 @@ export function outcomeOfEntry(
 }
 
 /**
- * Returns a pending entry with the version under which it was chosen, according to the later state `journal`. Returns
- * undefined if that state does not show the entry as chosen. An entry may have been proposed several times, under
- * different versions. All of them are checked, because the latest proposal may have failed although an earlier one was
- * chosen with this replica's vote.
+ * Checks whether an entry that this replica has accepted was chosen, according to the later state `journal`. Returns
+ * the entry with the version under which it was chosen, or undefined if the state does not show it as chosen.
+ *
+ * An entry may have been proposed several times, under different versions. All of them are checked, because the latest
+ * proposal may have failed although an earlier one was chosen with this replica's vote.
  */
 export function asChosen(entry: Entry, journalId: Version, journal: Journal): Entry | undefined {
   if (outcomeOfEntry(entry.version, journalId, journal) === 'chosen') return entry;

@@ -1,6 +1,6 @@
 /**
- * Applies the flush markers of a slot at a replica. One batch holds the marker's register, the record derived from it
- * (slot-marks.ts) and the new key counts.
+ * Applies the flush markers of a slot at a replica. One write batch updates the register that holds the markers, and a
+ * node-local record with the markers and the slot's new key counts (slot-marks.ts).
  *
  * A new marker is above every version in the slot, because its ballot was above every promise there (promise-table.ts).
  * Such a marker empties its databases.
@@ -38,7 +38,10 @@ export class MarkApply {
   private readonly rows: OwnerRows;
   private readonly reclaim: MarkReclaim;
   private readonly head = new Head();
-  /** The results of `prepare`, which `apply` uses in the same tick. */
+  /**
+   * `prepare` sets `slot`, `marks` and `left`, and `apply` uses them in the same tick. `left` has the number of rows
+   * that survive the flush in each database.
+   */
   private slot = 0;
   private marks: readonly DatabaseMark[] = [];
   private left: RowsLeft[] = [];
@@ -62,8 +65,8 @@ export class MarkApply {
   }
 
   /**
-   * Decodes the markers and counts the rows that survive them. Returns false if that needs a disk read; the caller then
-   * awaits `load` and starts over. Throws `DamagedError`.
+   * Decodes a slot's new flush markers, and counts the rows that are newer and so survive the flush. Returns false if
+   * that needs a disk read; the caller then awaits `load` and starts over. Throws `DamagedError`.
    */
   prepare(slot: number, state: RowState | undefined): boolean {
     this.slot = slot;
@@ -77,8 +80,9 @@ export class MarkApply {
       const mark = markFor(this.marks, database);
       const known = slotMarks.of(slot, database);
       if (mark === undefined || (known !== undefined && compareVersions(mark, known) <= 0)) {
-        // This database gets no newer marker. But if its current marker arrived late and left rows alive, the slot's
-        // marker record says so. `apply` rewrites that record, so the database must be listed in `left` again.
+        // This database is not being flushed now. But rows may have survived an earlier flush whose marker arrived
+        // late, and the slot's marker record stores their count. `apply` rewrites that record from `left`, so the count
+        // must be added to `left` again.
         if (lateMarks.has(slot * 256 + database)) this.left.push({ database, count: counts.inSlot(database, slot) });
         continue;
       }
@@ -106,7 +110,7 @@ export class MarkApply {
     assert(this.loading === undefined, 'the rows above a flush marker must be counted before it is written');
     const { slot, marks, left } = this;
     const key = slotMarkKey(slot);
-    // `left` lists every database that may lose rows.
+    // If the flush may delete rows (`left` lists the affected databases), the slot's secondary indexes become stale.
     if (left.length > 0) this.state.indexes?.markStale([slot]);
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
     this.state.slotMarks.raise(slot, marks);

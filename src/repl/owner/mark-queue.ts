@@ -5,7 +5,7 @@
 
 import type { Timer, Timers } from '../../env/env.ts';
 
-/** The longest time for which writes are held back: a few round trips. */
+/** The longest time for which a slot's writes wait for a promised flush marker. It allows for a few round trips. */
 const MAX_WAIT_MS = 25;
 
 interface Queue {

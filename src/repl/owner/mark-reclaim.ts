@@ -8,9 +8,9 @@
  * FLUSHALL of a large data set, all slots of a node form a few ranges. With a small data set there is little space to
  * free.
  *
- * Invariant: a slot is emptied only while all its rows and tombstones are below its flush marker. Reading the slot's
- * system rows takes several ticks, and this condition proves that no row of the slot was written meanwhile. The markers
- * themselves are read in the same tick as the range delete.
+ * Invariant: a slot gets a range delete only while all its rows and tombstones are older than its flush marker. Reading
+ * the system rows that must be written back takes several ticks. If the condition still holds afterwards, no row of the
+ * slot was written meanwhile. The markers themselves are read in the same tick as the range delete.
  */
 
 import { pushAll } from '../../util/arrays.ts';
@@ -25,12 +25,12 @@ import { databaseStart, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/
 import type { SlotMarks } from '../../keyspace/state/slot-marks.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
 
-/** The fewest adjacent slots that get a range delete. */
+/** A run of adjacent flushed slots gets a range delete only if it has at least this many slots. */
 const MIN_RUN_SLOTS = 64;
 
 /**
- * How long after the latest flush marker the disk space is freed. The markers of one FLUSHALL arrive within about a
- * second.
+ * The disk space of flushed slots is freed once no flush marker has arrived for this long. The markers of one FLUSHALL
+ * arrive within about a second, so they are handled together.
  */
 const QUIET_MS = 1_000;
 
@@ -48,9 +48,9 @@ export interface MarkReclaimOptions {
   readonly slotMarks: SlotMarks;
   readonly promises: PromiseTable;
   /**
-   * Whether recovery, or the copying of a large collection, may write to the slot without raising its promises. The
-   * promises then do not show whether the slot has new rows, so the slot gets no range delete and is left to
-   * compaction.
+   * Whether recovery, or the copying of a large collection, may be writing to the slot. Such a slot gets no range
+   * delete, and is left to compaction. A range delete requires that nothing was written since the flush. That is judged
+   * by the slot's Paxos promises, and these two kinds of writes do not raise them.
    */
   isFilling(slot: number): boolean;
 }
@@ -95,8 +95,8 @@ export class MarkReclaim {
   }
 
   /**
-   * Whether all rows of the slot are older than its flush marker. A newer row would have raised the slot's highest
-   * promise.
+   * Whether all rows of the slot are older than its flush marker. It is enough to check the slot's highest Paxos
+   * promise, because writing a newer row would have raised it.
    */
   private isDead(slot: number): boolean {
     const { slotMarks, promises, isFilling } = this.options;

@@ -58,7 +58,10 @@ export interface MoveOwner {
   /** `votes` is false for a slot in which this replica may have lost writes. */
   readonly recall: { votes(slot: number): boolean };
   readonly journals: { endWide(): boolean };
-  /** Whether these slots have an upload (uploads.ts) from before the epoch, which a transaction may still need. */
+  /**
+   * Whether a transaction uploaded a large value to one of these slots before `epoch` (uploads.ts), and may still need
+   * it.
+   */
   hasUploadBefore(slots: readonly SlotRange[], epoch: number): boolean;
   /** Returns the highest ballot that is promised for any row of these slots. */
   highestPromise(slots: readonly SlotRange[]): Version;
@@ -76,13 +79,14 @@ export function answerMove(payload: Uint8Array, epoch: number, epochInForce: num
   if (request.kind === 'raise') {
     return owner.raisePromises(request.slots, request.version) ? Uint8Array.of(YES) : NOT_YET;
   }
-  // A recovering replica must not confirm the fence. The move would then rely on this replica's list of rows, which
-  // might lack rows that were chosen with its vote.
+  // A recovering replica must not confirm the fence, the first step of a move. The move would then rely on this
+  // replica's list of rows, which might lack rows that were chosen with its vote.
   for (const { from, end } of request.slots) {
     for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
   }
   if (!owner.journals.endWide()) return NOT_YET;
-  // A move copies only rows, so the incoming replicas could not finish a transaction that refers to an upload.
+  // The move waits for transactions that have uploaded a large value here ahead of their commit. A move copies only
+  // rows, so the incoming replicas would lack the value and could not finish such a transaction.
   if (owner.hasUploadBefore(request.slots, epoch)) return NOT_YET;
   const answer = new Uint8Array(1 + VERSION_BYTES);
   answer[0] = YES;

@@ -21,9 +21,11 @@ import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';
 
 /**
- * A row is *reserved* while the replicas have promised a ballot to its coordinator, which keeps other nodes off the
- * fast path. If the row's writes are less than this time apart, the reservation is kept, and the coordinator queues the
- * writes. Fast-path writes from several nodes would collide, and a collision costs as much as ten writes.
+ * A row is *reserved* while the replicas have promised a ballot to its coordinator. Other nodes cannot write a reserved
+ * row on the fast path, and forward their writes to the coordinator instead.
+ *
+ * The coordinator keeps the reservation as long as the row's writes are less than this time apart. On such a busy row,
+ * fast-path writes from several nodes would collide, and a collision costs as much as ten writes.
  */
 const BUSY_ROW_MS = 50;
 
@@ -33,7 +35,7 @@ export interface Wanted {
    * promised this node a ballot for the row. The write then ends the reservation.
    */
   readonly isReserved: boolean;
-  /** The write does not depend on the old value, so only the version is needed. */
+  /** Whether the write does not depend on the row's old value, so that only the row's version has to be read. */
   readonly isBlind: boolean;
 }
 
@@ -46,7 +48,7 @@ export class OwnProposals {
    * accepted or withdrawn.
    */
   private readonly open = new Uint32Array(SLOT_COUNT);
-  /** The requests that wait for this node's undecided fast-path writes in a slot to end, by slot. */
+  /** For each slot, the deferred requests that wait until this node's fast-path writes in the slot are decided. */
   private readonly waiting = new Map<number, (() => void)[]>();
   private actor = 0;
 
@@ -109,9 +111,9 @@ export class OwnProposals {
   }
 
   /**
-   * Whether the request must wait for one of this node's undecided fast-path writes. Another node's fast-path write
-   * never waits: that node holds back requests for its write too, so the two nodes could deadlock. Requires: the latest
-   * lookup in `rows` was for the request's row.
+   * Whether the request must wait for one of this node's undecided fast-path writes. A fast-path write from another
+   * node never waits, because that node may be holding back this node's write too, and the two would deadlock.
+   * Requires: the latest lookup in `rows` was for the request's row.
    */
   holdsBack(request: OwnerRequest<Uint8Array>): boolean {
     const { row } = request;

@@ -40,8 +40,8 @@ export interface OwnerEndpointOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly owner: Owner;
   /**
-   * Serves requests at consistency levels below `quorum`, which the replica itself might keep waiting
-   * (handoff/parked-writes.ts).
+   * Serves requests at consistency levels below `quorum`. The replica itself might keep such a request waiting, for
+   * example during recovery, so this component may store the write beside the row instead (handoff/parked-writes.ts).
    */
   readonly parked?: {
     concerns(request: OwnerRequest<Uint8Array>): boolean;
@@ -129,8 +129,8 @@ export class OwnerEndpoint {
   };
 
   /**
-   * Serves a batch of OWNER requests. The answers that can be computed at once are sent together, when the WAL is
-   * durable for all of them.
+   * Serves a batch of PREPARE, ACCEPT and READ requests. The answers that can be computed at once are sent together,
+   * when the WAL is durable for all of them.
    */
   private readonly onOwners = (arrival: Arrival, batch: ArrivedBatch): void => {
     const { owner } = this;

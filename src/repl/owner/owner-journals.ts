@@ -52,10 +52,16 @@ const slotState = { UNKNOWN: 0, FREE: 1, OPEN: 2 } as const;
 interface Open {
   readonly home: number;
   readonly id: Version;
-  /** The slots of a wide journal, fixed until it is closed. Empty for the journal of a single slot. */
+  /**
+   * The slots that a wide lease covers; they do not change while its journal is open. Empty for a lease on a single
+   * slot.
+   */
   readonly slots: readonly number[];
   pending: Entry | undefined;
-  /** Requests that wait for the pending entry to reach the rows. They run before the next entry is accepted. */
+  /**
+   * The reads that wait until the journal's undecided entry (`pending`) has been applied to the rows. They run before
+   * the next entry is accepted.
+   */
   readonly readers: WaitingLine;
   /** Requests that wait for the journal to be closed. */
   readonly others: WaitingLine;
@@ -78,26 +84,38 @@ export class OwnerJournals implements RowListener {
   /** The open journals, by their home slot. */
   private readonly open = new Map<number, Open>();
   /**
-   * For each slot, the home slot of the wide journal that covers it, plus 1. The value is 0 if no wide journal covers
-   * the slot.
+   * For each slot that a wide lease covers, the lease's home slot (where its journal is stored) plus 1. The value is 0
+   * for all other slots.
    */
   private readonly covers = new Uint8Array(SLOT_COUNT);
-  /** The journals of all slots below this one have been looked up, so any wide journal among them is known. */
+  /**
+   * The number of slots, counted from slot 0, whose journal has been read from the store. Only the first `HOMES` slots
+   * can store the journal of a wide lease, so all wide leases are known once this number reaches `HOMES`.
+   */
   private homesKnown = 0;
   private isWriting = false;
-  /** How often `forget` has run, and that number when the journals of these slots were last looked up. */
+  /**
+   * `forgotten` counts how often `forget` has invalidated cached journal state. For each array of slots whose journals
+   * have been read, `learned` stores the count at that time. If the two are equal, the journals need not be read again.
+   */
   private forgotten = 0;
   private readonly learned = new WeakMap<readonly SlotRange[], number>();
-  /** The home slots of journals for which this replica refuses every PREPARE at the moment (lease/lease-revoker.ts). */
+  /**
+   * The journals, by home slot, for which this replica currently refuses every PREPARE. A node that fails repeatedly to
+   * revoke a lease does this to get a majority of the other replicas (lease/lease-revoker.ts).
+   */
   readonly abstaining = new Set<number>();
 
   // lease/leases.ts sets these four callbacks.
 
   /** Called when a request cannot proceed until the journal `id` is closed. */
   onCloseWanted: (home: number, id: Version) => void = () => undefined;
-  /** Called when a request starts to wait for the news that the journal's pending entry is chosen. */
+  /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
   onEntryAwaited: (home: number) => void = () => undefined;
-  /** Called when this replica's state of the journal has changed. The callback must not use the replica's rows. */
+  /**
+   * Called when this replica's state of the journal in slot `home` has changed. The callback must not read or write
+   * rows.
+   */
   onUpdated: (home: number) => void = () => undefined;
   /** Called when the wide journal that covered these slots has been closed or replaced. */
   onWideClosed: (home: number, slots: readonly number[]) => void = () => undefined;
@@ -132,9 +150,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Asks for all wide journals to be closed, and returns true if none is open. A slot move waits until none is open.
-   * Closing a journal may require proposing its last entry again, which is possible only while all of the entry's slots
-   * have the same replicas. Throws `EngineError`.
+   * Asks for the journals of all wide leases to be closed, and returns true if none is open. A slot move must wait
+   * until then. Closing a journal may require proposing its last entry again, which is possible only while all of the
+   * entry's slots have the same replicas. Throws `EngineError`.
    */
   endWide(): boolean {
     if (!this.learnHomes()) {
@@ -147,8 +165,8 @@ export class OwnerJournals implements RowListener {
   }
 
   private learnOwn(slot: number): boolean {
-    // `forget` may reset `states` for all slots when one journal changes. The journals that are still in `open` remain
-    // valid, so they need not be read again.
+    // A journal that is in `open` need not be read from the store again. Its slot can still be marked as unknown,
+    // because `forget` may reset `states` for all slots when a different journal changes.
     if (this.open.has(slot)) {
       this.states[slot] = slotState.OPEN;
       return true;
@@ -205,8 +223,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Resolves when no row of these slots is in a pending entry. Entries that were first proposed after the HLC timestamp
-   * `upTo` are ignored. The result is true, or false if the wait has timed out. Rejects with an `EngineError`.
+   * Waits until this replica has no pending (accepted but not yet applied) journal entry for these slots. Entries that
+   * were first proposed after the HLC timestamp `upTo` are ignored. Resolves to true, or to false if the wait has timed
+   * out. Rejects with an `EngineError`.
    */
   async stillness(slots: readonly SlotRange[], upTo = Number.POSITIVE_INFINITY): Promise<boolean> {
     let learned = 0;
@@ -226,8 +245,11 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Like `stillness`, but waits only for the entries that are pending now, of all open journals, and does not visit each
-   * slot again if it gets the same array. Returns undefined if there is nothing to wait for.
+   * Waits until the journal entries that this replica has accepted so far are applied to the rows or discarded.
+   * Resolves to false if the wait has failed, and returns undefined if there is nothing to wait for.
+   *
+   * Unlike `stillness`, this method waits for all open journals, and not for entries that arrive later. It is also
+   * cheaper when called repeatedly with the same `slots` array, because it reads the journals of those slots only once.
    */
   whenEntriesWritten(slots: readonly SlotRange[]): Promise<boolean> | undefined {
     const isKnown = this.learned.get(slots) === this.forgotten;
@@ -237,15 +259,21 @@ export class OwnerJournals implements RowListener {
 
   private async untilEntriesWritten(slots: readonly SlotRange[]): Promise<boolean> {
     const { forgotten } = this;
-    // No entry is as old as -1, so this only looks the journals up.
+    // `stillness` reads the slots' journals, and waits for pending entries up to a timestamp. No entry is as old as -1,
+    // so this call only reads the journals.
     if (this.learned.get(slots) !== forgotten) await this.stillness(slots, -1);
     this.learned.set(slots, forgotten);
     const written = await Promise.all([...this.open.keys()].map((home) => this.whenNonePending(home)));
-    // A journal that was forgotten meanwhile may still have a pending entry.
+    // Report failure if `forget` has run during the wait. It removes a journal from `open`, although the journal may
+    // still have an entry that has not been applied.
     return !written.includes(false) && forgotten === this.forgotten;
   }
 
-  /** Checks in the waiter's callback, since a busy journal has its next entry by the time that a promise settles. */
+  /**
+   * Resolves to true as soon as the journal in slot `home` has no pending entry, or to false on a timeout. The check
+   * runs inside the waiter's callback and not after an `await`, because by then a busy journal would have its next
+   * pending entry.
+   */
   private whenNonePending(home: number): Promise<boolean> {
     return new Promise((resolve) => {
       const again = (): void => {
@@ -261,9 +289,10 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Makes sure that no journal entry with a version at or below `floor` will write rows of these slots any more.
-   * Returns false if such an entry still may. An ACCEPT of a wide journal is checked against the promise of the
-   * journal's home slot, so this method raises that promise to `floor`. Rejects with an `EngineError`.
+   * Makes sure that no journal entry with a version at or below `floor` will write rows of these slots any more, and
+   * returns false if that cannot be ensured now. The method waits for such entries that are already accepted. To refuse
+   * future ones, it raises the promise of each open journal's home slot to `floor`, since an ACCEPT of a journal is
+   * checked against that promise. Rejects with an `EngineError`.
    */
   async fence(slots: readonly SlotRange[], floor: Version): Promise<boolean> {
     if (!(await this.stillness(slots, floor.stamp))) return false;
@@ -305,9 +334,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Queues the waiter until the slot's journal is closed, and asks for the journal to be closed. `isPatient` means that
-   * the journal is probably being closed already, so the replica asks only after a timeout. Requires: the slot's
-   * journal is open.
+   * Queues the waiter until the slot's journal is closed, which ends the lease, and asks for the journal to be closed.
+   * The caller passes `isPatient` if the journal is probably being closed already; the replica then asks only after a
+   * timeout. Requires: the slot's journal is open.
    */
   waitForEnd(slot: number, waiter: Waiter, isPatient: boolean): void {
     this.mustBeOpen(slot).others.add(waiter);
@@ -327,9 +356,10 @@ export class OwnerJournals implements RowListener {
   // --- ACCEPT ------------------------------------------------------------------------------------------------------
 
   /**
-   * Prepares to accept a new state of the slot's journal: resolves the pending entry, and checks that the new entry
-   * could be written. Returns undefined if the state may be accepted. `votesOn` says whether this replica votes on a
-   * slot now. Throws `EngineError` or `DamagedError`.
+   * Prepares to accept a new state of the slot's journal. The method applies the previously accepted entry if the new
+   * state shows that it was chosen, and checks that the new entry could be applied too. Returns undefined if the state
+   * may be accepted. `votesOn` says whether this replica may vote on a slot now. Throws `EngineError` or
+   * `DamagedError`.
    */
   prepare(slot: number, journal: Journal | undefined, votesOn: (slot: number) => boolean): Blocker | undefined {
     const open = this.open.get(slot);
@@ -363,10 +393,12 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Handles a state of the slot's journal that this replica has refused. `isFound` means that a slot move or a repair
-   * found the state at another replica and proposed it unchanged. They will keep proposing it, and a replica that
-   * missed the opening of the journal may never be able to accept it. Such a replica therefore asks for the journal to
-   * be closed. Throws `DamagedError`.
+   * Called after this replica has refused a state of the slot's journal.
+   *
+   * `isFound` means that the state does not come from the leaseholder: a slot move or a repair found it at another
+   * replica and proposed it unchanged. The move or repair will keep proposing it, but a replica that missed the opening
+   * of the journal may never be able to accept it. Such a replica therefore asks for the journal to be closed. Throws
+   * `DamagedError`.
    */
   refused(slot: number, { isOpen, id, last }: Journal, isFound: boolean): void {
     if (last !== undefined) this.entries.keepRefused(decodeEntry(last));
@@ -374,8 +406,9 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Returns the slots that the journal covers, or undefined if the topology allows no such wide journal. A journal that
-   * proposes an entry again also covers that entry's slots, even if they are moving.
+   * Returns the slots that the journal covers. Returns undefined for a wide journal that does not fit the current
+   * topology. Moving slots are normally left out. But if the journal proposes an entry again, as during the revocation
+   * of a lease, all slots of that entry are included.
    */
   private spanOf(home: number, { isWide }: Journal, entry: Entry | undefined): Span | undefined {
     if (!isWide) return spanOfSlot(home);
@@ -383,7 +416,10 @@ export class OwnerJournals implements RowListener {
     return this.spans.including(home, [...entry.writes.keys()].map(slotOfRow));
   }
 
-  /** Checks whether this replica can accept a journal that is new to it. Returns undefined if so. */
+  /**
+   * Checks whether this replica can accept the journal of a lease that it has not seen before. Returns undefined if it
+   * can.
+   */
   private canOpen(home: number, id: Version, slots: readonly number[] | undefined): Blocker | undefined {
     const { promises } = this.deps;
     if (slots === undefined) return 'lacking';
@@ -400,8 +436,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Records the state of the slot's journal that was just stored. This object keeps a reference to the state's entry,
-   * so `journal.last` must not point into a buffer that will be reused.
+   * Updates the in-memory state of the slot's journal after a new state has been stored or read. This object keeps a
+   * reference to the journal's entry, so `journal.last` must not point into a buffer that will be reused.
    */
   follow(slot: number, journal: Journal | undefined): void {
     const before = this.open.get(slot);
@@ -444,7 +480,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Forgets the open journal whose home is `slot`, and sets `states` to `state` for the slots that the journal covered.
+   * Removes the open journal that is stored in `slot` from memory, and returns it. If it was a wide journal, the slots
+   * that it covered get the value `state` in `states`.
    */
   private drop(slot: number, state: number): Open | undefined {
     const open = this.open.get(slot);
@@ -455,8 +492,9 @@ export class OwnerJournals implements RowListener {
     for (const each of open.slots) {
       if (this.covers[each] !== slot + 1) continue;
       this.covers[each] = 0;
-      // The loss of a data centre merges replica sets while their journals are open. A wide journal that was read from
-      // disk afterwards may then have hidden the journals of other slots, so these are looked up again.
+      // When a data centre is declared lost, slots that had different replicas can end up with the same ones, while
+      // their leases are still open. A wide journal that is read from disk afterwards then seems to cover slots that
+      // have an open journal of their own. So the journals of these slots must be read again.
       this.states[each] = mayHide ? slotState.UNKNOWN : state;
     }
     if (mayHide) this.homesKnown = 0;
@@ -464,7 +502,8 @@ export class OwnerJournals implements RowListener {
   }
 
   /**
-   * Writes the pending entry to the rows, now that `version` is known to be chosen, and returns true.
+   * Called when the entry with this version is known to be chosen. If that is the entry that this replica has accepted
+   * but not yet applied (the pending entry), the method writes it to the rows and returns true.
    *
    * Returns false if the pending entry does not have this version, or cannot be written, as on a full disk. A request
    * that needs the entry's rows will then ask for the journal to be closed.
@@ -490,8 +529,9 @@ export class OwnerJournals implements RowListener {
   // --- rows written in other ways ----------------------------------------------------------------------------------
 
   /**
-   * Runs `write`, which writes a journal's row. Any other write to such a row makes this object forget the journal, but
-   * this one does not. The caller must then pass the new state to `follow`.
+   * Runs `write`, which stores a new state of a journal. Normally a write to a journal's row makes this object discard
+   * its in-memory state of that journal; this method suppresses that. The caller must pass the new state to `follow`
+   * afterwards.
    */
   writing<T>(write: () => T): T {
     this.isWriting = true;

@@ -32,12 +32,15 @@ export interface RecallDeps {
   readonly copies: RowCopies | undefined;
   /** Whether the replica cannot write, because the engine refuses writes or the replica is closed. */
   isStopped(): boolean;
-  /** Whether this node owns the slot and has deleted the rows of an earlier assignment. It may still be recovering. */
+  /**
+   * Whether this node is a replica of the slot, and has deleted any stale rows from an earlier time as its replica. The
+   * slot may still be recovering.
+   */
   isThere(slot: number): boolean;
   whenDurable(sequence: number, run: () => void): void;
-  /** Returns true, and queues the waiter, if the row must wait for a pending journal entry. */
+  /** If a journal entry that is not yet applied writes the row, queues the waiter and returns true. */
   waits(row: RowName, waiter: Waiter): boolean;
-  /** Returns the answer for an engine error. Rethrows any other error, which is a bug. */
+  /** Converts a storage engine error into the answer for the requester. Rethrows any other error, which is a bug. */
   unableFor(error: unknown): OwnerAnswer<Uint8Array>;
 }
 
@@ -64,8 +67,9 @@ export class OwnerRecall {
   }
 
   /**
-   * Whether this node may vote on the slot as far as recovery is concerned: the slot is not recovering, and does not
-   * await the roll call (recovery/roll-call.ts). The method does not check that this node owns the slot.
+   * Whether recovery allows this node to vote on the slot. It does not if the slot is recovering, or if the other
+   * replicas have not yet confirmed that this node's data directory was not rolled back (recovery/roll-call.ts). The
+   * method does not check that this node is a replica of the slot.
    */
   votes(slot: number): boolean {
     return this.count + this.unconfirmedCount === 0 || (this.suspect[slot] === 0 && this.unconfirmed[slot] === 0);
@@ -89,8 +93,8 @@ export class OwnerRecall {
   }
 
   /**
-   * Records that these slots no longer await the roll call, because enough replicas have confirmed this node's data
-   * directory, or because this node no longer owns the slots.
+   * Lifts the startup restriction on voting in these slots (`awaitRollCall`). Either enough replicas have confirmed
+   * that this node's data directory was not rolled back, or this node is no longer a replica of the slots.
    */
   heard(slots: readonly number[]): void {
     for (const slot of slots) {
@@ -170,10 +174,12 @@ export class OwnerRecall {
   }
 
   /**
-   * Restores a journal from the other replicas' copies (journal-recall.ts). If the journal's home slot is not
-   * recovering, only the rows of chosen entries are written. `anew` is passed on to `restore`. `isWritten` says whether
-   * this replica has written a row of the journal's last entry, which proves that the entry is chosen. Returns false if
-   * the caller must try again.
+   * Restores a lease's journal from its states at the other replicas (journal-recall.ts). Returns false if the caller
+   * must try again. If the slot `home`, which stores the journal, is not recovering, the method only applies the chosen
+   * entries to the rows.
+   *
+   * `anew` means that local records may have been lost to disk damage. `isWritten` says whether this replica has
+   * applied the journal's last entry to a row, which proves that the entry is chosen.
    */
   async restoreJournal(
     home: number,
@@ -222,8 +228,8 @@ export class OwnerRecall {
   private async restoreCopied(row: RowName, version: Version, anew: boolean): Promise<boolean> {
     const { rows, copies, acceptor } = this.deps;
     const copied = await copies?.bring(row, version);
-    // No other replica has a complete copy. With `anew`, the local row was being fetched again only as a precaution, so
-    // it is kept and the restore counts as done.
+    // `lost` means that no other replica has a complete copy. If `anew` is set, this replica has the row already and
+    // was fetching it only in case parts were missing. It then keeps its own row, and the restore counts as done.
     if (copied === 'lost') return anew;
     if (copied === undefined) return false;
     while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
@@ -240,9 +246,9 @@ export class OwnerRecall {
   }
 
   /**
-   * Answers a recovering peer with the local version and state of a row, once they are durable. This works even if the
-   * slot is recovering here too. If `waits` is true and a pending journal entry writes the row, the answer waits until
-   * that entry is resolved.
+   * Answers a recovering peer with the local version and state of a row, once they are durable. This node answers even
+   * if it is recovering the slot itself. If `waits` is true and an undecided journal entry writes the row, the answer
+   * waits until that entry is applied or discarded.
    */
   tell(row: RowName, waits: boolean, answer: (reply: OwnerAnswer<Uint8Array>) => void): void {
     const { rows } = this.deps;

@@ -11,12 +11,13 @@
  * no state   a head of type 0 with a zero modification version: the row has only had no-op writes
  * ```
  *
- * Rows written by `apply` are cached (held-rows.ts), so the next ACCEPT or digest read needs no engine lookup.
+ * The versions of the rows that `apply` writes are cached (held-rows.ts), so the next ACCEPT or version-only read of
+ * such a row needs no engine lookup.
  *
  * Invariants:
  * - The object works on one row at a time: `lookUp`, then `readState` and `apply` in the same tick.
- * - The key counts in memory are updated only after the write to the store. The write may freeze the memtable, and the
- *   current counts are then stored as the last record of the frozen memtable.
+ * - The key counts in memory are updated only after the write to the store. The write may freeze the memtable, which
+ *   saves the in-memory counts with it, and those must not include a write that goes to the next memtable.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -70,15 +71,16 @@ const NOTHING = new Uint8Array(0);
 /** The number of collections whose measured size is cached. */
 const MAX_SIZES = 64;
 
-/** The key in `RangeSizes` for the size of all elements, whatever their tags. */
+/** The element range under which `RangeSizes` caches the total size of a collection's elements. */
 const EVERYTHING = { tag: 0, lower: NOTHING, upper: NOTHING } as const;
 
 /** The size in bytes of the field in a large collection's head that holds the packed size of its elements. */
 const SIZE_BYTES = 8;
 
 /**
- * How to reach a delta's base version if the local row has a different version. Either `changes` has the earlier deltas
- * that lead to the base, or `generation` identifies the cells of a fetched copy of the base (row-copies.ts).
+ * How to rebuild the version that a delta applies to (its base), if the local row has a different version. Either
+ * `changes` has the earlier deltas that lead to the base, or `generation` identifies the cells of a copy of the base
+ * that was fetched from another replica (row-copies.ts).
  */
 export interface BaseSource {
   readonly changes?: readonly KeptDelta[] | undefined;
@@ -106,7 +108,10 @@ export class OwnerRows {
   /** Whether the row that was looked up last is older than its slot's flush marker, and so reads as deleted. */
   private flushed = false;
 
-  /** The cache miss that `readState` or `readHere` hit in the row's cells, for `fetch` to load. */
+  /**
+   * Set when `readState` or `readHere` needed a block of the row's cells that is not in memory. `fetch` loads that
+   * block.
+   */
   private missedCells: Miss | undefined = undefined;
   /**
    * The measured sizes of large collections that were written in standalone mode, whose heads do not store a size. The
@@ -127,9 +132,12 @@ export class OwnerRows {
   /** The version of the row that was looked up last. */
   held: Version = ZERO_VERSION;
   floor: Version = ZERO_VERSION;
-  /** The sequence number that must be durable before `held` may be revealed, or 0 if it is durable already. */
+  /**
+   * The WAL sequence number that must be durable before the replica may reveal the row's version (`held`), or 0 if that
+   * version is durable already.
+   */
   sequence = 0;
-  /** The result of `readState`, `readHere` or `readToSend`. */
+  /** The row state that the last call of `readState`, `readHere` or `readToSend` has read. */
   stateRead: Uint8Array | undefined = undefined;
 
   /**
@@ -153,8 +161,9 @@ export class OwnerRows {
   }
 
   /**
-   * Whether `apply` can be called for this row without another lookup: the row was looked up last, and nothing has been
-   * written since. Even then, the engine may have reused the buffer that held the row's value.
+   * Whether the last lookup was for this row and is still valid, so that `apply` can be called without another one. Any
+   * write to the store invalidates a lookup. Even a valid lookup does not keep the row's value, because the engine may
+   * have reused its buffer.
    */
   isLookedUp(row: RowName): boolean {
     const { before, isRemembered } = this;
@@ -162,13 +171,13 @@ export class OwnerRows {
     // To overwrite a hash, a JSON document or a collection in cells, the row writer reads the value in the old head. The
     // buffer that held it may have been reused, so such a row needs a new lookup.
     if (!isRemembered && (isIndexable(before.type) || (before.flags & headFlag.CELLS) !== 0)) return false;
-    // A flush marker may have been loaded from disk since the lookup.
+    // The lookup is also invalid if the slot's flush marker has changed since, as when it was loaded from disk.
     return this.state.slotMarks.of(this.slot, this.key[2] as number) === this.slotMark;
   }
 
   /**
-   * Looks the row up and sets `held`, `floor` and `sequence`. MISS means that a disk read is needed: the caller then
-   * awaits `fetch` and tries again. Throws `EngineError`.
+   * Looks up the row's version, and puts the results in the fields `held`, `floor` and `sequence`. Returns MISS if a
+   * disk read is needed; the caller then awaits `fetch` and tries again. Throws `EngineError`.
    */
   lookUp(row: RowName): Lookup {
     this.writeKey(row);
@@ -216,7 +225,10 @@ export class OwnerRows {
     return true;
   }
 
-  /** Sets `held`, `floor` and the flags from the record that was found and from the flush markers. */
+  /**
+   * Computes the version (`held`) of the row that was just looked up, the version that a new ballot must exceed
+   * (`floor`), and whether the row exists. A row that is older than a flush marker counts as deleted.
+   */
   private resolveVersion(row: RowName): void {
     const { before } = this;
     this.exists = this.hasRecord;
@@ -267,8 +279,8 @@ export class OwnerRows {
       return packWhole(count, meta, [...cells.all()]);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
-      // An earlier cache miss may still be stored because nobody called `fetch` for it. Load it now, since that
-      // releases its cursor.
+      // `missedCells` may still hold an earlier cache miss for which nobody called `fetch`. That miss keeps a cursor
+      // open until it is loaded, so load it before overwriting the field.
       this.missedCells?.load().catch(() => undefined);
       this.missedCells = thrown;
       return undefined;
@@ -276,8 +288,8 @@ export class OwnerRows {
   }
 
   /**
-   * Like `readState`, but returns a large collection as an empty delta without elements (row-delta.ts). This is for
-   * callers that read the elements from the local store.
+   * Like `readState`, but leaves out the elements of a large collection, whose state is then a delta with no changes
+   * (row-delta.ts). This is for callers that read the elements from the local store.
    */
   readHere(): boolean {
     this.stateRead = undefined;
@@ -324,8 +336,8 @@ export class OwnerRows {
   }
 
   /**
-   * Like `readState`, for sending to another node. A collection above `copiedAbove` bytes is returned without its
-   * elements, as an empty delta, because the peer fetches the elements in parts (row-copies.ts).
+   * Like `readState`, for a state that is sent to another node. A collection above `copiedAbove` bytes is returned
+   * without its elements, as a delta with no changes, because the peer fetches the elements in parts (row-copies.ts).
    */
   readToSend(copiedAbove: number): boolean {
     const { before } = this;
@@ -343,8 +355,8 @@ export class OwnerRows {
 
   /** Whether the row that was looked up last keeps its value outside its head, as a long string or in cells. */
   get hasSeparateRecords(): boolean {
-    // The row cache stores no flags, but a row with separate records is never cached (`isSelfContained`). So the result
-    // is correct after a cache hit too.
+    // After a hit in the row cache, `before.flags` is empty and the result is false. That is correct, because a row
+    // with separate records is never cached (`isSelfContained`).
     return this.exists && (this.before.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
   }
 
@@ -405,10 +417,12 @@ export class OwnerRows {
   }
 
   /**
-   * Writes this version and state of the row that was looked up last, in the same tick. `along` is an extra record for
-   * the same batch. `from` says how to reach the base of a delta if the local row has a different version
-   * (row-copies.ts). Returns the write's sequence number. If the engine refuses the write, it throws `EngineError` and
+   * Stores a new version and state of the row that was looked up last, and returns the write's WAL sequence number. The
+   * lookup must have happened in this tick. If the engine refuses the write, the method throws `EngineError` and
    * changes nothing.
+   *
+   * `along` is an extra record to write in the same batch. `from` is needed if `state` is a delta against a version
+   * other than the local one, and says how to rebuild that version (row-copies.ts).
    */
   apply(
     version: Version,

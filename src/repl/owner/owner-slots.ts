@@ -20,7 +20,7 @@ import type { OwnerRecall } from './owner-recall.ts';
 import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import { SlotDrop } from './slot-drop.ts';
 
-/** The delay before a failed read or write of the local row "cluster" is retried. */
+/** The delay before a retry, after this node has failed to read or write its record of which slots it has emptied. */
 const UNBLOCK_RETRY_MS = 500;
 
 const CLUSTER_KEY = localKey('cluster');
@@ -59,11 +59,14 @@ export class OwnerSlots {
   private readonly options: OwnerSlotsOptions;
   private readonly drop: SlotDrop;
   private wasShared = false;
-  /** Has a 1 for each slot that this node owns in the topology `followed`. */
+  /** Has a 1 for each slot of which this node is a replica, according to the last topology that it applied. */
   private readonly owned = new Uint8Array(SLOT_COUNT);
-  /** Newly assigned slots that are not served yet, because they are still being emptied. */
+  /** Newly assigned slots that are not served yet, because their stale local rows are still being deleted. */
   private readonly blocked = new Set<number>();
-  /** The topology up to which newly assigned slots have been emptied. Undefined until it has been read from disk. */
+  /**
+   * Before this node serves a newly assigned slot, it deletes the slot's stale local rows. This is the latest topology
+   * for which it has finished doing so. Undefined until the value has been read from disk.
+   */
   private emptied: { readonly clusterId: string; readonly epoch: number } | undefined = undefined;
   private mayHaveLostWrites: boolean;
   private awaitsRollCall: boolean;
@@ -81,8 +84,8 @@ export class OwnerSlots {
   }
 
   /**
-   * The topology that this replica acts on. It is the current one, except at startup, while the replica is still
-   * reading from disk which slots it has emptied.
+   * The last topology that this replica has applied. It lags behind the cluster's current topology only at startup,
+   * while the replica is still reading its record of emptied slots from disk.
    */
   get topology(): Topology | undefined {
     return this.followed;
@@ -96,7 +99,7 @@ export class OwnerSlots {
     return this.mayHaveLostWrites;
   }
 
-  /** The number of slots whose rows still have to be deleted here. */
+  /** The number of slots whose local rows still have to be deleted, for example because the slots have moved away. */
   get slotsToDrop(): number {
     return this.drop.pending;
   }
@@ -115,17 +118,17 @@ export class OwnerSlots {
     return this.owned[slot] === 1;
   }
 
-  /** Whether the slot is still being emptied of rows from an earlier assignment. */
+  /** Whether the slot is newly assigned to this node, and its stale local rows are still being deleted. */
   isBlocked(slot: number): boolean {
     return this.blocked.size > 0 && this.blocked.has(slot);
   }
 
-  /** Whether any slot is still being emptied. */
+  /** Whether the stale local rows of any newly assigned slot are still being deleted. */
   get hasBlocked(): boolean {
     return this.blocked.size > 0;
   }
 
-  /** Whether the slot is owned and has been emptied of old rows. It may still be recovering. */
+  /** Whether this node is a replica of the slot and has deleted its stale rows. The slot may still be recovering. */
   isReady(slot: number): boolean {
     return this.owned[slot] === 1 && !this.isBlocked(slot);
   }
@@ -174,9 +177,9 @@ export class OwnerSlots {
   }
 
   /**
-   * Calls `onShare`, which raises all promises, when a standalone node becomes part of a cluster. The call is skipped
-   * for a joining node that owns no slot yet: such a node has written nothing, and must be able to accept rows of any
-   * version.
+   * Calls `onShare` when a standalone node becomes part of a cluster. That callback raises the node's Paxos promises
+   * above all versions that it has written. The call is skipped for a joining node that owns no slot yet: such a node
+   * has written nothing, and must be able to accept rows of any version.
    */
   private noteShared({ slots }: Topology): void {
     const { view, onShare } = this.options;
@@ -196,7 +199,10 @@ export class OwnerSlots {
     return !entry.owners.current.includes(this.followedSelf);
   }
 
-  /** Records that the slots newly assigned in this topology have been emptied, and starts serving them. */
+  /**
+   * Records on disk that the stale rows of all slots newly assigned in this topology have been deleted, and starts
+   * serving those slots.
+   */
   private unblock(topology: Topology): void {
     if (this.followed !== topology) return;
     const { env, store, noteError } = this.options;
@@ -217,7 +223,10 @@ export class OwnerSlots {
     this.blocked.clear();
   }
 
-  /** Reads `emptied` from the store. Returns false if it is still being loaded from disk. */
+  /**
+   * Reads from the store the latest topology whose newly assigned slots this node has emptied (`emptied`). Returns
+   * false if the record is still being loaded from disk.
+   */
   private readEmptied(): boolean {
     if (this.emptied !== undefined) return true;
     if (this.isReading) return false;
@@ -252,8 +261,8 @@ export class OwnerSlots {
   }
 
   /**
-   * Schedules another attempt to read `emptied` from the store after a failure. Until the read succeeds, this node
-   * serves no slot.
+   * Schedules a retry after a failure to read which newly assigned slots have been emptied. Until the read succeeds,
+   * this node serves no slot.
    */
   private readLater(error: unknown): void {
     const { env, noteError } = this.options;

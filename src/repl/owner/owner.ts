@@ -23,8 +23,8 @@
  * - The lookup, the decision and the write of a row happen in one tick.
  * - An answer that reveals a version is sent only after that version is durable.
  * - The replica reveals nothing about a slot that it may not serve (owner-slots.ts).
- * - Each request is answered once, and is never retried after that.
- * - When a standalone node joins a cluster, every version that it has written is below its promises.
+ * - The replica answers each request once, and does not run it again afterwards.
+ * - When a standalone node joins a cluster, it raises its promises above every version that it has written.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -77,9 +77,9 @@ export interface OwnerOptions {
   readonly state: KeyspaceState;
   readonly hlc: Hlc;
   /**
-   * The ballot that counts as promised for all rows after a restart. Promises are not stored on disk, but the clock
-   * persists a ceiling that no timestamp exceeds (hlc.ts). This ballot is the highest version with the timestamp of
-   * that ceiling, so it is at least every promise made before the restart.
+   * The ballot that counts as promised for all rows after a restart. Promises are not stored on disk. Instead, the node
+   * persists an upper bound on the timestamps of its clock (hlc.ts). This ballot is the highest version with that
+   * timestamp, so it is at least every promise made before the restart.
    */
   readonly promisedBefore: Version;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'onTopology' | 'remoteRttMs'>;
@@ -112,7 +112,7 @@ export class Owner {
   private readonly store: Store;
   private readonly hlc: Hlc;
   private readonly view: OwnerOptions['view'];
-  /** The topology in which `ownsAll` has last found all of these slots owned. */
+  /** A cache for `ownsAll`: for each array of slots, the last topology in which this node owned all of them. */
   private readonly ownedIn = new WeakMap<readonly SlotRange[], object>();
   private readonly rows: OwnerRows;
   private readonly plain: PlainRequests;
@@ -170,7 +170,8 @@ export class Owner {
       state,
       promises: this.promises,
       rows: this.rows,
-      // Recovery and collection copies write to a slot without raising its promises first.
+      // Recovery and the copying of large collections write to a slot without raising its Paxos promises, so the
+      // promises do not show that the slot has new rows.
       isFilling: (slot) => this.recall.isSlotRecovering(slot) || this.copies?.isFilling(slot) === true,
     });
     this.copies = options.copies;
@@ -274,7 +275,7 @@ export class Owner {
     return this.deferred.size + this.answers.size;
   }
 
-  /** The number of slots whose rows still have to be deleted here. */
+  /** The number of slots whose local rows still have to be deleted, for example because the slots have moved away. */
   get slotsToDrop(): number {
     return this.slots.slotsToDrop;
   }
@@ -302,8 +303,9 @@ export class Owner {
   }
 
   /**
-   * Like `owns`, for many slots. Unless some slot is being emptied or recovered, the answer depends only on the topology,
-   * and is remembered for as long as the caller keeps the array.
+   * Whether this node is a replica of all these slots and may vote on them. While no slot is being emptied or
+   * recovered, the answer depends only on the topology. A positive answer is therefore cached, with the `slots` array
+   * as its key.
    */
   ownsAll(slots: readonly SlotRange[]): boolean {
     const { topology } = this.view;
@@ -324,12 +326,15 @@ export class Owner {
     return this.slots.isUndecided;
   }
 
-  /** Whether the slot is still being emptied of rows from an earlier assignment. */
+  /** Whether the slot is newly assigned to this node, and its stale local rows are still being deleted. */
   isBlocked(slot: number): boolean {
     return this.slots.isBlocked(slot);
   }
 
-  /** Whether the slot is owned and has been emptied of old rows. Unlike `owns`, this is true during recovery too. */
+  /**
+   * Whether this node is a replica of the slot and has deleted its stale rows. Unlike `owns`, this is true while the
+   * slot is recovering too.
+   */
   isThere(slot: number): boolean {
     const { topology } = this.view;
     if (topology === undefined) return false;
@@ -338,8 +343,9 @@ export class Owner {
   }
 
   /**
-   * Serves one PREPARE, ACCEPT or READ that was made in this epoch. `answer` is called once, immediately or later. The
-   * request's bytes need to be valid only during the call. States in answers are copies.
+   * Serves one PREPARE, ACCEPT or READ whose sender had the topology epoch `epoch`. `answer` is called once,
+   * immediately or later. The request's bytes need to be valid only during this call. A row state in the answer is a
+   * copy, which the caller may keep.
    */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
     const refusal = this.refusalOf(request.row, epoch, request.isAlone);
@@ -374,8 +380,9 @@ export class Owner {
   }
 
   /**
-   * Like `answerNow`, for the encoded request in bytes[start, end), if it is one of the common kinds
-   * (plain-requests.ts). Returns the encoded answer. For any other request it changes no row and returns undefined.
+   * Like `answerNow`, but works on the encoded request in bytes[start, end) and returns the encoded answer. It handles
+   * only the most common requests: version-only READs, and ACCEPTs of short strings (plain-requests.ts). For any other
+   * request it changes no row and returns undefined.
    */
   answerPlain(
     bytes: Uint8Array,
@@ -417,13 +424,15 @@ export class Owner {
   }
 
   /**
-   * Returns a copy of the row's local state, with a large collection as an empty delta (row-delta.ts). Returns
-   * undefined if the row is not in memory, or if this node does not own the slot or is recovering it.
+   * Returns the row's local version and a copy of its state. The state of a large collection has no elements; it is a
+   * delta with no changes (row-delta.ts). Returns undefined if the row is not in memory, or if this node does not own
+   * the slot or is recovering it.
    */
   held(row: RowName): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
-    // A slot that still awaits the roll call may be read here, although its rows might be outdated. That is safe,
-    // because callers only compare the result with the version that a quorum returned.
+    // After a start, this method reads a slot even before the other replicas have confirmed that the data directory was
+    // not rolled back. The row might be outdated then. That is safe, because callers only compare the result with the
+    // version that a quorum returned.
     if (!this.isThere(slot) || this.recall.isSlotRecovering(slot)) return undefined;
     const { rows } = this;
     try {
@@ -471,7 +480,10 @@ export class Owner {
     return equalVersions(rows.held, version) ? rows.sequence : undefined;
   }
 
-  /** Expands a delta against the local row into a whole state. Throws `Miss` or `EngineError`. */
+  /**
+   * Converts a delta of a large collection into a state with all elements, by reading the unchanged ones from the local
+   * store. Throws `Miss` or `EngineError`.
+   */
   whole(row: RowName, state: Uint8Array): Uint8Array {
     return wholeState(this.store, row, state);
   }
@@ -490,8 +502,8 @@ export class Owner {
   }
 
   /**
-   * Promises at least this version for every row of these slots. Returns false, and promises nothing, if a slot is not
-   * ready or the version is too far ahead of the clock.
+   * Promises at least this version for every row of these slots. Returns false, and promises nothing, if this node does
+   * not serve one of the slots yet, or if the version is too far ahead of its clock.
    */
   raisePromises(slots: readonly SlotRange[], version: Version): boolean {
     for (const { from, end } of slots) {
@@ -537,8 +549,9 @@ export class Owner {
   }
 
   /**
-   * Passes `reply` to `answer` once the WAL is durable up to `sequence`. If `group` is given, the reply is passed at
-   * once and `group.sequence` is raised instead, so that whoever sends the group's answers does the waiting.
+   * Passes `reply` to `answer` once the WAL is durable up to `sequence`. A caller that sends several answers together
+   * passes `group`, and waits for the WAL itself. The reply is then passed at once, and `group.sequence` is raised to
+   * `sequence`.
    */
   private give(sequence: number, reply: Answer, answer: Answered, group?: DurableGroup): void {
     if (group !== undefined) {
@@ -559,7 +572,10 @@ export class Owner {
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
   }
 
-  /** Returns the answer for an engine error or a malformed request. Rethrows any other error, which is a bug. */
+  /**
+   * Converts a storage engine error or a malformed request into the answer for the requester. Rethrows any other error,
+   * which is a bug.
+   */
   private unableFor(error: unknown): Answer {
     if (isCorruption(error)) {
       this.counts.amnesia++;

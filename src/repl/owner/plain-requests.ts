@@ -3,8 +3,8 @@
  * It applies the same rule as acceptor.ts and writes the same records as owner-rows.ts;
  * test/repl/owner/plain-requests.test.ts compares the two paths.
  *
- * A request is *plain* if its row is not under a flush marker and it is one of these:
- * - A digest READ of a cached row (held-rows.ts).
+ * A request is *plain* if no flush marker has deleted its row, and it is one of these:
+ * - A digest READ, which asks only for the version, of a cached row (held-rows.ts).
  * - An ACCEPT that will succeed, of a short string without deadline, lock or siblings. The old row must be absent or
  *   consist only of a head, without entries in a secondary index.
  *
@@ -71,7 +71,9 @@ export class PlainRequests {
   private readonly next: VersionCell = { stamp: 0, actor: 0 };
   private readonly modified: VersionCell = { stamp: 0, actor: 0 };
   private readonly builtOn: VersionCell = { stamp: 0, actor: 0 };
-  /** The sequence number that must be durable before the last answer may be sent. */
+  /**
+   * The WAL sequence number that must be durable before the caller sends the answer of the last `digest` or `accept`.
+   */
   sequence = 0;
 
   constructor(options: {
@@ -96,8 +98,8 @@ export class PlainRequests {
   }
 
   /**
-   * Returns the encoded answer if bytes[start, end) is a digest READ that the row cache can answer. Returns undefined
-   * for any other request.
+   * Returns the encoded answer if bytes[start, end) is a READ that asks only for the version of a cached row. Returns
+   * undefined for any other request.
    */
   digest(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     if (!isDigestRequest(bytes, start, end)) return undefined;
@@ -110,7 +112,7 @@ export class PlainRequests {
     return encodeDigest(remembered.head.stamp, remembered.head.actor);
   }
 
-  /** Whether the row is outside the system database and not under a flush marker. */
+  /** Whether the row is an ordinary key (not in the system database) that no flush marker has deleted. */
   private isUnmarked(bytes: Uint8Array, nameStart: number, { stamp, actor }: Head): boolean {
     const { flushMarks, slotMarks } = this.state;
     const database = bytes[nameStart + 2] as number;
@@ -140,9 +142,9 @@ export class PlainRequests {
   }
 
   /**
-   * Accepts the request in bytes[start, end) if it is a plain ACCEPT, as defined at the top of this file. Returns false
-   * for any other request. Also returns false if the engine refuses the write; the row is then unchanged, but its
-   * promise has been raised.
+   * Accepts the request in bytes[start, end) if it is an ACCEPT of a short string that needs no special handling; the
+   * top of this file has the conditions. Returns false for any other request. Also returns false if the engine refuses
+   * the write; the row is then unchanged, but its promise has been raised.
    */
   accept(bytes: Uint8Array, start: number, end: number): boolean {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;

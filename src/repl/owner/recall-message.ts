@@ -92,7 +92,10 @@ export function encodeRaised(isTrusted: boolean, floors: readonly number[] = [])
   return writer.finish();
 }
 
-/** A replica's answer to a `raise` request. */
+/**
+ * A replica's answer when a recovering node asks it to raise its promises. `isTrusted` is false if the replica does not
+ * vote on all of the slots, for example because it is recovering too.
+ */
 export interface Raised {
   readonly isTrusted: boolean;
   /**

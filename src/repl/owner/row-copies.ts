@@ -1,10 +1,11 @@
 /**
  * Fetches the large collections that this replica lacks from other replicas.
  *
- * A delta (row-delta.ts) can only be applied to its base version, and a large collection is never sent in one message.
- * If this replica has missed only a few deltas, it fetches them (delta-log.ts) and applies them with the next one.
- * Otherwise it copies the elements of some version in parts (copy-source.ts), into a new generation that readers do not
- * see, and logs the deltas that arrive meanwhile. The copy can then be advanced to the base of the next ACCEPT:
+ * A write to a large collection arrives as a delta (row-delta.ts), which can be applied only to one version, its base.
+ * The whole collection is never sent in one message. If this replica has missed only a few deltas, it fetches them
+ * (delta-log.ts) and applies them with the next one. Otherwise it copies the elements of some version in parts
+ * (copy-source.ts), and stores them as a new set of cells (a generation) that readers do not see. It logs the deltas
+ * that arrive meanwhile, so that it can advance the copy to the base of the next ACCEPT:
  *
  * ```
  * ACCEPT(B₁, delta against m₀) ─▶ NEED, logged   this node has an older version, and starts to copy version m₁
@@ -13,9 +14,9 @@
  * ACCEPT(B₃, delta against B₂) ─▶ one small batch applies the delta to the copy and makes the copy the row
  * ```
  *
- * A copy is not a vote. A version determines exactly one state, so the copy only reconstructs the state of B₃. The
- * acceptor rule (acceptor.ts) then decides as if B₃ had been sent whole. Logged deltas that were never chosen do no
- * harm, because only the path to the requested base is followed.
+ * Storing a copy does not count as a Paxos vote. A version determines exactly one state, so the copy only reconstructs
+ * the state of B₃. The acceptor rule (acceptor.ts) then decides as if B₃ had been sent whole. Logged deltas that were
+ * never chosen do no harm, because the replica applies only the deltas that lead to the requested base.
  *
  * While this node lacks a row, it lets other replicas coordinate the row's slot (`isBehind`).
  *
@@ -54,18 +55,21 @@ const MAX_FILLING = 4;
  */
 const MAX_COPIES = 10_000;
 
-/** The number of deltas that are applied to a copy in one tick. */
+/** How many logged deltas are applied in one tick to bring a fetched copy of a collection up to date. */
 const CHANGES_PER_TICK = 500;
 
-/** A copy is dropped if it has not been used for this long. */
+/** A fetched or queued copy of a collection is dropped if no request has used it for this long. */
 const UNUSED_MS = 30_000;
 
-/** The pause between two parts of a copy. */
+/** The pause between two parts while a collection is fetched from another replica. */
 const PART_PAUSE_MS = 2;
 
 const TIMEOUT_MS = 2_000;
 
-/** If a copy cannot be made now, callers are notified after this delay, so that they do not retry in a tight loop. */
+/**
+ * If a collection cannot be fetched now, callers are notified only after this delay, so that they do not retry in a
+ * tight loop.
+ */
 const COPY_RETRY_MS = 50;
 
 export interface CopiesOptions {
@@ -88,28 +92,34 @@ export interface CopiesOptions {
    */
   cellsAhead(row: { readonly head: Uint8Array; readonly headLength: number }, version: Version): CellsAhead;
   endCellsAhead(cells: CellsAhead): void;
-  /** Starts a no-op write of the row after the missing data has arrived, so that this replica accepts the row. */
+  /**
+   * Starts a no-op write of the row after the missing data has arrived. The ACCEPT of that write makes this replica
+   * install the fetched data as the row.
+   */
   settle(row: RowName): void;
-  /** The values that transactions have uploaded, each of which serves like a copy of the base of one delta. */
+  /**
+   * The large values that transactions have uploaded to this replica before their commit (uploads.ts). A delta can
+   * build on such a value, just as on a collection that was fetched from another replica.
+   */
   readonly uploads?: Pick<Uploads, 'at' | 'isInSlot' | 'holdsUp'>;
 }
 
-/** The elements of one version of a row, in this node's store. */
+/** A complete copy of one version of a large collection, which is stored locally but is not the row's value yet. */
 export interface CopiedRow {
   readonly version: Version;
   readonly generation: number;
-  /** The collection's header without its elements, encoded as an empty delta against `version`. */
+  /** The collection's state without its elements, encoded as a delta with no changes whose base is `version`. */
   readonly state: Uint8Array;
 }
 
 /** The progress of fetching one row. */
 class RowCopy {
   readonly row: RowName;
-  /** The oldest version that is acceptable. */
+  /** The fetch must deliver this version of the row or a newer one. */
   readonly wanted: Version;
   /**
-   * The version that this replica has. The source may send just the deltas since that version. `ZERO_VERSION` means
-   * that all elements must be sent.
+   * The version that this replica has. The other replica may send just the deltas since that version. `ZERO_VERSION`
+   * means that it must send all elements.
    */
   readonly have: Version;
   /** Set once all elements have arrived. */
@@ -135,7 +145,7 @@ export class RowCopies {
   readonly deltas = new DeltaLog();
   private readonly options: CopiesOptions;
   private readonly copies = new Map<RowName, RowCopy>();
-  /** The number of copies in each slot. */
+  /** For each slot, the number of its collections that are queued, being fetched, or fetched but not yet installed. */
   private readonly inSlot = new Map<number, number>();
   private filling = 0;
   private sweep: Timer | undefined = undefined;
@@ -172,7 +182,10 @@ export class RowCopies {
     return this.options.uploads;
   }
 
-  /** Whether the slot may have cells that no head refers to yet. It must not be emptied with a range delete then. */
+  /**
+   * Whether the slot may have cells of an unfinished copy or upload, to which no head refers yet. A range delete of the
+   * slot would destroy them.
+   */
   isFilling(slot: number): boolean {
     return this.isBehind(slot) || this.uploads?.isInSlot(slot) === true;
   }
@@ -193,7 +206,10 @@ export class RowCopies {
     if (this.isCopied(state) || this.copies.has(row)) this.deltas.add(row, version, state);
   }
 
-  /** Returns the delta-log record to write together with this delta, or undefined if none is needed. */
+  /**
+   * Returns the record that stores this delta in the on-disk delta log; the caller writes it in the same batch as the
+   * row. Returns undefined if the delta need not be stored.
+   */
   recordOf(row: RowName, version: Version, state: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
     return this.isCopied(state) ? this.deltas.record(row, version, state) : undefined;
   }
@@ -204,7 +220,8 @@ export class RowCopies {
    */
   changesTo(row: RowName, held: Version, version: Version): readonly KeptDelta[] | undefined {
     const copy = this.copies.get(row);
-    // While elements are being copied, searching the log for every ACCEPT would take too long.
+    // Skip the search of the delta log if the row is being fetched, or all its elements have been. Searching the log
+    // for every ACCEPT would take too long then.
     if (copy !== undefined && (!copy.isFilled || copy.copied !== undefined)) return undefined;
     return this.deltas.path(row, held, version, MAX_CHANGES);
   }
@@ -225,9 +242,12 @@ export class RowCopies {
   }
 
   /**
-   * Finds a way to reach `base`, the base version of the delta that produces `version`: an upload, logged deltas or a
-   * fetched copy. Returns undefined if none is available. `held` is the local version. The caller passes undefined
-   * for it if the row is not stored in cells, because logged deltas can be applied only to cells. Throws `EngineError`.
+   * Finds a way to rebuild the version `base` of a collection, so that the delta from `base` to `version` can be
+   * applied. The way is a transaction's upload, a chain of logged deltas, or a copy fetched from another replica.
+   * Returns undefined if none is available. Throws `EngineError`.
+   *
+   * `held` is the local version. The caller passes undefined if the local row is not stored in cells, because logged
+   * deltas can be applied only to cells.
    */
   wayTo(row: RowName, held: Version | undefined, base: Version, version: Version): BaseSource | undefined {
     const upload = this.uploads?.at(row, base);
@@ -303,15 +323,18 @@ export class RowCopies {
 
   // --- copying -----------------------------------------------------------------------------------------------------
 
-  /** Whether the copy can be advanced to this version, or already has a newer one on which later deltas will build. */
+  /**
+   * Whether the logged deltas can advance the fetched copy to this version. Also true if the copy is newer than this
+   * version, since later deltas will build on the copy.
+   */
   private leadsTo({ row, copied, have }: RowCopy, version: Version): boolean {
     if (copied !== undefined && compareVersions(copied.version, version) > 0) return true;
     return this.deltas.path(row, copied?.version ?? have, version, MAX_CHANGES) !== undefined;
   }
 
   /**
-   * Applies most of the deltas that arrived during the copy, in batches, so that the next ACCEPT of the row has only a
-   * few left to apply.
+   * Applies most of the deltas that arrived while the collection was being fetched to the fetched copy, a batch in each
+   * tick. The next ACCEPT of the row then has only a few left to apply.
    */
   private async follow(copy: RowCopy): Promise<void> {
     while (copy.copied !== undefined && !copy.isOver) {
@@ -491,8 +514,8 @@ export class RowCopies {
 }
 
 /**
- * Encodes the state of a copied collection without its elements, as an empty delta whose base is `version`. The result
- * refers to the local cells that are stored under `generation`.
+ * Encodes the state of a fetched collection without its elements, as a delta with no changes whose base is `version`.
+ * The result refers to the local cells that are stored under `generation`.
  */
 function copiedState(bytes: Uint8Array, version: Version, generation: number): Uint8Array {
   const state = decodeRowState(bytes);

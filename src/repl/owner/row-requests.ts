@@ -31,9 +31,9 @@ export class RowRequests {
   }
 
   /**
-   * Serves the request. Normally a request that has to wait is deferred, and its answer is held back until it is
-   * durable. A caller that passes `group` wants only an immediate answer and waits for durability itself (see
-   * `Owner.answerNow`). A request that has to wait is then left unanswered.
+   * Serves a PREPARE, ACCEPT or READ. Normally a request that has to wait is deferred, and an answer is held back until
+   * the data that it reveals is durable. A caller that passes `group` wants only an immediate answer and waits for
+   * durability itself (see `Owner.answerNow`). A request that has to wait is then left unanswered.
    */
   take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { rows, journals, proposals, deferred } = this.options;

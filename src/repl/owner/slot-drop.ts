@@ -10,7 +10,8 @@
  * - A slot is pending from the moment it is added until it is empty, and its rows are not written meanwhile.
  * - Urgent slots come first. These are newly assigned slots, which the node may not serve until they are empty.
  * - No progress is stored, because all slots that are not owned are added again after a restart.
- * - A node that owns no slot also drops its database-wide flush markers, which belong to data that is gone.
+ * - A node that owns no slot also drops the flush markers of whole databases, because the data that they applied to is
+ *   gone.
  */
 
 import { copyOf } from '../../util/bytes.ts';
@@ -25,10 +26,10 @@ import { slotMarkKey } from '../../keyspace/state/slot-marks.ts';
 /** A slot with up to this many records is emptied by point deletes. */
 const FEW_CELLS = 64;
 
-/** The number of small slots that are emptied in one batch. */
+/** The most slots whose records are removed by point deletes in one write batch. */
 const SLOTS_IN_BATCH = 64;
 
-/** The number of seeks in one tick, which takes about a millisecond. */
+/** The most cursor seeks in one tick. This many take about a millisecond. */
 const SEEKS_PER_TICK = 256;
 
 /** The delay before a retry when the engine refuses writes. */
@@ -60,7 +61,7 @@ export class SlotDrop {
     this.state = options.state;
   }
 
-  /** The number of slots that may still have rows. */
+  /** The number of slots whose deletion has been requested and is not finished. */
   get pending(): number {
     return this.count;
   }

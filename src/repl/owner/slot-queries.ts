@@ -3,7 +3,7 @@
  * that is recovering (recall-message.ts).
  *
  * Invariant: a replica gives a list or count only if it uses the request's epoch, or a later one in which the slots
- * have the same replicas. A list for a slot move is therefore always taken after the move's fence.
+ * have the same replicas. So a replica that lists its rows for a slot move already refuses writes from before the move.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -81,7 +81,10 @@ export class SlotQueries {
     return refusal ?? encodeCounts(this.countRows(request), request.bySlot);
   }
 
-  /** Answers RECALL and RECALL_HELD. With `waits`, rows are read only once no journal entry is pending for them. */
+  /**
+   * Answers a request of a recovering replica (RECALL or RECALL_HELD). If `waits` is true, a row is listed or read only
+   * once no undecided journal entry writes it.
+   */
   recall(payload: Uint8Array, epoch: number, waits: boolean): Uint8Array | Failed | Promise<Uint8Array | Failed> {
     const { owner } = this;
     const request = decodeRecall(payload);
@@ -109,7 +112,10 @@ export class SlotQueries {
     return encodeRaised(isTrusted, floors);
   }
 
-  /** Returns the home slots of the open journals of these slots, and of all open wide journals. */
+  /**
+   * Tells a recovering replica which journals are open here. Returns the encoded home slots of the leases on these
+   * slots, and of all wide leases.
+   */
   private async openJournals(slots: readonly SlotRange[]): Promise<Uint8Array> {
     const { journals } = this.owner;
     // `stillness` loads the slots' journals, and waits for the pending entries up to a timestamp. No entry is as old as

@@ -24,7 +24,7 @@ import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList } from './
 /** The number of records that are examined in one tick, which takes about a millisecond. */
 const CELLS_PER_TICK = 1_000;
 
-/** After stepping over this many elements of one row, the scan seeks to the next row instead. */
+/** After stepping over this many cells of one large collection, the scan skips the rest by seeking to the next row. */
 const CELLS_STEPPED = 2;
 
 export interface WalkDeps {

@@ -46,12 +46,15 @@ export class WideSpans {
     this.view = view;
   }
 
-  /** Returns the wide span with this home, if there is one. */
+  /**
+   * Returns the slots of the wide lease whose journal would be stored in the slot `home`, or undefined if there are
+   * none.
+   */
   at(home: number): Span | undefined {
     return this.all().find((span) => span.home === home);
   }
 
-  /** Returns the wide span that contains all these slots, if there is one. */
+  /** Returns the slots of the wide lease that could cover all these slots, or undefined if no single lease could. */
   of(slots: Iterable<number>): Span | undefined {
     let found: Span | undefined;
     for (const slot of slots) {
@@ -75,7 +78,7 @@ export class WideSpans {
     );
   }
 
-  /** Whether the span has the same slots in the current topology. */
+  /** Whether a lease on this span would still cover the same slots in the current topology. */
   isInForce({ home, isWide, slots }: Span): boolean {
     if (!isWide) return true;
     const now = this.at(home)?.slots;

@@ -21,25 +21,28 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { readName } from '../register/row-writes.ts';
 
-/** Identifies an upload. */
+/** Identifies an upload: a large value that a transaction sends to the replicas in parts before it commits. */
 export interface UploadName {
   readonly row: RowName;
-  /** The transaction. */
+  /** The id of the transaction that sends the value. */
   readonly id: Version;
   readonly lockedAt: Version;
 }
 
-/** The elements and the state point into the message's buffer. */
+/** One decoded UPLOAD message. Its elements and its state point into the message's buffer. */
 export interface UploadPart extends UploadName {
   readonly number: number;
   readonly elements: readonly PackedElement[];
-  /** Set in the last part. */
+  /** The value's state without its elements. Only the last part of an upload has it. */
   readonly state: Uint8Array | undefined;
-  /** In the last part, the number of counted elements that the state says the value has. */
+  /** The number of elements that the value has according to `state`. Only the last part of an upload has it. */
   readonly count?: number;
 }
 
-/** Begins a part. `state` is given for the last one; to any other the caller appends elements with `putElement`. */
+/**
+ * Writes the start of an UPLOAD message. For the last part, the caller passes `state`. For any other part, the caller
+ * then appends the elements with `putElement`.
+ */
 export function putPart(
   writer: ByteWriter,
   { row, id, lockedAt }: UploadName,

@@ -1,9 +1,10 @@
 /**
  * Stores the large values that transactions upload to this replica before they commit (docs/design/large-values.md).
- * The parts become a generation of cells that no head refers to. An ACCEPT whose base is the transaction's id then makes
- * them the row, exactly as it does with a fetched copy (row-copies.ts).
+ * The parts are stored as cells that no head refers to yet. After the commit, the transaction sends an ACCEPT with a
+ * delta whose base version is the transaction's id. That ACCEPT installs the cells as the row's value, in the same way
+ * as for a collection that was fetched from another replica (row-copies.ts).
  *
- * A committed transaction relies on its uploads, so a complete upload has a record and survives a restart:
+ * A committed transaction relies on its uploads, so each complete upload is recorded on disk and survives a restart:
  *
  * ```
  * key     local row "upload" | u64 BE generation
@@ -11,11 +12,12 @@
  * ```
  *
  * Invariants:
- * - A complete upload is kept until a quorum read finds the row without the transaction's lock, even after the row has
- *   adopted it. The ACCEPT that installed it may not be chosen, and a later one may bring the old value back.
- * - Its cells do not change while it can still be adopted, because the row stays locked until the installation is
- *   chosen (transactions/row-rebase.ts).
- * - The garbage collector spares its cells. After its release it deletes them, unless they are the row's.
+ * - A complete upload is kept until a quorum read finds the row without the transaction's lock, even after it has been
+ *   installed here. The ACCEPT that installed it may not be chosen, and a later ACCEPT may bring the old value back.
+ * - The cells of an upload do not change while it may still have to be installed, because the row stays locked until
+ *   the installation is chosen (transactions/row-rebase.ts).
+ * - The garbage collector skips the cells of an upload that is kept. Once the upload is released, the collector deletes
+ *   them, unless they have become the row's value.
  * - A slot does not move while it has a complete upload that the incoming replicas were not sent (`holdsUp`).
  */
 
@@ -40,10 +42,13 @@ const MAX_UPLOADS = 10_000;
 /** How often uploads are checked for whether they are still needed. */
 const SWEEP_MS = 1_000;
 
-/** An incomplete upload is dropped after so many sweeps without a part. */
+/** An incomplete upload is dropped if no part has arrived during this many checks, which are `SWEEP_MS` apart. */
 const IDLE_SWEEPS = 15;
 
-/** How long a part waits for an overloaded store, and how often it checks. The sender waits twice as long. */
+/**
+ * While the engine is overloaded and refuses writes, a part of an upload waits up to `MAX_STALL_MS`, and checks the
+ * engine every `STALL_POLL_MS`. The sender's timeout is twice `MAX_STALL_MS`.
+ */
 const MAX_STALL_MS = 5_000;
 const STALL_POLL_MS = 10;
 
@@ -56,8 +61,8 @@ export interface UploadsOptions {
   /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
   votesOn(slot: number, epoch: number): boolean;
   /**
-   * Resolves to true if a quorum has the row without the lock of the transaction `id`. If the lock is still there, it
-   * is resolved in the background where that is allowed. Never rejects.
+   * Resolves to true if a quorum read shows that the transaction `id` no longer locks the row. If the lock is still
+   * there, the transaction is finished or aborted in the background where that is allowed. Never rejects.
    */
   isUnlocked(row: RowName, id: Version): Promise<boolean>;
 }
@@ -65,7 +70,7 @@ export interface UploadsOptions {
 export interface CompleteUpload {
   readonly row: RowName;
   readonly id: Version;
-  /** The topology epoch whose replicas were sent the upload. */
+  /** The epoch of the topology from which the sender chose the replicas that get the upload. */
   readonly epoch: number;
   readonly generation: number;
   /** The value's state without its elements. */
@@ -85,9 +90,12 @@ export class Uploads {
   private readonly options: UploadsOptions;
   private readonly arriving = new Map<string, Arriving>();
   private readonly complete = new Map<string, CompleteUpload>();
-  /** The complete uploads whose rows are being read. */
+  /** The complete uploads for which a quorum read is in flight, to find out whether their transaction has ended. */
   private readonly checked = new Set<CompleteUpload>();
-  /** Resolves when the last part that waits for an overloaded store may be stored. Later parts wait behind it. */
+  /**
+   * The tail of the queue of parts that wait for an overloaded engine. It resolves when the last of them may be stored.
+   * A new part waits for it, so that parts are stored in order.
+   */
   private waiting: Promise<void> | undefined = undefined;
   private timer: Timer | undefined = undefined;
   private isClosed = false;
@@ -100,7 +108,10 @@ export class Uploads {
     return this.arriving.size + this.complete.size;
   }
 
-  /** Loads the uploads of earlier runs. Requires: the garbage collector has not started. Rejects with `EngineError`. */
+  /**
+   * Loads the complete uploads that this node stored before it restarted. Requires: the garbage collector for cells has
+   * not started. Rejects with an `EngineError`.
+   */
   async load(): Promise<void> {
     for (const upload of await storedUploads(this.options.store)) {
       this.options.keyspace.spareCells(upload);
@@ -114,7 +125,10 @@ export class Uploads {
     this.timer?.cancel();
   }
 
-  /** Returns the complete upload that stands in for the version `id` of the row, if there is one. */
+  /**
+   * Returns the complete value that the transaction `id` has uploaded for the row, if there is one. A delta refers to
+   * that value by naming `id` as its base version.
+   */
   at(row: RowName, id: Version): CompleteUpload | undefined {
     return this.complete.size === 0 ? undefined : this.complete.get(keyOf({ row, id }));
   }
@@ -126,7 +140,10 @@ export class Uploads {
     return false;
   }
 
-  /** Whether a move of these slots, which was announced in `epoch`, must wait for a transaction to end. */
+  /**
+   * Whether a move of these slots must wait for a transaction to end. That is so if the transaction uploaded a value
+   * before the move was announced in `epoch`, because the incoming replicas lack that value.
+   */
   holdsUp(slots: readonly SlotRange[], epoch: number): boolean {
     for (const upload of this.complete.values()) {
       const slot = slotOfRow(upload.row);
@@ -135,11 +152,15 @@ export class Uploads {
     return false;
   }
 
-  /** Answers an UPLOAD request, whose payload it reads during the call. Throws `DamagedError`. */
+  /**
+   * Stores one part of an upload and returns the answer. The payload needs to be valid only during the call. Throws
+   * `DamagedError`.
+   */
   answer(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
     if (this.waiting === undefined && !this.isOverloaded) return this.answerPart(decodeUploadPart(payload), epoch);
-    // A stall of the store passes, and failing would waste all earlier parts. Senders wait for their answers, so each
-    // has only a few parts here.
+    // The engine is overloaded, or earlier parts are still queued. Queue this part instead of failing it: write stalls
+    // are temporary, and a failure would waste all earlier parts. The queue stays short, because each sender has only a
+    // few unanswered parts at a time.
     const part = decodeUploadPart(copyOf(payload));
     const waiting = this.untilWritable(this.waiting);
     this.waiting = waiting;
@@ -175,12 +196,13 @@ export class Uploads {
       return Promise.resolve({ failed });
     }
     if (part.state !== undefined) return whenDurable(store, store.lastSequence).then(() => EMPTY);
-    // The sender waits for the answers, so a late answer lets a memtable flush or a compaction catch up.
+    // Delay the answer while the engine asks writers to slow down. That throttles the sender, so that a memtable flush
+    // or a compaction can catch up.
     const delayMs = store.writeDelayMs;
     return delayMs === 0 ? Promise.resolve(EMPTY) : sleep(env.timers, delayMs).then(() => EMPTY);
   }
 
-  /** Returns the reason if the part is refused. Throws `EngineError`. */
+  /** Writes one part of an upload to the store. Returns the reason if the part is refused. Throws `EngineError`. */
   private store(part: UploadPart, epoch: number): string | undefined {
     const { row, id, state } = part;
     const key = keyOf(part);
@@ -208,7 +230,8 @@ export class Uploads {
   private begin(part: UploadPart): void {
     this.dropArriving(keyOf(part));
     const head = Buffer.from(part.row, 'latin1');
-    // The cells carry the version of the lock, which is above any flush marker that the transaction survives.
+    // The cells get the version at which the transaction locked the row. That version is above the marker of any flush
+    // that the transaction survives, so the cells do not count as flushed.
     const cells = this.options.keyspace.cellsAhead({ head, headLength: head.length }, part.lockedAt);
     cells.begin();
     this.arriving.set(keyOf(part), { slot: slotOfRow(part.row), cells, nextPart: 0, idleSweeps: 0 });
@@ -247,7 +270,7 @@ export class Uploads {
       store.write(batch, true);
     } catch (thrown) {
       if (!(thrown instanceof EngineError)) throw thrown;
-      // The next sweep tries again.
+      // The delete has failed. The upload is kept, and the next periodic check tries again.
       return;
     }
     this.complete.delete(keyOf(upload));

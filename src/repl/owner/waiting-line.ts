@@ -3,13 +3,16 @@
 import type { Timer, Timers } from '../../env/env.ts';
 
 /**
- * How long requests wait before the replica asks for the journal to be closed. The leaseholder normally reports the
- * outcome of an entry at once, and this delay allows for its machine being busy. The replica asks again each time the
- * total wait has doubled.
+ * How long requests wait for a lease's journal before the replica asks for the journal to be closed, which ends the
+ * lease. The leaseholder normally reports the outcome of an entry at once, and this delay allows for its machine being
+ * busy. The replica asks again each time the total wait has doubled.
  */
 const CLOSE_AFTER_MS = 150;
 
-/** Requests that have waited this long are refused at the next timeout, because their coordinators have given up. */
+/**
+ * Requests that have waited this long for a journal are refused when the timer next fires, because their senders have
+ * given up by then.
+ */
 const MAX_WAIT_MS = 1_000;
 
 /** A request that waits for a journal. Exactly one of the two methods is called, once. */
@@ -27,7 +30,10 @@ export class WaitingLine {
   private timer: Timer | undefined = undefined;
   private serving: Promise<void> | undefined = undefined;
 
-  /** The outcome of an entry follows it by one round trip of the leaseholder, which may take `remoteRttMs`. */
+  /**
+   * `remoteRttMs` is the round-trip time to another data centre. It is added to the timeout, because the leaseholder
+   * needs one round trip before it can report that an entry is chosen.
+   */
   constructor(timers: Pick<Timers, 'after'>, remoteRttMs: number, requestClose: () => void) {
     this.closeAfterMs = CLOSE_AFTER_MS + remoteRttMs;
     this.timers = timers;

@@ -7,12 +7,13 @@
  * 3. The new SSTable replaces the damaged one.
  * 4. The slots are recovered (slot-recovery.ts) and their rows are counted. The node then votes on them again.
  *
- * `kvorum repair` followed by a start does the same, but needs a stop and recovers all slots. The durable values
- * `RECOUNT` and `HEALING` are set before the SSTable is replaced, and cleared at the end. After a crash in between,
+ * `kvorum repair` followed by a start does the same, but needs a stop and recovers all slots. Two persistent flags,
+ * `RECOUNT` and `HEALING`, are set before the SSTable is replaced, and cleared at the end. After a crash in between,
  * they make the next start recover all slots.
  *
- * Records that belong to no slot are rebuilt: the expiry indexes, the counts, the flush markers and the secondary
- * indexes. If such records were lost, hints for other nodes may have been lost too, so anti-entropy is told to compare the replicas.
+ * Node-local records, which belong to no slot, are rebuilt: the expiry indexes, the counts, the flush markers and the
+ * secondary indexes. If such records were lost, hints for other nodes may have been lost too, so anti-entropy is told
+ * to compare the replicas.
  *
  * Invariant: an SSTable is replaced only if every slot that it may hold has another replica, and all replicas of those
  * slots are reachable.
@@ -34,14 +35,15 @@ import { RECOUNT } from '../../keyspace/rows/recount.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 
 /**
- * The name of the durable value that is non-empty while the records lost with a damaged SSTable are being recovered.
+ * The name of a persistent flag in the engine. The flag is set while this node recovers the records that it lost with a
+ * damaged SSTable.
  */
 export const HEALING = 'healing';
 
 const CHECK_INTERVAL_MS = 1_000;
 const RETRY_MS = 2_000;
 
-/** The number of index entries that are written in one batch. */
+/** The number of expiry index entries that are written in one batch while a slot's entries are rebuilt. */
 const BATCH_ENTRIES = 1_000;
 
 const NOTHING = new Uint8Array(0);
@@ -75,7 +77,7 @@ export class DamagedTables {
   private isClosed = false;
   /** The number of SSTables that have been replaced and whose records are not all recovered yet. */
   private open = 0;
-  /** Whether records that belong to no slot may have been lost. */
+  /** Whether node-local records, such as key counts, expiry indexes and hints, may have been lost with an SSTable. */
   private lacksLocal = false;
   private beganMs = 0;
   /** The number of SSTables that have been repaired since the process started. */
@@ -127,7 +129,8 @@ export class DamagedTables {
       await store.setValue(RECOUNT, Uint8Array.of(1));
       await store.setValue(HEALING, Uint8Array.of(1));
       const mayReplace = !this.isClosed && this.mayHeal(table);
-      // The SSTable may hold index entries, or tombstones of entries.
+      // The damaged SSTable may hold entries of secondary indexes, or tombstones of such entries, so the indexes are
+      // rebuilt.
       if (mayReplace) state.indexes?.rebuild();
       isReplaced = mayReplace;
     } finally {
@@ -151,7 +154,7 @@ export class DamagedTables {
     });
   }
 
-  /** Returns the slots in the lost key ranges that this node owns. */
+  /** Returns the slots of which this node is a replica and which overlap the unreadable key ranges of the SSTable. */
   private ownedOf({ damaged, lost }: SavedTable): number[] {
     const { topology, self } = this.options.view;
     const slots = new Set(
@@ -161,8 +164,8 @@ export class DamagedTables {
   }
 
   /**
-   * Rebuilds the lost records that belong to no slot, and ends the repair if no slot is recovering any more. Rejects
-   * with an `EngineError`, for example if another SSTable is damaged.
+   * Rebuilds any lost node-local records, such as key counts and expiry indexes, and ends the repair if no slot is
+   * recovering any more. Rejects with an `EngineError`, for example if another SSTable is damaged.
    */
   private async finishIfRecovered(): Promise<void> {
     const { env, store, state, owner, lostHints, regained } = this.options;
@@ -246,7 +249,7 @@ function slotsBetween(lower: Uint8Array, upper: Uint8Array): number[] {
   return Array.from({ length: Math.max(0, end - from) }, (_, i) => from + i);
 }
 
-/** Whether records that belong to no slot may be lost. */
+/** Whether the unreadable key ranges of the SSTable may include node-local records, which sort after the last slot. */
 function losesMoreThanRows({ damaged, lost }: SavedTable): boolean {
   return lost.some(({ upTo }) => slotOfHead(upTo ?? damaged.upper) >= SLOT_COUNT);
 }

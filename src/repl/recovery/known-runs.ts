@@ -16,7 +16,8 @@
  *
  * Earlier releases write and read only the first byte of the answer.
  *
- * The durable value "known-runs" repeats `identity (20 bytes) | u64 id of the run | u64 newest ceiling`.
+ * The runs are persisted in the engine under the name "known-runs", each as `identity (20 bytes) | u64 id of the run |
+ * u64 newest ceiling`.
  *
  * Invariant: this node stores a member's new run durably before it answers that no later run is known. If that write
  * fails, the node answers anyway and keeps the run only in memory.
@@ -38,24 +39,27 @@ const ENTRY_BYTES = IDENTITY_BYTES + 16;
 const REQUEST_BYTES = 25;
 
 /**
- * How far a member's clock ceiling (hlc.ts) on this node's disk may lag behind the ceiling that the member has last
- * reported.
+ * Each member regularly reports its clock ceiling, an upper bound on its timestamps (hlc.ts). This node writes a
+ * reported ceiling to disk only once it is this far ahead of the stored one.
  */
 const LAG_MS = 60_000;
 
 /**
- * The most members to remember. Beyond this limit, the members whose latest run was registered longest ago are
- * forgotten.
+ * The most members whose latest run (process lifetime) this node remembers. Beyond this limit, it forgets the members
+ * whose latest run it learned of longest ago.
  */
 const MAX_RUNS = 4_096;
 
 /** What a node reports about its current run (process lifetime). The numbers are HLC timestamps (hlc.ts). */
 export interface Run {
   /**
-   * The clock ceiling that the node found in its data directory at startup. No timestamp in the directory is higher.
+   * The clock ceiling (a persisted upper bound on the node's timestamps) that the node found in its data directory at
+   * startup.
    */
   readonly before: number;
-  /** The id of the run: a timestamp slightly below the first clock ceiling (hlc.ts) that the run has persisted. */
+  /**
+   * The id of the run. It is a timestamp slightly below the first upper bound on its clock that the run has persisted.
+   */
   readonly first: number;
   readonly newest: number;
   /** Whether the node already knows that it may have lost writes, and recovers them before it votes. */
@@ -71,7 +75,7 @@ export class KnownRuns {
   private readonly values: DurableValues;
   private readonly log: Log;
   private readonly runs = new Map<NodeName, KnownRun>();
-  /** For each member, the newest of its clock ceilings (hlc.ts) that this node has stored durably. */
+  /** For each member, the newest upper bound on its clock (clock ceiling, hlc.ts) that this node has stored on disk. */
   private readonly written = new Map<NodeName, number>();
 
   constructor(options: { values: DurableValues; log: Log }) {
@@ -87,8 +91,9 @@ export class KnownRuns {
   }
 
   /**
-   * Handles a member's RUN request. If this node knows a run (process lifetime) of the member that is later than the
-   * member's data directory, `answer` gets the id of that run. Otherwise `answer` gets 0.
+   * Handles the RUN request with which a member checks whether its data directory was rolled back. If this node knows a
+   * run (process lifetime) of the member that is later than that directory, `answer` gets the id of that run. Otherwise
+   * `answer` gets 0.
    */
   take(name: NodeName, run: Run, answer: (laterRun: number) => void): void {
     const known = this.runs.get(name);
@@ -110,7 +115,7 @@ export class KnownRuns {
     this.write().then(
       () => answer(0),
       (error: unknown) => {
-        // The run is still remembered in memory until this process ends.
+        // Answer although the write has failed. This node still remembers the peer's run in memory until it restarts.
         this.log.warn('failed to record the latest run of a peer; a rollback of its data directory may go unnoticed', {
           node: name,
           reason: String(error),
@@ -165,7 +170,7 @@ export interface Witnessed {
    */
   readonly laterRun: number;
   readonly progress: Progress | undefined;
-  /** Whether the member saw this node's process end after the report `progress`. */
+  /** Whether the member saw this node's process end after this node had sent the report in `progress`. */
   readonly hasEnded: boolean;
 }
 

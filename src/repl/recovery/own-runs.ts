@@ -2,14 +2,15 @@
  * Records how far this node's earlier runs (process lifetimes) wrote, according to its data directory. If another
  * member has a report of a higher sequence number (write-progress.ts), the directory is an older copy.
  *
- * The durable value "own-runs" is big-endian:
+ * The record is persisted in the engine under the name "own-runs", big-endian:
  * ```
  * u64 the oldest run that is checked | u8 number of runs, each: u64 run | u64 last sequence (0 for the newest run)
  *                                    | u32 for each member that the next run's recovery need not wait for
  * ```
  *
- * The end of a run is recorded at the next start and never changes. So an older copy of the directory is still
- * recognised even if a node was started on that copy, and stopped again before it reached any member.
+ * A run's last sequence number is recorded at the next start, and never changes afterwards. So an older copy of the
+ * directory is still recognised even if a node was started on that copy, and stopped again before it reached any
+ * member.
  */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
@@ -34,11 +35,14 @@ export interface OwnRunsOptions {
 }
 
 export class OwnRuns {
-  /** The members that the previous run passed to `excuse`. Recovery need not wait for them. */
+  /**
+   * The members that this node's recovery need not wait for, because they took part in none of the writes that it has
+   * lost. The previous process recorded them with `excuse`.
+   */
   readonly excused: readonly MemberId[];
   private readonly options: OwnRunsOptions;
   private oldest = 0;
-  /** The last sequence number of each earlier run. */
+  /** For each earlier run (process lifetime) of this node, the last WAL sequence number that the data directory has. */
   private readonly ends = new Map<number, number>();
 
   /** Throws `DamagedError`. */
@@ -64,19 +68,22 @@ export class OwnRuns {
     if (options.isRecovering) this.oldest = options.run;
   }
 
-  /** Records this run. Must be called before any member learns of the run. */
+  /** Records the current run (process lifetime) on disk. Must be called before any member learns of the run. */
   begin(): Promise<void> {
     return this.excuse([]);
   }
 
-  /** Returns the last sequence number that the directory has from an earlier run, or undefined for an unknown run. */
+  /**
+   * Returns the last WAL sequence number that the data directory has from an earlier run (process lifetime) of this
+   * node, or undefined for an unknown run.
+   */
   endOf(run: number): number | undefined {
     return this.ends.get(run);
   }
 
   /**
-   * Whether the data directory lacks writes of an earlier run, given a member's report that `run` wrote up to the
-   * sequence number `sequence`.
+   * Whether the data directory has lost writes. The argument is what another member knows: an earlier run (process
+   * lifetime) of this node wrote up to the WAL sequence number `sequence`.
    */
   lacks({ run, sequence }: { readonly run: number; readonly sequence: number }): boolean {
     return run !== this.options.run && run >= this.oldest && sequence > (this.ends.get(run) ?? 0);

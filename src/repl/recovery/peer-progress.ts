@@ -1,5 +1,6 @@
 /**
- * Keeps the newest progress report of each other member (write-progress.ts).
+ * Keeps the newest progress report of each other member, which says how far that member has written its WAL
+ * (write-progress.ts). A member that restarts asks for its report, to detect a rollback of its data directory.
  *
  * Each report is stored unchanged in the local row `progress:<name of the member>`. If rows are written in the same
  * tick, the report joins their WAL group and costs almost nothing. Otherwise reports are written at most once per
@@ -18,12 +19,13 @@ const PAUSE_MS = 10;
 
 interface Peer {
   readonly key: Uint8Array;
-  /** The member's newest progress report, encoded. Empty if the member has not reported anything. */
+  /** The member's newest report of how far it has written, encoded. Empty if the member has not reported anything. */
   report: Uint8Array;
   isStored: boolean;
   /**
-   * `running` if the report came over the current connection. `ended` if the member's process closed the connection
-   * after that report. `unknown` if the member fell silent, or has not reported since this node started.
+   * What this node knows of the member's process. `running`: its latest report came over the current connection.
+   * `ended`: it closed the connection after that report. `unknown`: it fell silent, or has not reported since this node
+   * started.
    */
   state: 'running' | 'ended' | 'unknown';
 }
@@ -69,17 +71,20 @@ export class PeerProgress {
     this.pause?.cancel();
   }
 
-  /** Returns the member's newest report, and whether this node saw the member's process end after it. */
+  /**
+   * Returns the member's newest report of how far it has written, and whether this node saw the member's process end
+   * after that report.
+   */
   of(name: NodeName): { readonly report: Uint8Array; readonly hasEnded: boolean } {
     const { report, state } = this.peerOf(name);
     return { report, hasEnded: state === 'ended' };
   }
 
-  /** Replaces the member's report. The bytes need to be valid only during the call. */
+  /** Records a member's new report of how far it has written. The bytes need to be valid only during the call. */
   take(name: NodeName, report: Uint8Array): void {
     const peer = this.peerOf(name);
     peer.state = 'running';
-    // Members repeat their reports, in case this node has restarted.
+    // An unchanged report need not be stored again. Members repeat their reports in case this node has restarted.
     if (Buffer.compare(report, peer.report) === 0) return;
     peer.report = copyOf(report);
     peer.isStored = false;

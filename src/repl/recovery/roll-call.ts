@@ -21,8 +21,8 @@
  *
  * A rollback goes undetected while every member that saw the lost part of the run is unreachable.
  *
- * Members of releases that do not know RUN report later runs in their first membership message, and count as having
- * answered.
+ * A member whose release does not know RUN counts as having answered, because it reports a later run in its first
+ * membership message instead.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -31,24 +31,28 @@ import type { Owners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Env, Timer } from '../../env/env.ts';
 
-/** The interval between requests to members that have not answered. */
+/**
+ * At startup, this node asks the other members whether its data directory was rolled back. Members that have not
+ * answered are asked again at this interval.
+ */
 const RETRY_MS = 50;
 
 /**
- * The interval between RUN requests once the roll call is over. The repeated requests tell the members how far this
- * node's clock has advanced, so that they can detect a later rollback.
+ * The interval at which this node keeps sending RUN after the members have confirmed its data directory. These requests
+ * tell the members how far this node's clock has advanced, so that they can detect a later rollback.
  */
 const REPORT_INTERVAL_MS = 10_000;
 
 /**
- * A warning is logged if some slots still lack confirmations from their other replicas after this many rounds of
- * requests.
+ * A warning is logged if, after this many rounds of requests, too few replicas of some slots have confirmed that this
+ * node's data directory was not rolled back.
  */
 const WARN_AFTER_ROUNDS = 40;
 
 /**
- * The result of a RUN request. `later` means that the member knows of writes or a run that this node's data directory
- * lacks. `none` means that the member knows of nothing later. `missed` means that the member did not answer.
+ * A member's answer to RUN, the request that checks this node's data directory for a rollback. `later` means that the
+ * member knows of writes or a process lifetime that the directory lacks. `none` means that the member knows of nothing
+ * later. `missed` means that the member did not answer.
  */
 export type RunAnswer = 'later' | 'none' | 'missed';
 
@@ -60,7 +64,7 @@ export interface RollCallOptions {
     isUnconfirmed(slot: number): boolean;
     heard(slots: readonly number[]): void;
   };
-  /** Sends RUN to a member. */
+  /** Asks a member whether this node's data directory was rolled back, with a RUN request. */
   ask(member: MemberId, answered: (answer: RunAnswer) => void): void;
 }
 
@@ -95,8 +99,8 @@ export class RollCall {
   }
 
   /**
-   * Sends RUN to a member that is reachable again. If this node's data directory was rolled back, that member may be
-   * the only one that has seen the lost writes.
+   * Repeats the rollback check (RUN) with a member that is reachable again. If this node's data directory was rolled
+   * back, that member may be the only one that has seen the lost writes.
    */
   reached(name: string): void {
     const id = this.options.view.topology?.members.find(({ identity }) => identity === name)?.id;
@@ -105,8 +109,8 @@ export class RollCall {
   }
 
   /**
-   * Whether enough of these replicas have confirmed this node's data directory for it to vote with them. Also true if
-   * `owners` is undefined, or if this node is not one of the replicas.
+   * Whether enough of these replicas have confirmed that this node's data directory was not rolled back, so that this
+   * node may vote with them. Also true if `owners` is undefined, or if this node is not one of the replicas.
    */
   mayVote(owners: Owners | undefined): boolean {
     const { self } = this.options.view;
@@ -125,7 +129,10 @@ export class RollCall {
     return answered >= Math.floor(set.length / 2);
   }
 
-  /** Sends RUN to new members immediately, because their answers may be needed before this node can vote. */
+  /**
+   * Runs the rollback check (RUN) with new members immediately, because this node may need their answers before it can
+   * vote.
+   */
   private callNewMembers(): void {
     const { topology, self } = this.options.view;
     if (topology?.members.every(({ id }) => id === self || this.called.has(id)) !== false) return;
@@ -134,8 +141,8 @@ export class RollCall {
   }
 
   /**
-   * Sends RUN to the members that have not yet confirmed this node's data directory, and schedules the next round. Once
-   * the roll call is over, each round goes to all members.
+   * Sends RUN to the members that have not yet confirmed that this node's data directory was not rolled back, and
+   * schedules the next round. Once this node has all the confirmations that it needs, each round goes to all members.
    */
   private round(): void {
     const { env, recall, view } = this.options;
@@ -159,7 +166,10 @@ export class RollCall {
     this.timer = env.timers.after(this.isWaiting ? RETRY_MS : REPORT_INTERVAL_MS, () => this.round());
   }
 
-  /** Whether this node still lacks confirmations for one of its slots, or for its vote on the topology. */
+  /**
+   * Whether this node may not vote yet on one of its slots or on the topology, because too few members have confirmed
+   * that its data directory was not rolled back.
+   */
   private get isWaiting(): boolean {
     const { recall, view } = this.options;
     return recall.unconfirmedSlots > 0 || !this.mayVote(view.topology?.voters);

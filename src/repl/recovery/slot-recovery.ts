@@ -16,12 +16,13 @@
  * rule requires both other replicas. A node whose data directory was rolled back to an older copy need not wait for an
  * unreachable replica that took part in no write since the copy was made (node/run-check.ts).
  *
- * Why no chosen version is lost: take a version that was chosen with this replica's vote. Another member of that quorum
- * is asked. If that member accepted the version before it promised in step 1, it lists the version. Otherwise it will
- * never accept the version, because the ballot is below the promise: the promise is this replica's durable clock
- * ceiling (hlc.ts), which is above every ballot that this replica accepted. Versions that are not known to be chosen
- * may be copied too, because no ballot is left that could choose another value without having seen them. If all
- * replicas have lost a write, it stays lost, as `appendfsync everysec` allows.
+ * Why no chosen version is lost: take a version that was chosen with this replica's vote. Recovery asks at least one
+ * other member of that quorum. If that member accepted the version before it promised in step 1, it lists the version.
+ * Otherwise it will never accept the version, because the version's ballot is below that promise. The promise is this
+ * replica's clock ceiling (hlc.ts), a persisted upper bound on every ballot that this replica accepted.
+ *
+ * Versions that are not known to be chosen may be copied too, because no ballot is left that could choose another value
+ * without having seen them. If all replicas have lost a write, it stays lost, as `appendfsync everysec` allows.
  *
  * Tombstones are eventually purged (purge/purge.ts), so a row that no other replica has may be one whose deletion this
  * replica has lost. Each replica reports its purge watermark (`floor`), a timestamp up to which all replicas had the
@@ -39,7 +40,7 @@
  * Invariants:
  * - A slot's recovery ends only if its replicas have not changed since they were asked, and only once everything that
  *   was fetched is durable here.
- * - An unfinished recovery starts over after a restart, because the durable value `boot` stays set.
+ * - An unfinished recovery starts over after a restart, because the persistent flag `boot` stays set.
  */
 
 import { maxOf } from '../../util/arrays.ts';
@@ -68,8 +69,8 @@ import { deletedRowState } from '../../keyspace/state/row-state.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
 
 /**
- * `BOOT` names the durable value that says why slots must be recovered (node/boot.ts). `LOST_RECORDS` is its value
- * after `kvorum repair` has lost records.
+ * `BOOT` is the name under which the engine persists the reason why this node must recover its slots (node/boot.ts).
+ * `LOST_RECORDS` is that reason after `kvorum repair` has dropped damaged records.
  */
 export const BOOT = 'boot';
 export const LOST_RECORDS = 'lost records';
@@ -93,7 +94,7 @@ export interface RecoveryOptions {
   readonly owner: Pick<Owner, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
   /** A ballot that is at least as high as every promise that this node made before it restarted. */
   readonly promisedBefore: Version;
-  /** Whether `kvorum repair` has lost records on this node. */
+  /** Whether `kvorum repair` has dropped damaged records from this node's data directory. */
   readonly hasLostRecords: boolean;
   /** Whether the member is unreachable and is known to have taken part in no write that this node has lost. */
   isExcused?(member: MemberId): boolean;
@@ -105,8 +106,8 @@ export interface RecoveryOptions {
    */
   adoptFloors?(floors: ReadonlyMap<number, number>): Promise<void>;
   /**
-   * Called for slots that lost records while the node ran, after they are recovered and before this node votes on them
-   * again. Rejects with an `EngineError`.
+   * Rebuilds the key counts and expiry indexes of slots that lost records to a damaged SSTable while the node ran. It
+   * is called after the slots are recovered and before this node votes on them again. Rejects with an `EngineError`.
    */
   complete?(slots: readonly number[]): Promise<void>;
   /**
@@ -126,13 +127,16 @@ interface Batch {
   readonly slots: number[];
 }
 
-/** Another replica, and the bus method with which it is asked for rows (RECALL or RECALL_HELD). */
+/**
+ * Another replica from which rows are recovered, and the bus method with which it is asked. The method is RECALL_HELD,
+ * or RECALL if the replica has not reported its open journals (owner/recall-message.ts).
+ */
 interface Source {
   readonly id: MemberId;
   readonly method: number;
 }
 
-/** One attempt to recover a batch. */
+/** One attempt to recover a batch of slots. */
 interface Attempt {
   readonly epoch: number;
   readonly sources: readonly Source[];
@@ -148,8 +152,8 @@ export class SlotRecovery {
   /** Has a 1 for each slot that has lost records while this process ran, until it is recovered. */
   private readonly losing = new Uint8Array(SLOT_COUNT);
   /**
-   * How often `lost` has been called. If this number changes during an attempt to recover a batch, the attempt must
-   * start over.
+   * How often this process has lost records to a damaged SSTable (`lost`). If this number changes during an attempt to
+   * recover a batch of slots, the attempt must start over.
    */
   private losses = 0;
   /**
@@ -165,7 +169,10 @@ export class SlotRecovery {
     this.promisedBefore = options.promisedBefore;
   }
 
-  /** Records that these slots have lost records. `promised` must be at least every promise that was made for them. */
+  /**
+   * Records that these slots have lost records to a damaged SSTable. `promised` must be at least every ballot that this
+   * node has promised for them.
+   */
   lost(slots: readonly number[], promised: Version): void {
     this.promisedBefore = maxVersion(this.promisedBefore, promised);
     for (const slot of slots) this.losing[slot] = 1;
@@ -189,11 +196,11 @@ export class SlotRecovery {
     while (!this.isClosed && (owner.isUndecided || owner.recall.recoveringSlots > 0)) {
       if (!(await this.recoverSome()) && !this.isClosed) await sleep(env.timers, RECOVERY_RETRY_MS);
     }
-    // An interrupted recovery must not resolve, or the caller would record it as complete.
+    // If the node is shutting down, never resolve: the caller would record the interrupted recovery as complete.
     if (this.isClosed) await new Promise<void>(() => undefined);
   }
 
-  /** Tries each batch once. Returns false if none was recovered. */
+  /** Makes one attempt to recover each batch of slots. Returns false if no batch was recovered. */
   private async recoverSome(): Promise<boolean> {
     let isAnyDone = false;
     const postponed = new Set<string>();
@@ -201,9 +208,9 @@ export class SlotRecovery {
       if (this.isClosed) break;
       if (postponed.has(batch.name)) continue;
       if (await this.recover(batch)) isAnyDone = true;
-      // This batch failed, and it may contain the home slot of a wide journal. That journal can commit entries until
-      // the other replicas have raised their promise for its home slot. The entries may change any slot with the same
-      // replicas, so the other batches of these replicas must wait.
+      // This batch has failed, and one of its slots may store the journal of a wide lease. That lease can keep
+      // committing writes until the other replicas have raised their promises for that slot. The writes may change any
+      // slot with the same replicas, so the other batches with these replicas must wait.
       else if (batch.slots.some((slot) => slot < HOMES)) postponed.add(batch.name);
     }
     return isAnyDone;
@@ -234,7 +241,7 @@ export class SlotRecovery {
     return batches;
   }
 
-  /** Makes one attempt to recover a batch. Returns false if it has to start over. */
+  /** Makes one attempt to recover a batch of slots. Returns false if the batch has to start over. */
   private async recover({ owners, slots }: Batch): Promise<boolean> {
     const { view, owner } = this.options;
     const { topology, self } = view;
@@ -290,8 +297,8 @@ export class SlotRecovery {
   }
 
   /**
-   * Asks a replica to promise `promisedBefore` for these slots, so that it refuses all older ballots. Returns undefined
-   * if the replica has not promised.
+   * Asks another replica to refuse, in these slots, all ballots that this node may have accepted before it lost writes.
+   * The replica does so by promising `promisedBefore`. Returns undefined if it has not promised.
    */
   private async raise(to: MemberId, slots: readonly SlotRange[], epoch: number): Promise<Raised | undefined> {
     const { promisedBefore: version } = this;
@@ -309,8 +316,8 @@ export class SlotRecovery {
   }
 
   /**
-   * Fetches the journals that the members have open for these slots. The journals must be fetched before the members
-   * list their rows: an entry that is no longer pending in a fetched journal is then sure to be in the listed rows.
+   * Fetches the journals of the leases that are open on these slots at the given members. This must happen before the
+   * members list their rows. A chosen entry is then either still in the fetched journal, or already in the listed rows.
    * Returns undefined if the batch has to start over.
    */
   private async recallJournals(
@@ -330,8 +337,8 @@ export class SlotRecovery {
     const attempt: Attempt = { epoch, sources, journals: new Map() };
     for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
       if (!slots.includes(home)) {
-        // A journal whose home slot is outside the batch is a wide journal. It covers all slots that have the same
-        // replicas as its home slot.
+        // A journal that is stored in a slot outside this batch belongs to a wide lease. It concerns this batch only if
+        // its home slot has the same replicas as the batch.
         if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
         if (owner.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
       }
@@ -476,7 +483,7 @@ export class SlotRecovery {
   }
 }
 
-/** Runs the step for `READ_WINDOW` items at a time. Returns false once one has failed. */
+/** Runs `step` on all items, `READ_WINDOW` of them concurrently. Stops and returns false once a step has failed. */
 async function inWindows<T>(items: readonly T[], step: (item: T) => Promise<boolean>): Promise<boolean> {
   for (let at = 0; at < items.length; at += READ_WINDOW) {
     if ((await Promise.all(items.slice(at, at + READ_WINDOW).map(step))).includes(false)) return false;
@@ -485,8 +492,10 @@ async function inWindows<T>(items: readonly T[], step: (item: T) => Promise<bool
 }
 
 /**
- * Whether every quorum of `set` that included `self` also includes a replica that has answered. `trusted` returns true
- * for a member that votes, false for one that is recovering itself, and undefined for one that did not answer.
+ * Whether enough of the replicas in `set` have answered for the node `self` to recover. It is enough if all others have
+ * answered. It is also enough if every quorum that included `self` includes a replica that has answered and is not
+ * recovering. `trusted` returns true for such a replica, false for one that is recovering itself, and undefined for one
+ * that did not answer.
  */
 export function isEnough(
   set: readonly MemberId[],

@@ -8,7 +8,7 @@
  * ```
  *
  * A proposer logs its own vote after it has sent its request, so its report cannot travel with the request and needs a
- * frame of its own. While all members are healthy, these reports are limited to about a thousand per second, since all
+ * separate message. While all members are healthy, these messages are limited to about a thousand per second, since all
  * replicas get the write anyway. While a member is down, the row's other replicas get the report immediately.
  *
  * ```
@@ -30,7 +30,10 @@ import { memberWithActor } from '../../keyspace/versions/version.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 
-/** The pause between two reports to all members is this value times the number of members. */
+/**
+ * After this node has told all members how far it has written, it pauses for this long per member before it does so
+ * again.
+ */
 const PAUSE_MS_PER_MEMBER = 1;
 
 export interface Progress {
@@ -68,21 +71,23 @@ export interface WriteProgressOptions {
 
 export class WriteProgress implements RowListener {
   private readonly options: WriteProgressOptions;
-  /** The members whose release understands progress reports. */
+  /** The members whose release understands this node's reports of how far it has written. */
   private readonly listeners = new Set<MemberId>();
-  /** For each member, the sequence number of the last write that it took part in. */
+  /** For each member, this node's WAL sequence number at the last write that the member proposed or was sent. */
   private readonly shared = new Map<MemberId, number>();
-  /** For each member, a sequence number that must be reported to it as soon as it is durable. */
+  /**
+   * For each member, a WAL sequence number of this node that must be reported to the member as soon as it is durable.
+   */
   private readonly owed = new Map<MemberId, number>();
-  /** For each member, the sequence number that was last reported to it. */
+  /** For each member, the last WAL sequence number that this node has reported to it. */
   private readonly reported = new Map<MemberId, number>();
   /**
-   * The node ids of the proposers of the rows that were written since the last report. While a member is down, `slots`
-   * collects the slots of the rows that this node proposed itself.
+   * `actors` has the ids of the nodes that proposed the writes stored here since the last report. While a member is
+   * down, `slots` collects the slots of the writes that this node proposed itself.
    */
   private actors: number[] = [];
   private slots: number[] = [];
-  /** The sequence of the last row that was written. */
+  /** The WAL sequence number of the last row that this node has written. */
   private written = 0;
   private absent: readonly MemberId[] = [];
   private pause: Timer | undefined = undefined;
@@ -116,8 +121,8 @@ export class WriteProgress implements RowListener {
   }
 
   /**
-   * Sets whether the member's release understands progress reports. A member that does is sent the current report,
-   * because it may have missed earlier ones.
+   * Records whether the member's release understands reports of how far this node has written. A member that does is
+   * sent the current report, because it may have missed earlier ones.
    */
   setListening(member: MemberId, isListening: boolean): void {
     if (isListening) this.listeners.add(member);
@@ -180,7 +185,10 @@ export class WriteProgress implements RowListener {
     });
   }
 
-  /** Sends a report. Returns false if the member already has this one, does not understand reports, or is down. */
+  /**
+   * Tells a member that this node has written up to the WAL sequence number `sequence`. Returns false if the member
+   * knows that already, does not understand such reports, or is down.
+   */
   private tell(member: MemberId, sequence: number): boolean {
     const { run, view } = this.options;
     if (sequence <= (this.reported.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
