@@ -39,7 +39,10 @@ export interface ChangeRunnerOptions {
   readonly missed: MissedWrites;
   readonly links: CoordinatorOptions['links'];
   readonly core: () => Pick<RegisterCore<Uint8Array, RowTask, undefined>, 'mayStillAsk' | 'isUnderWay' | 'isNeeded'>;
-  /** Whether another replica could coordinate the slot while this node lacks the elements of one of its rows. */
+  /**
+   * Whether another replica could act as the slot's coordinator in place of this node. This node needs one when it has
+   * not yet copied the elements of a large collection in the slot.
+   */
   hasStandIn(slot: number): boolean;
   /** Called when the data that the row's writes were waiting for is in memory. */
   loaded(row: RowName): void;
@@ -103,7 +106,8 @@ export class ChangeRunner {
       copies.want(row, base, () => this.options.loaded(row));
       return 'later';
     } catch (thrown) {
-      // Any write may miss, since its handler may wait for a feature to be switched on.
+      // A `Miss` means that the handler must wait and run again. It can occur even if the write reads nothing from
+      // disk, because a handler may wait for a cluster-wide feature to be enabled (keyspace/rows/features.ts).
       const readsCells = isDelta(value) || isJournalRow(row);
       if (!(thrown instanceof Miss) && !(thrown instanceof EngineError && readsCells)) throw thrown;
       const loaded = (): void => this.options.loaded(row);
@@ -115,8 +119,8 @@ export class ChangeRunner {
   }
 
   /**
-   * Resends a proposal with the complete state, read from the local copy, to a replica that could not apply the delta.
-   * A collection larger than `cluster-copy-threshold` is not sent: the replica copies it in parts
+   * Resends an ACCEPT to a replica that could not apply its delta, this time with the complete state from the local
+   * copy. A collection larger than `cluster-copy-threshold` is not sent: the replica copies it in parts
    * (owner/row-copies.ts).
    */
   sendWhole(attempt: number, to: MemberId, request: Request): void {
@@ -152,8 +156,9 @@ export class ChangeRunner {
       if (this.isClosed) return;
       if (!core.mayStillAsk(attempt)) this.options.answered(attempt, to, request, UNSENT);
       else {
-        // If possible, send a reference to this node's copy instead of the delta. A reference makes the replica copy
-        // the collection even if the replica's own `cluster-copy-threshold` is higher.
+        // If possible, replace the delta by a reference to this node's copy of the collection, that is, its head and
+        // version without elements. A reference makes the replica copy the collection in parts, even if the collection
+        // is below that replica's own `cluster-copy-threshold`.
         const held = owner.held(request.row);
         const isHere = held !== undefined && equalVersions(held.version, request.ballot);
         const again = isHere ? { ...request, value: held.value } : request;
@@ -175,8 +180,8 @@ function needsNoElements(task: RowTask): boolean {
 }
 
 /**
- * Stands in for the function that expands a delta, when no write of the batch has declared a need for the elements. If
- * a write asks for them anyway, the `Miss` makes the batch run again later.
+ * Replaces the function that loads a collection's elements, when all writes of a batch have declared that they need
+ * none. If a write asks for the elements anyway, the `Miss` makes the batch run again later.
  */
 function noElements(): never {
   throw new Miss(() => Promise.resolve());

@@ -50,7 +50,8 @@ export interface CoordinatorOwner {
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
   /**
    * Returns the local replica's answer if it can answer without waiting. Otherwise does nothing and returns undefined.
-   * The answer counts only once the WAL is durable up to `group.sequence`.
+   * The caller may use the answer only once the WAL is durable up to the sequence number that this call leaves in
+   * `group.sequence`.
    */
   answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
   /**
@@ -79,7 +80,10 @@ export interface CoordinatorOwner {
 
 /** The part of this node's lease handling (lease/leases.ts) that the coordinator uses. */
 export interface RowLeases {
-  /** Takes over the write if a lease covers its row. Returns false otherwise. */
+  /**
+   * Queues the write at this node's lease, or passes it on to the leaseholder, if a lease covers its row. Returns false
+   * if the caller must propose the write itself.
+   */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
   /** Whether writes to the slot go into this node's journal, or are held back while a lease is being acquired. */
   keeps(slot: number): boolean;
@@ -121,7 +125,10 @@ export interface CoordinatorOptions {
    * default no member is.
    */
   readonly takesSeries?: (member: MemberId) => boolean;
-  /** Records what this node proposes, so that the outcome of a write can be found out later. */
+  /**
+   * Records which writes each proposal of this node contains, so that a node that lost the answer to a forwarded write
+   * can find out whether it took effect.
+   */
   readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp'>;
   /** Stores a hint for a replica that missed a write. */
   readonly keepHint?: KeepHint;

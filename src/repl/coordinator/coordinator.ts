@@ -57,9 +57,9 @@ export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-
 const READY_POLL_MS = 10;
 
 /**
- * The process checks the time every PULSE_MS, and concludes that it was stalled if more than STALL_MS has passed
- * between two checks. After a stall of about that length, other nodes start to use the next replica as coordinator,
- * since the bus marks a peer unhealthy after 400 ms of silence.
+ * This node detects its own stalls: a timer fires every PULSE_MS, and a gap of more than STALL_MS between two firings
+ * counts as a stall. After a stall of roughly that length, other nodes may have switched to another coordinator for
+ * this node's rows, since they consider a peer unhealthy after 400 ms of silence.
  */
 const PULSE_MS = 50;
 const STALL_MS = 250;
@@ -72,12 +72,13 @@ const STALL_MS = 250;
 const TAKE_OVER_MS = 100;
 
 /**
- * The delay before a write is passed to another replica because this node lacks the row's elements. That replica may
- * lack them too and send the write straight back, so the delay prevents a tight loop.
+ * The delay before a write is passed to another replica because this node has not yet copied the elements of the large
+ * collection that it modifies. That replica may lack them too and send the write straight back, so the delay prevents a
+ * tight loop.
  */
 const PASS_ON_MS = 10;
 
-/** A request that waits until this node may propose. */
+/** A request that waits because this node has just restarted or stalled, and may not propose writes yet. */
 interface Early {
   readonly deadlineMs: number;
   start(): void;
@@ -96,8 +97,8 @@ export class Coordinator {
   /** The newest stamp that an earlier process of this node may have issued. */
   readonly earlierStamp: number;
   /**
-   * The versions for which this node sent an early reply to a forwarded write, but which were then not chosen
-   * (learner-reply.ts).
+   * The versions that this node proposed and announced in an early reply to a forwarded write, but that were then not
+   * chosen. The forwarding node may ask about them (learner-reply.ts).
    */
   readonly notChosen: NotChosen;
   private readonly ballots: RowBallots;
@@ -105,13 +106,16 @@ export class Coordinator {
   private readonly fastPath: FastPath;
   private readonly runner: ChangeRunner;
   private readonly reads: RowReads;
-  /** Whether another replica could coordinate the slot while this node lacks the elements of one of its rows. */
+  /**
+   * Whether another replica could act as the slot's coordinator in place of this node. This node needs one when it has
+   * not yet copied the elements of a large collection in the slot.
+   */
   hasStandIn: (slot: number) => boolean = () => false;
   /** This node's lease handling. It is undefined until the node's parts are wired together at startup. */
   leases: RowLeases | undefined = undefined;
   /**
-   * Called whenever a write may have ended. The lease code sets this callback while it waits for `isAtWork` to become
-   * false.
+   * Called whenever a write may have ended. A node that acquires a lease sets this callback while it waits for its
+   * writes in flight to finish.
    */
   onChangeEnded: (() => void) | undefined = undefined;
   /** Resolves a transaction's lock on a row in the background. Set by run/cluster/cluster-transactions.ts. */
@@ -119,7 +123,10 @@ export class Coordinator {
   private readonly missed: MissedWrites;
   private early: Early[] = [];
   private readyBefore = false;
-  /** No write starts before this time. */
+  /**
+   * No write starts before this time. After a restart or a stall, this lets the replicas that coordinated in this
+   * node's place finish their writes.
+   */
   private beginsAtMs = 0;
   private hasBegun = false;
   private readonly catchUp: RowCatchUp;
@@ -249,8 +256,8 @@ export class Coordinator {
         if (isDelta(request.value)) this.missed.repair(to, request);
         else this.deliver(to, request, priority.REPAIR, ignored);
       },
-      // A read's no-op write bypasses `submit`, which holds a row's writes back while a hint is delivered. That
-      // delivery may be waiting for this very read (row-catch-up.ts).
+      // A no-op write that a read needs must bypass `submit`. `submit` delays a row's writes while a hint for the row
+      // is being delivered, and that delivery may itself be waiting for this read (row-catch-up.ts).
       change: (row, task, deadlineMs) => this.coordinate(row, task, deadlineMs),
       waits: () => this.wakeInTime(),
     });
@@ -311,8 +318,8 @@ export class Coordinator {
   get isReady(): boolean {
     if (!this.readyBefore) {
       this.readyBefore = this.hlc.aheadMs < MAX_AHEAD_MS / 2;
-      // While this node is not ready, peers use the next replica as coordinator. Delay this node's first writes so that
-      // the writes of that replica can finish.
+      // Until this node's clock is ready, its peers use another replica as the coordinator of its rows. Delay this
+      // node's first writes, so that the writes in flight at that replica can finish.
       if (!this.readyBefore) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
     }
     return this.readyBefore;
@@ -436,8 +443,8 @@ export class Coordinator {
 
   /**
    * Reads the row at a quorum, without resolving a transaction's lock on it. Commands use reads/row-reader.ts instead,
-   * which resolves locks. Returns false, with no effect, if `task` asks to join a series of ordered, pipelined reads
-   * (read-groups.ts) and cannot.
+   * which resolves locks. Returns false, with no effect, if the read is pipelined behind another (`task.follows`) and
+   * cannot be sent directly after it in the same message.
    */
   read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     return this.reads.start(row, elements, deadlineMs, done, task);
@@ -530,7 +537,8 @@ export class Coordinator {
     const { row } = asked.request;
     const isJournal = isJournalRow(row);
     for (const to of owners) {
-      // A node of an earlier release would mistake a journal for an ordinary row.
+      // Never send a request about a lease's journal to a node that is not known to support leases. An earlier release
+      // would mistake the journal for an ordinary row.
       const isForeign = isJournal && this.leases?.knows(to) !== true;
       if (isForeign || this.asks.isLeftOut(to, row)) this.answeredChange(to, asked, UNSENT);
       else this.asks.askForChange(to, asked);
@@ -544,8 +552,8 @@ export class Coordinator {
     // after the majority.
     if (kind === 'accepted' && isOver) return;
     const nowMs = this.nowMs();
-    // A replica that refused because it has promised a higher ballot may need a hint too. It lacks this version, and
-    // the write under the higher ballot, which would bring it up to date, may never come.
+    // A replica that refused the ACCEPT because it has promised a higher ballot may need a hint too. It does not have
+    // this version, and the proposer of the higher ballot may never send the write that would bring it up to date.
     const lacks = kind === 'conflict' && request.kind === 'accept' && compareVersions(answer.held, request.ballot) < 0;
     if (request.kind === 'accept' && (lacks || kind === 'unsent' || kind === 'unable' || kind === 'need')) {
       if (isOver) this.missed.late(to, request.row);

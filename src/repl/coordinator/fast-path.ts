@@ -69,7 +69,10 @@ export interface FastPathOptions {
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   readonly missed: Pick<MissedWrites, 'refused'>;
   readonly links: CoordinatorOptions['links'];
-  /** Schedules anti-entropy repair of the slot, because it is unknown whether `target` has stored a proposal. */
+  /**
+   * Schedules anti-entropy repair of the slot with the replica `target`, because it is unknown whether that replica has
+   * stored a write.
+   */
   readonly giveUp: (target: MemberId, slot: number) => void;
   /** Counters for INFO. */
   readonly counts: { collisions: number };
@@ -84,7 +87,10 @@ export interface FastPathOptions {
    * over.
    */
   readonly answered: AnsweredChange;
-  /** Passes an answer to `RegisterCore` only. Unlike `answered`, this creates no hint for a replica that refused. */
+  /**
+   * Passes a replica's answer straight to the Paxos proposer, `RegisterCore`. Unlike `answered`, this creates no hint
+   * for a replica that refused.
+   */
   tellCore(attempt: number, from: MemberId, answer: Answer): void;
   /** Returns a function that expands the row's deltas into complete states. */
   wholeOf(row: RowName): Whole;
@@ -128,10 +134,10 @@ export class FastPath implements BatchListener {
     const before = task.follows === undefined ? undefined : this.endOfSeries(task.follows, route);
     if (before === undefined && task.follows !== undefined) return false;
     const ballot = register.newBallot();
-    // If the write has learners, a replica forwarded it because that replica could not make it directly. Such a write
-    // goes direct here only if the row is reserved for this node (a ballot was promised to it in advance), and the
-    // write then ends the reservation. Otherwise the row is contended, and the write takes the full Paxos path, which
-    // reserves the row.
+    // A write with `learners` was forwarded by a replica that could not write the row directly. There are two possible
+    // causes. If the row is reserved, that is, the replicas have promised its next ballot to this node, this node
+    // writes it directly, which ends the reservation. Otherwise the row is contended: `baseFor` returns undefined, and
+    // the write takes the full Paxos path, which reserves the row.
     const isReserved = learnersOf(task).length > 0;
     const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
     if (ballot === undefined || held === undefined) return false;
@@ -149,8 +155,8 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Returns the proposal of `task` if a write on this route can directly follow it in a series of ordered, pipelined
-   * writes. Otherwise returns undefined.
+   * Checks whether a pipelined write can be sent directly after its predecessor `task`, in the same messages to the
+   * same replicas, which keeps the two in order. Returns the predecessor's proposal if so, and otherwise undefined.
    */
   private endOfSeries(task: object, route: BatchRoute): Proposal | undefined {
     const { last } = route.batch;
@@ -235,8 +241,9 @@ export class FastPath implements BatchListener {
   }
 
   /**
-   * Computes the proposal's value. Returns false if the handler must wait for something, such as a feature that is
-   * being switched on. `RegisterCore` can wait, and runs the write again.
+   * Runs the write's handler to compute the proposed state. Returns false if the handler must wait, for example for a
+   * cluster-wide feature to be enabled. The fast path cannot wait, so the write then goes to the general proposer,
+   * `RegisterCore`, which runs it again.
    */
   private runChange(proposal: Proposal, before: Uint8Array | undefined, modified: Version): boolean {
     try {
@@ -277,7 +284,10 @@ export class FastPath implements BatchListener {
     this.inProgress.insert(proposal);
   }
 
-  /** Returns the open batch's route to the row's replicas, or undefined if the write cannot go into a batch. */
+  /**
+   * Returns the outgoing messages of the current batch that lead to the row's replicas, and starts a new batch if
+   * necessary. Returns undefined if the write cannot use the fast path.
+   */
   private routeFor(row: RowName, deadlineMs: number, nowMs: number): BatchRoute | undefined {
     const { view, register } = this.options;
     if (deadlineMs <= nowMs || isInSystem(row) || !register.isIdle(row)) return undefined;
@@ -303,8 +313,8 @@ export class FastPath implements BatchListener {
         bundle = new BatchBundle(this, batch, member);
         if (!bus.sendTogether(view.nameOf(member), bundle)) return undefined;
         batch.bundles.push(bundle);
-        // Only now does the batch become the current one. The bus holds one of its bundles, and so will call `sealed`,
-        // which closes the batch, before it sends the bundle.
+        // The batch becomes the current one only after the bus has queued one of its messages. That guarantees that the
+        // batch will be closed, because the bus calls `sealed` before it sends the message.
         this.batch = batch;
       }
       bundles.push(bundle);
@@ -488,8 +498,8 @@ export class FastPath implements BatchListener {
     if (proposal.isInSeries)
       proposal.change = new RunOnce(proposal.change, proposal.direct as DirectTask, () => this.showRow(proposal));
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
-    // The write that waits for this row starts only at the end of the tick, because the caller may be about to submit
-    // another write of the row to `RegisterCore`.
+    // If another write is waiting for this row, start it at the end of the tick rather than now. The caller may be
+    // about to submit a write of the same row to `RegisterCore`.
     if (proposal.follower !== undefined) this.options.timers.atTurnEnd(proposal.follower);
   }
 

@@ -31,14 +31,23 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { isRowName, journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 
-/** The first byte of a learner reply, the early answer to a forwarded write. */
+/**
+ * The first byte of an early reply to a forwarded write. The coordinator sends such a reply before the write is chosen,
+ * and it becomes valid once the client's node has accepted the write as a replica.
+ */
 export const LEARNER = 5;
 const JOURNAL_LEARNER = 6;
 
-/** The first byte of the message in which a learner asks the coordinator whether a version was chosen. */
+/**
+ * The first byte of the message in which the client's node asks the coordinator whether the version named in an early
+ * reply was chosen.
+ */
 export const QUESTION_FORMAT = 4;
 
-/** The coordinator's answers to a learner that asks whether a version was chosen. */
+/**
+ * The coordinator's two possible answers when the client's node asks whether the version named in an early reply was
+ * chosen.
+ */
 export const IS_CHOSEN = Uint8Array.of(LEARNER);
 export const UNCERTAIN = Uint8Array.of(3);
 
@@ -108,9 +117,9 @@ export function decodeQuestion(payload: Uint8Array): { readonly row: RowName; re
 }
 
 /**
- * Remembers the versions for which this coordinator sent an early reply, but which are not known to be chosen. A small
- * set is enough, because such versions are rare and the recipients of the replies ask about them soon. All writes that
- * were proposed under one version share one entry, so the set cannot record their individual outcomes.
+ * Remembers the versions that this coordinator announced in an early reply to a forwarded write, but that are not known
+ * to be chosen. A small set is enough, because such versions are rare and the forwarding nodes ask about them soon. The
+ * set is keyed by version, so it cannot distinguish between writes that were proposed together.
  */
 export class NotChosen {
   private readonly stamps = new Set<number>();
@@ -153,7 +162,7 @@ export class NotChosen {
  * nothing more unless that node asks.
  */
 export class LearnerReply {
-  /** Sends the answer to the current request. */
+  /** Sends bytes to the client's node, as the answer to the request that it is waiting on. */
   answer: Answer = NO_ANSWER;
   private readonly otherwise: NotChosen;
   private told: Version | undefined = undefined;

@@ -9,7 +9,7 @@ import type { ConsistencyLevel, Policy } from '../../cluster/policy.ts';
 import { bitCount, isMajority, type Tally } from '../register/quorum.ts';
 
 /**
- * Returns one bit mask of a slot's replicas for each data centre. The first mask is that of this node's data centre.
+ * Groups a slot's replicas by data centre, and returns each group as a bit mask. This node's data centre comes first.
  */
 export type Centres = (tally: Tally) => readonly number[];
 
@@ -65,7 +65,8 @@ const MEANINGS: Readonly<Record<ConsistencyLevel, Meaning>> = {
   // At `session`, a read asks further replicas until it finds a version at least as new as those that this connection
   // has read and written (reads/row-reader.ts).
   session: alike(anyOwner, 'fewer'),
-  // Sloppy quorum: a stored hint counts as a replica, and reads use the replicas that answer (eventual/).
+  // `available` is a sloppy quorum: a stored hint counts as a replica's acknowledgement of a write, and a read uses
+  // whichever replicas answer (eventual/).
   available: {
     ...alike(aMajority, 'fewer'),
     isEnoughToRead: (tally, mask) => isMajority(mask, tally.currentMask),
@@ -136,8 +137,7 @@ function hasCount(tally: Tally, mask: number, count: number): boolean {
 }
 
 /**
- * Returns one bit mask of the tally's replicas for each data centre. The first mask is that of the data centre of
- * `self`.
+ * Groups a slot's replicas by data centre, and returns each group as a bit mask. The data centre of `self` comes first.
  */
 export function centresOf(tally: Tally, self: MemberId, centreOf: (id: MemberId) => string): readonly number[] {
   const own = centreOf(self);

@@ -27,8 +27,8 @@ import { markerOf } from '../../keyspace/state/row-whole.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /**
- * The limits of the buffer of missed writes that are not decided yet: the number of Paxos attempts, and the total size
- * of their row names and states.
+ * A write that a replica has missed is buffered until it is known to be chosen, and only then becomes a hint. These are
+ * the buffer's limits: the number of Paxos attempts, and the total size of their row names and states.
  */
 const MAX_KEPT = 20_000;
 export const MAX_KEPT_BYTES = 64 * 1024 * 1024;
@@ -109,7 +109,10 @@ export class MissedWrites {
   private keptBytes = 0;
   private reads = 0;
   private readonly waiting: { readonly target: MemberId; readonly row: RowName }[] = [];
-  /** Refused fast-path writes, oldest first. */
+  /**
+   * The fast-path writes that a replica has refused, oldest first. `sweep` later checks whether that replica needs a
+   * hint.
+   */
   private readonly refusals: Refused[] = [];
   private asking = 0;
 
@@ -117,7 +120,10 @@ export class MissedWrites {
     this.options = options;
   }
 
-  /** The number of refusals that may still need a hint. */
+  /**
+   * The number of writes that a replica has refused, and for which it is not yet known whether the replica needs a
+   * hint.
+   */
   get pending(): number {
     return this.refusals.length + this.asking;
   }
@@ -169,7 +175,10 @@ export class MissedWrites {
     for (const target of missed.targets) this.options.keepHint(target, row, ballot, kept(value));
   }
 
-  /** Records that `target` missed an ACCEPT of the row whose attempt has already ended. */
+  /**
+   * Handles a replica that is found to have missed an ACCEPT after the Paxos attempt has ended. Reads the row at a
+   * quorum, and stores the result as a hint for `target`.
+   */
   late(target: MemberId, row: RowName): void {
     if (this.isLeft(target, row)) return;
     if (this.reads < MAX_READS) this.readAgain(target, row);
@@ -230,8 +239,9 @@ export class MissedWrites {
 }
 
 /**
- * Returns the state to store in a hint. A delta applies to one version only, which the replica may not have. So the
- * hint stores only a reference to the collection, without any elements.
+ * Returns the state to store in a hint. A delta of a large collection is useless there, because it applies to one
+ * version only, which the replica may not have. So the hint only identifies the collection, whose elements are read
+ * when the hint is delivered.
  */
 function kept(state: Uint8Array | undefined): Uint8Array | undefined {
   return isDelta(state) ? markerOf(state) : state;

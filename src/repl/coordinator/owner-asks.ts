@@ -91,8 +91,8 @@ export class OwnerAsks {
   }
 
   /**
-   * Offers the encoded ACCEPT to the local replica. Returns false, with no effect, if the replica can handle this
-   * request only in decoded form.
+   * Offers an encoded ACCEPT to the local replica, which can handle the most common ones without decoding them. Returns
+   * false, with no effect, if the caller must pass the decoded request instead.
    */
   private takePlain(request: Uint8Array, answered: Answered): boolean {
     const group = { sequence: 0 };

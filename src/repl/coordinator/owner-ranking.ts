@@ -19,7 +19,10 @@ import type { Clock, Random } from '../../env/env.ts';
 const MIN_HEDGE_MS = 8;
 const MAX_HEDGE_MS = 250;
 
-/** The hedging delay for a replica whose latency has not been measured yet, in addition to its round trip. */
+/**
+ * How long a read waits for a replica whose latency has not been measured yet, before it asks others too. The replica's
+ * round-trip time is added to this.
+ */
 const FIRST_HEDGE_MS = 50;
 
 /**

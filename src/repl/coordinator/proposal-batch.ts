@@ -25,12 +25,15 @@ import type { DirectTask, RowTask } from './row-tasks.ts';
 /** The longest ACCEPT in a batch. A batch counts as full when one more ACCEPT of this size would not fit. */
 const MAX_REQUEST_BYTES = 2_048;
 
-/** The attempt id of a proposal that `RegisterCore` has not taken over. No real attempt has it. */
+/**
+ * The value of `Proposal.attempt` while the write is still on the fast path. The general proposer, `RegisterCore`,
+ * never assigns this id.
+ */
 export const NO_ATTEMPT = 0;
 
 const RESULT_REPLIES = [undefined] as const;
 
-/** A write in progress. The object is also the ACCEPT request that is sent to the replicas. */
+/** A write in progress on the fast path. The object is also the ACCEPT request that is sent to the replicas. */
 export class Proposal
   implements AcceptRequest<Uint8Array>, AskedChange, Begun<Uint8Array, RowTask, undefined>, Chained<Proposal>
 {
@@ -42,7 +45,7 @@ export class Proposal
   readonly route: BatchRoute;
   value: Uint8Array | undefined = undefined;
   next: Version;
-  /** The task, if this is a direct write. It is undefined for a write under a cached ballot. */
+  /** For a direct write, the caller's task. It is undefined for a write that skips PREPARE by using a cached ballot. */
   direct: DirectTask | undefined = undefined;
   /**
    * The version from which a direct write was computed. It is reset to undefined once another replica has accepted the
@@ -67,7 +70,8 @@ export class Proposal
   unable = 0;
   isChosen = false;
   /**
-   * The id of the write's attempt in `RegisterCore`, or NO_ATTEMPT as long as that class has not taken the write over.
+   * Once the general proposer, `RegisterCore`, has taken the write over from the fast path, the id of its attempt
+   * there. Until then it is NO_ATTEMPT.
    */
   attempt = NO_ATTEMPT;
   /** If another write of the row is waiting for this write to leave the fast path, the callback that starts it. */
@@ -114,14 +118,14 @@ export class Proposal
 }
 
 /**
- * The way by which a batch reaches one replica set: one bundle of requests for each remote replica. A route exists only
- * if all those replicas are healthy.
+ * The messages through which a batch of writes reaches one replica set: one `BatchBundle` for each remote replica. A
+ * route exists only if all those replicas are healthy.
  */
 export class BatchRoute {
   readonly batch: ProposalBatch;
   readonly owners: Owners;
   readonly tally: Tally;
-  /** One bundle for each remote replica. */
+  /** For each remote replica, the requests that are sent to it as one message. */
   readonly bundles: readonly BatchBundle[];
   /** Whether every remote replica supports direct writes and forms a majority with this node. Computed on first use. */
   isDirect: boolean | undefined = undefined;
@@ -138,7 +142,7 @@ export class BatchRoute {
     this.bundles = bundles;
   }
 
-  /** Whether both routes use the same bundles, and so reach the same remote replicas in the same batch. */
+  /** Whether both routes lead to the same remote replicas, through the same messages. */
   isSameAs({ bundles }: BatchRoute): boolean {
     if (bundles.length !== this.bundles.length) return false;
     for (let i = 0; i < bundles.length; i++) if (!this.bundles.includes(bundles[i] as BatchBundle)) return false;
@@ -163,11 +167,11 @@ export class ProposalBatch implements DurableGroup {
   last: Proposal | undefined = undefined;
   /** The proposals that the local replica accepted before they were sent to the remote replicas. */
   readonly taken: Proposal[] = [];
-  /** One bundle for each remote replica. */
+  /** For each remote replica, the requests that are sent to it as one message. */
   readonly bundles: BatchBundle[] = [];
   /**
-   * The route for each replica set. The value is undefined for a set that this batch cannot reach, for example because
-   * one of its replicas is unhealthy.
+   * Caches the messages through which this batch reaches each replica set. The value is undefined for a set that the
+   * batch cannot reach, for example because one of its replicas is unhealthy.
    */
   readonly routes = new Map<Owners, BatchRoute | undefined>();
   isOpen = true;
@@ -195,7 +199,10 @@ export class ProposalBatch implements DurableGroup {
     proposal.end = writeAccept(this.bytes, proposal.start, proposal);
   }
 
-  /** Adds the request that was encoded last to the bundles of its route. */
+  /**
+   * Adds the proposal to the batch's messages for each of its remote replicas. `writeRequest` must have just encoded
+   * it.
+   */
   enlist(proposal: Proposal): void {
     assert(this.isOpen, 'a proposal must not join a batch that is closed');
     assert(
@@ -221,7 +228,7 @@ export class ProposalBatch implements DurableGroup {
   }
 }
 
-/** Receives the events of a batch's bundles. */
+/** Is told when a batch of proposals is about to be sent, and when a replica has answered. */
 export interface BatchListener {
   /** Called just before the batch's requests are sent. */
   sealed(batch: ProposalBatch): void;

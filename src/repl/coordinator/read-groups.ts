@@ -51,14 +51,17 @@ export interface Read {
   readonly done: ReadDone;
 }
 
-/** The request for a remote replica's version that a grouped read has already sent when it falls back to `ReadCore`. */
+/**
+ * A request for a remote replica's version of a row that was sent in a batch of reads. If the read falls back to the
+ * general read path, `ReadCore`, that path reuses the request instead of sending it again.
+ */
 export interface Asked {
   readonly owner: MemberId;
   readonly epoch: number;
   readonly sentMs: number;
   /**
-   * Registers a callback for the request's outcome. The callback may run immediately. This method may be called only
-   * during the call of `ReadGroupsOptions.left` that passed this object.
+   * Registers a callback for the request's outcome. The callback may run immediately. The receiver of this object
+   * (`ReadGroupsOptions.left`) must call this method synchronously or not at all.
    */
   whenEnded(ended: Ended): void;
 }
@@ -72,11 +75,11 @@ export interface ReadGroupsOptions {
   nowMs(): number;
   /** Called when `ReadGroups.wakeAtMs` may have changed, so that the caller can reset its timer. */
   waits(): void;
-  /** Hands the read over to read-core.ts. */
+  /** Hands a read that its batch could not complete over to the general read path (read-core.ts). */
   left(read: Read, asked: Asked): void;
 }
 
-/** A read in a group, with the state of the local copy. */
+/** A quorum read that is batched with the other reads of its tick. */
 class GroupedRead implements Read {
   readonly row: RowName;
   readonly elements: ElementsSent;
@@ -112,8 +115,8 @@ class ReadGroup extends Bundle {
   readonly owner: MemberId;
   readonly openedMs: number;
   /**
-   * When the group was sent, and when its unanswered reads fall back to `ReadCore`, which asks further replicas. Both
-   * are set by `seal`.
+   * `sentMs` is when this batch of reads was sent. At `dueMs`, its unanswered reads fall back to `ReadCore`, which asks
+   * further replicas. Both are set by `seal`.
    */
   sentMs = 0;
   dueMs = 0;
@@ -179,12 +182,15 @@ class ReadGroup extends Bundle {
   }
 }
 
-/** A read of a row with a longer name goes to `ReadCore`, because its request would take up too much of a batch. */
+/**
+ * The longest row name for which a read is batched. A longer name would take up too much of the batch's message, so its
+ * read goes to `ReadCore` instead.
+ */
 const MAX_NAME_BYTES = 1_024;
 
 /**
- * A group that contains a series (pipelined reads that must take effect in order) waits this many times the usual
- * hedging delay. Giving up on a series is costly, because all its reads must be sent again.
+ * A batch with pipelined reads that must take effect in order waits this many times longer than usual for the remote
+ * replica. A timeout is costly for such reads, because all but the first must start again.
  */
 const SERIES_DELAY_FACTOR = 4;
 
@@ -194,10 +200,13 @@ export class ReadGroups {
   /** When `wake` must next be called. It is Infinity while no read is in progress. */
   wakeAtMs = Number.POSITIVE_INFINITY;
   private readonly options: ReadGroupsOptions;
-  /** The groups that still accept reads, and those that were sent. `wake` removes finished groups from `sent`. */
+  /**
+   * The batches of reads that can still take more reads, and those that were sent. `wake` removes finished batches from
+   * `sent`.
+   */
   private open: ReadGroup[] = [];
   private sent: ReadGroup[] = [];
-  /** Caches the open group for each replica set. */
+  /** Caches, for each replica set, the unsent batch that its reads join. */
   private routes: Map<Owners, ReadGroup> | undefined = undefined;
 
   constructor(options: ReadGroupsOptions) {
@@ -205,8 +214,9 @@ export class ReadGroups {
   }
 
   /**
-   * Starts the read in a group. Returns false, with nothing sent, if the read needs `ReadCore`, or if it cannot be
-   * placed directly after the read that it must follow (`task.follows`).
+   * Adds a quorum read to one of this tick's batches. Returns false, with nothing sent, if the read needs the general
+   * path (`ReadCore`). Also returns false if the read is pipelined behind another (`task.follows`) and cannot be placed
+   * directly after it.
    */
   add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const { view, owner } = this.options;
@@ -231,8 +241,9 @@ export class ReadGroups {
   }
 
   /**
-   * Returns the open group whose last read is that of `task`, if a read from the replica set `owners` can be appended
-   * to it as the next read of a series. Otherwise returns undefined.
+   * Finds the batch for a pipelined read, which must be sent directly after its predecessor `task`. Returns the unsent
+   * batch that ends with `task`, provided that its remote replica supports ordered reads and forms a quorum of `owners`
+   * with this node. Otherwise returns undefined.
    */
   private groupBehind(task: object, owners: Owners, epoch: number): ReadGroup | undefined {
     const group = this.open.find(({ reads }) => reads.at(-1)?.task === task);
@@ -313,8 +324,8 @@ export class ReadGroups {
   }
 
   /**
-   * Ends the read `first`, and all reads that follow it in its series, without a result. Their tasks are told
-   * `collided`, because the order of the reads can no longer be guaranteed.
+   * Ends the read `first`, and the pipelined reads that must follow it, without a result, because their order can no
+   * longer be guaranteed. Each task's `collided` is called, so that its command starts again.
    */
   private drop(first: GroupedRead | undefined): void {
     for (let read = first; read?.own !== undefined; read = read.next) {

@@ -97,8 +97,8 @@ export class RowReads {
   }
 
   /**
-   * Starts a quorum read. Returns false, having done nothing, if `task` asks to join a series of ordered, pipelined
-   * reads (read-groups.ts) and cannot.
+   * Starts a quorum read. Returns false, with no effect, if the read is pipelined behind another (`task.follows`) and
+   * cannot be sent directly after it in the same message (read-groups.ts).
    */
   start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
     const isGrouped = this.groups.add(row, elements, deadlineMs, done, task);
@@ -118,7 +118,8 @@ export class RowReads {
     if (id === undefined) id = this.readers.push(read) - 1;
     else this.readers[id] = read;
     const nowMs = this.options.nowMs();
-    // `ReadCore` counts the replicas of the current epoch, so a request from an earlier epoch cannot be reused.
+    // A request that the read has already sent can be reused only if the topology epoch has not changed since, because
+    // `ReadCore` counts a quorum of the current epoch's replicas.
     const begun = asked?.epoch === this.options.view.topology?.epoch ? asked : undefined;
     const start = { kind: 'start', id, row, deadlineMs, byReference: read.elements === 'none' } as const;
     this.carryOut(this.core.step(start, begun?.sentMs ?? nowMs), nowMs, begun);
@@ -178,9 +179,9 @@ export class RowReads {
   }
 
   /**
-   * Determines the row's value by a no-op write. The row's coordinator makes that write, because another proposer would
-   * outbid the coordinator's writes in progress and make them uncertain. The no-op write can fail where a read would
-   * not, for example under a stale cached ballot. The read is then repeated, which is always safe.
+   * Completes a read whose replicas disagree, by making a no-op write. The row's coordinator makes that write, because
+   * any other proposer would outbid the coordinator's writes in progress and make their outcome unknown. If the no-op
+   * write fails, for example because its cached ballot is stale, the read is repeated, which is always safe.
    */
   settle(row: RowName, { elements, done }: Reader, deadlineMs: number): void {
     const again = (): boolean => {

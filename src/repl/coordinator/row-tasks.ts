@@ -9,7 +9,10 @@ import { isDelta } from '../../keyspace/state/row-state.ts';
 import { lacksCells } from '../../keyspace/state/row-upload.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** Expands a delta against this node's copy into the complete state. Throws `Miss`. */
+/**
+ * Applies a large collection's delta to this node's copy, and returns the complete state with all elements. Throws
+ * `Miss` if they must first be read from disk.
+ */
 export type Whole = (state: Uint8Array) => Uint8Array;
 
 /**
@@ -30,16 +33,17 @@ export type ElementsNeeded = 'none' | 'here' | 'whole';
 export type ElementsSent = Exclude<ElementsNeeded, 'here'>;
 
 /**
- * A write of one row. `nextState` may be called several times, on different states, and the task itself stores the
- * client's reply from the last call. The `ballot` that `nextState` gets is the version to record as the row's
- * modification time: the proposal's ballot, or a fresh version if that ballot is old.
+ * A write of one row. The proposer calls `nextState` to compute the row's new state, and calls it again on another
+ * state if it has to retry. The task itself stores the client's reply from the last call. The `ballot` that `nextState`
+ * gets is the version to record as the row's modification time: the proposal's ballot, or a fresh version if that
+ * ballot is old.
  */
 export interface RowTask extends Receipted {
   readonly elements: ElementsNeeded;
   /**
-   * Marks a no-op write, which returns the state of the chosen version. It runs last in its batch, so that it sees the
-   * batch's final state. Otherwise it would return the chosen version with an intermediate state. A hint made from that
-   * result would leave replicas with different states under one version.
+   * Marks a no-op write, which returns the row's chosen version and its state. All writes of a batch share one version,
+   * so a no-op write runs last, in order to see the state that really has that version. If it returned an intermediate
+   * state, a hint made from the result would leave replicas with different states under one version.
    */
   readonly looks?: boolean;
   /**
@@ -48,11 +52,14 @@ export interface RowTask extends Receipted {
    * been loaded.
    */
   nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined;
-  /** Called instead of `done` if another replica should run the write, because this node lacks the row's elements. */
+  /**
+   * Called instead of `done` if another replica should run the write, because this node has not yet copied the elements
+   * of the collection, or because another node holds a lease on the row.
+   */
   passOn?(): void;
   /**
-   * The replicas that forwarded the write and may get an early reply, which becomes valid once they have accepted the
-   * proposal themselves (learner-reply.ts).
+   * The replicas that forwarded this write to this node. They can be sent the reply before the write is chosen, and
+   * pass it to their client once they have accepted the proposal themselves (learner-reply.ts).
    */
   readonly learners?: readonly MemberId[];
   /**
@@ -71,8 +78,8 @@ export interface RowTask extends Receipted {
 /** A read or a fast-path write that may join a series: adjacent requests in one message that take effect in order. */
 export interface SeriesTask {
   /**
-   * The task that this task must directly follow in a series. While this field is set, the task either joins that
-   * series or is not started at all.
+   * The preceding command of the client's pipeline, if that is still in progress. This task must then be sent directly
+   * after it in the same message, which keeps the two in order, or else not be started at all.
    */
   readonly follows?: object | undefined;
 }
@@ -81,7 +88,10 @@ export interface SeriesTask {
 export interface SeriesRead extends SeriesTask {
   /** Whether the command has been answered from this read's outcome, and so will not read the row again. */
   readonly isAnswered: boolean;
-  /** Called instead of an outcome if the read joined a series but its order could not be guaranteed. */
+  /**
+   * Called instead of delivering a result if this pipelined read could not be kept in order with the reads before it.
+   * The caller must repeat the read.
+   */
   collided(): void;
 }
 
@@ -140,12 +150,15 @@ export function learnersOf({ learners }: RowTask): readonly MemberId[] {
 }
 
 /**
- * The list of replies for a batch of one write. Tasks store their own replies, so `RegisterCore` only gets
- * placeholders.
+ * The list of replies for a batch of one write. `RegisterCore` expects one reply per write, but each task stores its
+ * own, so the list holds only a placeholder.
  */
 const ONE_REPLY = [undefined] as const;
 
-/** Runs a batch of writes in order, with no-op writes last. Throws `Miss`. */
+/**
+ * Runs a batch of writes of one row in order, with no-op writes last. Throws `Miss` if a handler needs data that is not
+ * in memory.
+ */
 export function runTasks(
   tasks: readonly RowTask[],
   value: Uint8Array | undefined,
@@ -161,7 +174,8 @@ export function runTasks(
 
 function runTask(task: RowTask, state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
   if (task.elements !== 'whole' || !isDelta(state)) return task.nextState(state, ballot, whole);
-  // An earlier write of the batch has installed an upload. The row is locked, so the task will not read its elements.
+  // The state's elements are not readable here, because an earlier write of this batch has installed a large value that
+  // a transaction uploaded in parts. That transaction still locks the row, so this task will not read them.
   if (lacksCells(state)) return task.nextState(state, ballot, whole);
   const given = whole(state);
   const after = task.nextState(given, ballot, whole);
@@ -176,8 +190,8 @@ export class NoOpWrite implements RowTask {
   /** Repeats the read. Returns false if the deadline has passed. */
   private readonly again: () => boolean;
   /**
-   * Sends the no-op write to the row's new coordinator. That node may now hold a lease on the slot, which a proposal
-   * from this node would revoke.
+   * Called if another node should make this no-op write, and sends it to the row's current coordinator. That node may
+   * now hold a lease on the slot, which a proposal from this node would revoke.
    */
   readonly passOn: () => void;
   private state: Uint8Array | undefined = undefined;
@@ -194,8 +208,8 @@ export class NoOpWrite implements RowTask {
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
-    // For a large collection, the state only refers to a copy that may have changed by now, so the read is repeated.
-    // The no-op write has made the replicas agree, so the new read should succeed.
+    // For a large collection, the state holds no elements, only a reference to a stored copy that may have changed by
+    // now. The read is repeated in that case. It should succeed, because the no-op write has made the replicas agree.
     const isTold = outcome.kind === 'done' && !isDelta(this.state);
     if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
     else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())

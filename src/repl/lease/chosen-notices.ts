@@ -11,8 +11,8 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
 /**
- * The commit notice of an entry with more rows than this is sent at once, so that the replicas can write those rows
- * before the next entry arrives.
+ * If a journal entry writes more rows than this, the leaseholder tells the other replicas at once that it is chosen.
+ * They can then write those rows before the next entry arrives.
  */
 const MAX_ROWS = 8;
 
@@ -42,12 +42,18 @@ export class ChosenNotices {
     else this.sendLater();
   }
 
-  /** Reports that the next entry has been proposed, which makes the commit notice of the previous entry unnecessary. */
+  /**
+   * Reports that the next journal entry has been proposed. That proposal tells the replicas that the previous entry is
+   * chosen, so no separate commit notice is needed.
+   */
   followed(): void {
     this.unsent = undefined;
   }
 
-  /** Reports that a read at another replica is waiting for a commit notice. */
+  /**
+   * Reports that a read at another replica is waiting to learn whether a journal entry is chosen. The delayed commit
+   * notice is sent now, and later ones are not delayed for a while.
+   */
   awaited(): void {
     this.awaitedMs = this.deps.nowMs();
     this.send();

@@ -28,7 +28,10 @@ export interface JournaledTransaction {
   readonly run: TransactionRun;
   readonly end: (outcome: JournalOutcome) => void;
   readonly fail: (thrown: unknown) => void;
-  /** The transaction could not finish in a batch, so it needs a round without other transactions. */
+  /**
+   * Set if the transaction could not finish when it was batched with others, and so must be the only transaction of its
+   * next journal entry.
+   */
   isAlone: boolean;
   /** How often the transaction has started again after a read from disk. */
   loads: number;
@@ -40,11 +43,11 @@ export interface JournaledChange {
   readonly row: RowName;
   readonly task: RowTask;
   readonly deadlineMs: number;
-  /** The row's version after the round. */
+  /** The row's version once the journal entry with this write is committed. */
   version: Version;
 }
 
-/** What kept the round's transactions from finishing. */
+/** The reasons why transactions that the leaseholder ran for a journal entry could not finish. */
 interface Blockers {
   /** A transaction needs a row outside the lease. */
   isElsewhere: boolean;
@@ -57,7 +60,10 @@ interface Blockers {
 interface RoundDeps {
   /** The slot that stores the journal. */
   readonly home: number;
-  /** Records the versions for which another node got an early reply (a learner), but which were not chosen. */
+  /**
+   * Records the journal versions that were announced in an early reply to a forwarding node, but were then not chosen
+   * (coordinator/learner-reply.ts).
+   */
   readonly notChosen: NotChosen;
   nowMs(): number;
   wallMs(): number;
@@ -72,8 +78,9 @@ interface RoundRunner {
 export const NO_WRITES: Writes = new Map();
 
 /**
- * A round with more transactions and writes than this sends no early replies to the nodes that forwarded them. Early
- * replies would spread the clients' next requests out in time, and so make the following rounds smaller.
+ * If a journal entry has more transactions and writes than this, the nodes that forwarded them get their replies only
+ * after the entry is chosen, not in advance. Replies in advance would spread the clients' next requests out in time,
+ * and so make the following batches smaller.
  */
 const MAX_WITH_LEARNERS = 4;
 
@@ -84,24 +91,30 @@ export class JournalRound implements RowTask {
   readonly batch: TransactionBatch | undefined;
   readonly blockers: Blockers = { isElsewhere: false, isLocked: false, rows: new Set() };
   private readonly runner: RoundRunner;
-  /** What the round may do with the journal, as decided when the round last ran (see `LeaseCore.standingOf`). */
+  /**
+   * What this round found in the journal when it last ran. `ours`: it may append its entry. `behind`: the journal's
+   * last entry has yet to be applied at this node. `lost`: the lease is over or ending.
+   */
   standing: 'ours' | 'lost' | 'behind' = 'ours';
   /** The version of the entry to apply when the round is chosen; zero if there is none. */
   version: Version = ZERO_VERSION;
   writes: Writes = NO_WRITES;
   /**
-   * What the round did to each row when it last ran. This goes into the row's lineage, the record from which a node
-   * finds out whether a write with an uncertain outcome took effect (lineage/link.ts).
+   * The writes that this round made to each row when it last ran. They are recorded in the row's recent history
+   * (lineage/link.ts), in which a node can look up whether a write with an unknown outcome took effect.
    */
   rowRuns = new Map<RowName, ProposedRun>();
   /**
-   * The function that loads the data from disk for which a transaction that ran alone had to stop. If such a
-   * transaction threw an error instead, `thrown` holds the error.
+   * The outcome of a transaction that ran alone in this round and did not finish. If it needed data from disk, `load`
+   * fetches that data. If it threw an error, `thrown` holds the error.
    */
   load: (() => Promise<void>) | undefined = undefined;
   thrown: { readonly thrown: unknown } | undefined = undefined;
   isTooLarge = false;
-  /** The version for which this round has sent early replies to other nodes (learners); undefined if there is none. */
+  /**
+   * The journal version that this round has named in early replies to forwarding nodes, before it was chosen. It is
+   * undefined if no such reply was sent.
+   */
   private announced: Version | undefined = undefined;
 
   constructor(runner: RoundRunner, transactions: readonly JournaledTransaction[], changes: readonly JournaledChange[]) {
@@ -131,8 +144,9 @@ export class JournalRound implements RowTask {
   // --- lineage -----------------------------------------------------------------------------------------------------
 
   /**
-   * Returns a receipt for each forwarded transaction that commits with this round. The receipts go into the lineage of
-   * the journal's register (lineage/link.ts), where a node that got no answer looks up its transaction's outcome.
+   * Returns a receipt (the request's id and reply) for each forwarded transaction that commits with this round. The
+   * receipts are recorded in the journal's recent history (lineage/link.ts), where a node that got no answer can look
+   * up its transaction's outcome.
    */
   receipts(): readonly RunReceipt[] {
     const receipts: RunReceipt[] = [];

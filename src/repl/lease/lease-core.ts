@@ -39,7 +39,7 @@ export type LeaseState =
   | 'comparing'
   /** This node is the leaseholder and runs rounds. */
   | 'open'
-  /** The lease has to end. The last round is still in flight. */
+  /** The lease has to end, but the leaseholder's last journal entry is still in flight. */
   | 'stopping'
   /** The write that closes the journal is in flight. */
   | 'closing';
@@ -68,7 +68,10 @@ export interface Comparison {
 }
 
 export type LeaseEvent =
-  /** The first event: this node wants the lease, or another node has sent HOLD. */
+  /**
+   * The first event of a lease. `acquire`: this node wants the lease. `hold`: another node wants it, and has asked this
+   * node to hold its writes back meanwhile.
+   */
   | { readonly kind: 'acquire' | 'hold' }
   /** The node that asked this node to hold its writes back (HOLD) has ended the hold (RELEASE). */
   | { readonly kind: 'release' }
@@ -93,7 +96,10 @@ export type LeaseEvent =
   /** The round's write to the journal is chosen. `entry` is the entry's version, or zero if the round wrote no row. */
   | { readonly kind: 'round-chosen'; readonly entry: Version }
   | { readonly kind: 'round-failed'; readonly isUncertain: boolean }
-  /** The round proposed nothing, because another node has taken the journal over or the entry was too large. */
+  /**
+   * The leaseholder could not append its batch of writes to the journal, because another node has taken the journal
+   * over or the entry was too large.
+   */
   | { readonly kind: 'round-abandoned' }
   /**
    * The attempt to write the chosen entry to this node's rows has ended. `missing` means that this node's replica has
@@ -102,11 +108,14 @@ export type LeaseEvent =
   | { readonly kind: 'applied'; readonly outcome: 'written' | 'missing' | 'failed' }
   /** This node's replica has accepted a new state of the journal. */
   | { readonly kind: 'replica-updated' }
-  /** The closing write has ended. `isClosedHere` says whether this node's replica has the journal closed. */
+  /**
+   * The write that closes the journal has ended. `isClosedHere` says whether this node's own copy of the journal is now
+   * closed.
+   */
   | { readonly kind: 'journal-closed'; readonly isClosedHere: boolean };
 
 export type LeaseEffect =
-  /** Report `drained` once this node has no write to the slots in flight. */
+  /** Report the event `drained` once this node has no write to the lease's slots in flight. */
   | { readonly kind: 'drain' }
   /** Send HOLD, which asks the other replicas to hold their writes back, and report `holds-answered`. */
   | { readonly kind: 'request-holds' }
@@ -117,16 +126,18 @@ export type LeaseEffect =
   | { readonly kind: 'open-journal' }
   /** Ask the other replicas for a digest of their rows (the SAME request), and report `compared`. */
   | { readonly kind: 'compare'; readonly id: Version }
-  /** Have anti-entropy repair the lease's slot at `member`. */
+  /**
+   * The replica `member` has different rows than this node. Schedule anti-entropy repair of the lease's slot with it.
+   */
   | { readonly kind: 'repair'; readonly member: MemberId }
   /**
-   * Start running rounds. `isAtAllReplicas` means that every replica has this journal open, so the journal no longer
-   * needs to carry the history of the slot's earlier journals.
+   * The lease is acquired: start committing the queued writes. `isAtAllReplicas` means that every replica has this
+   * journal open. The journal then no longer needs to list the slot's earlier journals for replicas that lag behind.
    */
   | { readonly kind: 'serve'; readonly isAtAllReplicas: boolean }
   /** Write the chosen entry to this node's rows, and report `applied`. */
   | { readonly kind: 'apply'; readonly entry: Version }
-  /** Answer the clients of the round. */
+  /** Answer the clients whose writes are in the journal entry that was just chosen. */
   | { readonly kind: 'answer-round' }
   /** Close the journal with `closedJournal`, and report `journal-closed`. */
   | { readonly kind: 'close-journal' }
@@ -179,14 +190,14 @@ export class LeaseCore {
   private drain: 'waiting' | 'done' | 'timed-out' = 'waiting';
   private holds: 'waiting' | 'granted' | 'refused' = 'waiting';
   /**
-   * Whether a `close` event arrived before the journal was open. The journal is then closed as soon as the replicas
-   * have compared their rows.
+   * Whether the lease was told to close before its journal was open. The acquisition then continues until the replicas
+   * have compared their rows, and the journal is closed at that point.
    */
   private isCancelled = false;
   private journalId: Version | undefined = undefined;
   /**
-   * The version of the entry in the journal's last chosen state, or zero if that state has no entry. It is updated
-   * after this node has tried to write the entry to its rows.
+   * The version of the last journal entry that this node has applied to its rows, or tried to apply. It is zero if the
+   * journal's last chosen state contains no entry.
    */
   private applied: Version = ZERO_VERSION;
   /** The entry of the current round, once it is chosen. */
@@ -259,8 +270,9 @@ export class LeaseCore {
   }
 
   /**
-   * Returns the state that closes the journal. Returns undefined if the journal no longer belongs to this lease, or if
-   * its last entry is not known to be chosen. In those cases only a revocation (lease-revoker.ts) can close it.
+   * Returns the journal state that this node must propose to close its lease. Returns undefined if the journal no
+   * longer belongs to this lease, or if its last entry is not known to be chosen. In those cases only a revocation
+   * (lease-revoker.ts) can close the journal.
    */
   closedJournal(journal: Journal | undefined): Journal | undefined {
     assert(this.round === 'none', 'a journal is closed only when no round is in flight');
@@ -324,7 +336,8 @@ export class LeaseCore {
         break;
       case 'round-failed':
         assert(this.round === 'proposed', 'only a proposed round can fail');
-        // After an uncertain round this node no longer knows which entry is the last, so the lease cannot go on.
+        // If the outcome of the journal write is unknown, this node no longer knows which entry is the last, so the
+        // lease must close.
         this.endRound(event.isUncertain);
         break;
       case 'round-abandoned':
@@ -353,7 +366,7 @@ export class LeaseCore {
     assert(TRANSITIONS[this.current].includes(state), `a lease cannot go from ${this.current} to ${state}`);
     assert(state === 'stopping' || this.round === 'none', `a lease cannot become ${state} while a round is in flight`);
     this.current = state;
-    // The round in flight keeps its deadline while the lease is stopping.
+    // A change of state cancels the timeout, except that `stopping` keeps the timeout of the journal entry in flight.
     if (state !== 'stopping') this.deadlineMs = NEVER;
   }
 
@@ -371,12 +384,12 @@ export class LeaseCore {
   // --- opening -----------------------------------------------------------------------------------------------------
 
   /**
-   * Whether the journal may be opened only if the other replicas hold their writes back. This is so for a wide lease,
-   * because the other replicas coordinate some of its keys. It is also so for a transfer, because another replica has
-   * coordinated the slot until now.
+   * Whether this node may open the journal only after all other replicas have agreed to hold their writes back (HOLD).
+   * That is required for a wide lease, because the other replicas coordinate some of its keys. It is also required when
+   * a lease is transferred, because another replica has coordinated the slot until now.
    *
-   * In all other cases the other replicas make only fast-path writes to the slot. If such a write slips through, the
-   * comparison of rows fails, and the lease is tried again later.
+   * In all other cases the other replicas make only fast-path writes to the slot, and this node does not insist on
+   * their answers. If such a write slips through, the replicas' rows differ, and the lease is tried again later.
    */
   private get needsHolds(): boolean {
     return this.options.isWide || this.options.isTransfer;
@@ -398,8 +411,8 @@ export class LeaseCore {
       this.deadlineMs = must(this.startedMs, 'a hold has a start') + this.limits.holdMs;
       this.effects.push({ kind: 'answer-hold', isHolding: true });
     } else if (this.holds !== 'waiting') this.openOrGiveUp();
-    // Required holds need no deadline here, because HOLD requests have a timeout of their own. Optional holds are
-    // awaited only for `drainMs`, which is shorter than that timeout.
+    // Wait for the other replicas to answer HOLD. If their agreement is required, no deadline is needed, because the
+    // requests time out by themselves. If it is optional, wait only for `drainMs`, which is shorter than that timeout.
     else this.deadlineMs = this.needsHolds ? NEVER : nowMs + this.limits.drainMs;
   }
 
@@ -435,9 +448,9 @@ export class LeaseCore {
   }
 
   /**
-   * Starts running rounds if a majority of the replicas has the same rows as this node, and otherwise closes the
-   * journal. No earlier write can be chosen once the journal is open, and every chosen write is at a majority. So if a
-   * majority has the same rows as this node, this node has all chosen writes.
+   * Completes the acquisition if a majority of the replicas has the same rows as this node, and otherwise closes the
+   * journal. This proves that this node has all chosen writes: every chosen write is stored by a majority, and no
+   * earlier write can still be chosen once the journal is open.
    */
   private onCompared(answers: readonly Comparison[]): void {
     assert(this.journalId !== undefined, 'rows are compared only after the journal is open');
@@ -447,7 +460,8 @@ export class LeaseCore {
     for (const { member, hasSameRows } of answers) {
       following |= tally.bitOf(member);
       if (hasSameRows) same |= tally.bitOf(member);
-      // A wide lease needs no repair here, because anti-entropy compares its replicas when its journal is closed.
+      // Repair a replica whose rows differ. For a wide lease that is unnecessary here, because anti-entropy compares
+      // all its replicas when its journal is closed.
       else if (!options.isWide) this.effects.push({ kind: 'repair', member });
     }
     if (this.current !== 'comparing') return;

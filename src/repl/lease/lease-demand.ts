@@ -17,37 +17,52 @@ export const thresholds = {
   oneSlot: 4,
   /** A wide lease starts after this many multi-slot transactions in quick succession. */
   wide: 32,
-  /** A node is offered the lease of a slot when its clients have built up this lead in transactions (`Demand.lead`). */
+  /**
+   * The lease of a slot is offered to another node once that node's clients dominate the slot's transactions. This is
+   * the score (`Demand.lead`) that the node must reach; each of its transactions adds 1, and any other subtracts 3.
+   */
   transferLead: 16,
   /** How long a lease stays in place after a transfer, so that it does not bounce between nodes. */
   transferCooldownMs: 10_000,
 };
 
 /**
- * A node's lead grows by 1 with each transaction of its own clients, and shrinks by this much with each transaction
- * from another node. So the lead grows only if the node sends over three quarters of the transactions.
+ * The leaseholder keeps a score for the node whose clients send most transactions, to decide whether to offer it the
+ * lease. Each transaction from that node adds 1, and each from another node subtracts this much. So the score grows
+ * only if the node sends over three quarters of the transactions.
  */
 const LEAD_LOST = 3;
 
-/** The number of spans that are tracked. When it is reached, all counts start again. */
+/**
+ * The maximum number of slots and slot sets for which transactions are counted. When it is reached, all counts are
+ * reset.
+ */
 const MAX_TRACKED = 4_096;
 
 interface Demand {
   /** The number of consecutive transactions without a long gap. `lastMs` is the time of the last of them. */
   count: number;
   lastMs: number;
-  /** Until this time a single transaction is enough to start a lease. */
+  /**
+   * Until this time, a single transaction is enough to start a lease, because a lease on these slots has just ended.
+   */
   eagerUntilMs: number;
   /** No lease is started before this time. */
   backoffUntilMs: number;
   backoffMs: number;
-  /** The id of the last journal that had to be closed for a waiting request. */
+  /**
+   * The id of the last journal that had to be closed because a request outside the lease needed its rows. It keeps
+   * several such requests from each doubling the backoff.
+   */
   revoked: Version;
   /** The node whose clients have lately sent most transactions. `lead` measures how far it is ahead of the others. */
   mainOrigin: MemberId;
   lead: number;
   noTransferUntilMs: number;
-  /** When this node last told the leaseholder that a read waits for a commit notice (the message AWAITED). */
+  /**
+   * When this node last asked the leaseholder to announce chosen entries without delay, because a read was waiting for
+   * that news (the message AWAITED).
+   */
   awaitedMs: number;
 }
 
@@ -96,7 +111,10 @@ export class LeaseDemand {
     this.demandOf(span, nowMs).noTransferUntilMs = nowMs + thresholds.transferCooldownMs;
   }
 
-  /** Records that a read waits for a commit notice. Returns true if AWAITED should be sent to the leaseholder. */
+  /**
+   * Records that a read at this node is waiting to learn whether a journal entry is chosen. Returns true if the
+   * leaseholder should be told (the message AWAITED), which is rate-limited.
+   */
   noteWaitingRead(span: SpanKey, nowMs: number): boolean {
     const demand = this.demandOf(span, nowMs);
     if (nowMs - demand.awaitedMs < LEASE_LIMITS.awaitedRepeatMs) return false;
@@ -105,9 +123,9 @@ export class LeaseDemand {
   }
 
   /**
-   * Records that the journal `id` has to be closed because a request waits for its rows. The backoff before the next
-   * lease doubles once for each such journal, however many requests wait. If the journal has been open for at least
-   * `maxBackoffMs`, the backoff is reset to its minimum instead.
+   * Records that the journal `id` has to be closed because a request outside the lease needs its rows, and delays the
+   * next lease on those slots. The delay doubles once for each such journal, however many requests wait. If the journal
+   * has been open for at least `maxBackoffMs`, the delay is reset to its minimum instead.
    */
   noteRevoked(span: SpanKey, id: Version, wallMs: number, nowMs: number): void {
     const { minBackoffMs, maxBackoffMs } = LEASE_LIMITS;

@@ -40,7 +40,7 @@ export interface LeaseDeps {
   suspect(member: MemberId, slots: readonly number[]): void;
   /** Wraps a write so that clients that are blocked on the row are notified of the write (feeds/row-interest.ts). */
   watched(row: RowName, task: RowTask): RowTask;
-  /** Reports a row's new state to blocked clients. */
+  /** Reports a row's new state to the clients that wait for it in a blocking command such as BLPOP. */
   changed(row: RowName, state: Uint8Array | undefined): void;
 }
 

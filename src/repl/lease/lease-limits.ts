@@ -23,7 +23,10 @@ export const LEASE_LIMITS = {
 
   // --- opening (lease-core.ts) ---
 
-  /** How long a node waits for its writes in flight to end. New writes queue meanwhile, so this must be short. */
+  /**
+   * Before a lease opens, each replica waits for its writes in flight to end. This is the limit on that wait. New
+   * writes queue meanwhile, so it must be short.
+   */
   drainMs: 50,
   /**
    * How long a replica holds its writes back for a node that is acquiring a lease. That node normally ends the hold
@@ -35,7 +38,10 @@ export const LEASE_LIMITS = {
    * Writes queue meanwhile.
    */
   hashWaitMs: 50,
-  /** The timeout of HOLD and SAME requests, a little above the 400 ms after which a silent peer counts as unhealthy. */
+  /**
+   * The timeout of the requests that a node sends to the other replicas to acquire a lease (HOLD and SAME). It is a
+   * little above the 400 ms after which a silent peer counts as unhealthy.
+   */
   requestTimeoutMs: 500,
   /** The deadline of a write that opens or closes a journal. It leaves room for retries after ballot conflicts. */
   journalWriteMs: 2_000,
@@ -45,8 +51,9 @@ export const LEASE_LIMITS = {
   /** How often the leaseholder checks that the lease is still worth having. */
   reviewMs: 1_000,
   /**
-   * A lease is not reviewed until it is this old. Transactions that began before the lease still finish with locks.
-   * Their steps would count as single-key writes, and could make the lease look like a bottleneck.
+   * The leaseholder does not check whether a lease is worth keeping until it is this old. At first, transactions that
+   * began before the lease are still finishing with two-phase commit. Their locking and unlocking would count as
+   * single-key writes, and too many of those make a wide lease close.
    */
   minAgeMs: 2_000,
   /**
@@ -54,9 +61,9 @@ export const LEASE_LIMITS = {
    */
   ownReplicaMs: 100,
   /**
-   * How long a transaction waits in the leaseholder's queue for a locked key. The transaction then continues with
-   * two-phase commit, which can remove the locks of a dead node. The wait is short because removing such locks takes
-   * most of the time that a transaction is allowed.
+   * How long a transaction waits in the leaseholder's queue for a locked key. After that it falls back to two-phase
+   * commit, which, unlike the leaseholder, can remove the locks of a dead node. The wait is short because removing such
+   * locks takes most of a transaction's timeout.
    */
   lockWaitMs: 100,
   /**
@@ -67,13 +74,20 @@ export const LEASE_LIMITS = {
 
   // --- commit notices (chosen-notices.ts) ---
 
-  /** How long the leaseholder delays the commit notice of a small entry. A next entry makes the notice unnecessary. */
+  /**
+   * How long the leaseholder waits before it tells the other replicas that a small entry is chosen. If another entry
+   * follows in that time, it carries the news, which saves a message.
+   */
   noticeDelayMs: 2,
-  /** For how long commit notices are sent without delay after a read has had to wait for one. */
+  /**
+   * Once a read at another replica has had to wait to learn that an entry is chosen, the leaseholder announces chosen
+   * entries without delay for this long.
+   */
   promptNoticesMs: 1_000,
   /**
-   * How often a replica tells the leaseholder again that reads are waiting for commit notices. The interval is well
-   * below `promptNoticesMs`, so that notices stay prompt for as long as reads keep waiting.
+   * While reads at a replica keep waiting to learn that entries are chosen, it reminds the leaseholder at this
+   * interval. The interval is well below `promptNoticesMs`, so that the leaseholder does not resume delaying its
+   * announcements in between.
    */
   awaitedRepeatMs: 250,
 

@@ -15,15 +15,21 @@ import { LEASE_LIMITS } from './lease-limits.ts';
  */
 const MAX_PAUSES = 4_096;
 
-/** The most writes, failed ones included, that one revocation makes. */
+/** The maximum number of writes to the journal, including failed ones, that this node makes to revoke one lease. */
 const MAX_STEPS = 12;
 
-/** After this many failed writes in a row, every second attempt to close a journal leaves out this node's own vote. */
+/**
+ * After this many consecutive failures to close a journal, every second attempt uses a majority without this node,
+ * whose own copy of the journal may be what the others refuse (see `abstain`).
+ */
 const STEPS_WITH_SELF = 3;
 
 export interface RevokerDeps {
   readonly view: Pick<ClusterView, 'owners' | 'self' | 'isHealthy'>;
-  /** The home slots of journals for which this node's replica refuses every PREPARE. */
+  /**
+   * The home slots of the journals for which this node's replica currently refuses every PREPARE. The revoker adds a
+   * slot to force its next attempt to use a majority of the other replicas.
+   */
   readonly abstaining: Set<number>;
   nowMs(): number;
   /** Whether this node has a lease at this home slot, in any state. */
@@ -36,9 +42,9 @@ export class LeaseRevoker {
   private readonly deps: RevokerDeps;
   private readonly closing = new Set<number>();
   /**
-   * The journals that this node does not revoke again for a while, by home slot. Revoking too often does harm, because
-   * each write to a journal's register invalidates the ballots of all rows in its slot. An immediate retry is also
-   * useless while a restarted replica refuses every request.
+   * For each recently revoked journal, by home slot, the pause before this node may revoke it again. Revoking too often
+   * does harm, because each write to a journal invalidates the promised ballots of all rows in its slot. An immediate
+   * retry is also useless while a restarted replica refuses every request.
    */
   private readonly pauses = new Map<number, { readonly untilMs: number; readonly pauseMs: number }>();
 
@@ -68,7 +74,7 @@ export class LeaseRevoker {
    */
   private async closeJournal(home: number): Promise<boolean> {
     let wasOpen = false;
-    /** The entry that is known to be chosen. */
+    /** The version under which the previous iteration got the journal's last entry chosen, if it did. */
     let known: Version | undefined;
     let isOver = false;
     let failed = 0;
@@ -95,10 +101,13 @@ export class LeaseRevoker {
   }
 
   /**
-   * Leaves this node's replica out of the next attempt to close the journal. This replica may be the only one that has
-   * accepted an entry that a revocation proposed again. The other replicas refuse that entry for good if they have
-   * since written its rows (`EntryRows.canRepeat`). The refused state has the highest version, so every majority that
-   * includes this node would adopt it. Only a majority without this node can find the closed journal.
+   * Makes this node's replica refuse the next PREPARE of the journal, so that the attempt uses a majority of the other
+   * replicas.
+   *
+   * This breaks a livelock. A revocation proposes the journal's last entry again, and this replica may be the only one
+   * to accept it. The others refuse it permanently if they have written the entry's rows since (`EntryRows.canRepeat`).
+   * This replica then has the highest version, so every PREPARE that includes it adopts the refused state again. Only a
+   * majority without it can discover that the journal is already closed.
    */
   private abstain(home: number): void {
     const { view, abstaining } = this.deps;

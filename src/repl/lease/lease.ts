@@ -18,7 +18,7 @@ import { compareRows } from './same-rows.ts';
 /** What one lease needs from `Leases` (leases.ts), which manages all leases of the node. */
 export interface LeaseTable {
   mayOpen(span: Span, owners: Owners): boolean;
-  /** Reports `drained` to the lease once this node has no write to its slots in flight. */
+  /** Sends the event `drained` to the lease once this node has no write to the lease's slots in flight. */
   drain(lease: Lease): void;
   opened(lease: Lease): void;
   backOff(lease: Lease): void;

@@ -61,7 +61,10 @@ export interface LeaseholderDeps extends NoticeDeps {
   /** The lease's state. Events must go through `step`, which also carries out their effects. */
   readonly core: Omit<LeaseCore, 'step'>;
   step(event: LeaseEvent): void;
-  /** Records the versions for which another node got an early reply (journal-round.ts), but which were not chosen. */
+  /**
+   * Records the journal versions that were announced in an early reply to a forwarding node, but were then not chosen
+   * (coordinator/learner-reply.ts).
+   */
   readonly notChosen: NotChosen;
   /** Whether the lease covers this slot. */
   covers(slot: number): boolean;
@@ -78,7 +81,7 @@ export interface LeaseholderDeps extends NoticeDeps {
   atTurnEnd(run: () => void): void;
   /** Wraps a write so that clients that are blocked on the row are notified of the write. */
   watched(row: RowName, task: RowTask): RowTask;
-  /** Reports a row's new state to blocked clients. */
+  /** Reports a row's new state to the clients that wait for it in a blocking command such as BLPOP. */
   changed(row: RowName, state: Uint8Array | undefined): void;
 }
 
@@ -92,13 +95,16 @@ export class Leaseholder {
   private transactions: JournaledTransaction[] = [];
   /** Transactions that wait for a lock to be released. */
   private locked: JournaledTransaction[] = [];
-  /** When the first transaction in `locked` stops waiting for its lock; Infinity if no timer is set. */
+  /** The earliest time at which a transaction that waits for a locked key gives up; Infinity if no timer is set. */
   private lockTimerAtMs = Number.POSITIVE_INFINITY;
   private changes: JournaledChange[] = [];
   private round: JournalRound | undefined = undefined;
   /** Entries that were proposed but not chosen. A replica that accepted one of them must not apply it. */
   private discarded: Version[] = [];
-  /** Whether every replica has this journal. If so, the journal need not carry the history of earlier journals. */
+  /**
+   * Whether every replica has accepted the opening of this journal. If so, the journal no longer needs to list the
+   * slot's earlier journals for replicas that lag behind.
+   */
   private isAtAllReplicas = false;
   private isScheduled = false;
 
@@ -114,9 +120,9 @@ export class Leaseholder {
   }
 
   /**
-   * Starts running rounds. `discarded` lists the entries that were proposed in earlier journals but were not chosen.
-   * The argument is undefined if every replica has this journal, because no replica then has an earlier entry left to
-   * resolve.
+   * Starts committing the queued work. `discarded` lists the entries that were proposed in the slot's earlier journals
+   * but were not chosen; a replica that still holds one must learn not to apply it. The argument is undefined if every
+   * replica has opened this journal, because no replica then holds such an entry.
    */
   begin(discarded: readonly Version[] | undefined): void {
     this.discarded = [...(discarded ?? [])];
@@ -133,8 +139,8 @@ export class Leaseholder {
   }
 
   change(row: RowName, task: RowTask, deadlineMs: number): void {
-    // `looks` marks the no-op writes of repair. They come in bursts that end by themselves, so they are not counted
-    // towards the load at which a wide lease is closed.
+    // The lease counts single-key writes, because a wide lease closes if it gets too many of them. No-op writes
+    // (`looks`) are not counted: they come from repair, in bursts that end by themselves.
     if (task.looks !== true) this.deps.core.countWrite();
     this.changes.push({ row, task: this.deps.watched(row, task), deadlineMs, version: ZERO_VERSION });
     this.schedule();
@@ -167,7 +173,10 @@ export class Leaseholder {
     });
   }
 
-  /** Returns false if no round may start, or if there is nothing to do. */
+  /**
+   * Takes a batch of work from the queue and proposes it as the next journal entry. Returns false if the lease's state
+   * does not allow that now, or if the queue is empty.
+   */
   private startRound(): boolean {
     const { deps } = this;
     if (!deps.core.mayStartRound) return false;
@@ -217,8 +226,8 @@ export class Leaseholder {
     assert(round === this.round, 'only the current round runs');
     const journal = decodeJournal(state);
     const last = versionOfEntry(journal?.last);
-    // The `Coordinator` runs a round again only if the round's previous proposal can never be chosen. So the entry of
-    // that proposal is recorded as discarded.
+    // If this round has proposed an entry before, record that entry as discarded, so that no replica applies it. That
+    // is safe because the `Coordinator` runs a round again only if its previous proposal can never be chosen.
     const hasProposed = round.standing === 'ours' && round.version.stamp !== 0;
     if (hasProposed && !equalVersions(round.version, last)) this.discarded.push(round.version);
     round.writes = NO_WRITES;
@@ -272,9 +281,9 @@ export class Leaseholder {
     const before = writes.has(row) ? writes.get(row) : held.value;
     const tasks = changes.map(({ task }) => task);
     const { value: after } = runTasks(tasks, before, ballot, whole);
-    // A no-op write means that the replicas disagree on the row, so the row goes into the entry even if unchanged. The
-    // exception is a large collection (a delta) while a replica is unhealthy. A replica that must first copy the
-    // collection refuses the whole entry, and the majority may then need that replica's vote.
+    // A no-op write is meant to repair replicas that disagree, so its row goes into the entry even if it is unchanged.
+    // A large collection (a delta) is left out while any replica is unhealthy. A replica with an outdated copy of the
+    // collection would refuse the whole entry, and without the unhealthy replica there might be no majority.
     const isRepair = tasks.some((task) => task.looks === true) && (!isDelta(after) || deps.areAllHealthy());
     if (after !== before || isRepair) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
@@ -396,13 +405,14 @@ export class Leaseholder {
       return;
     }
     const answers: (() => void)[] = [];
-    // Under a lease, a lock is released by a single-key write. So any round with such writes may have released one.
+    // Under a lease, a two-phase commit releases its locks by single-key writes. So if this round had any such writes,
+    // the transactions that wait for locks should try again.
     const mayHaveUnlocked = round.changes.length > 0;
     if (mayHaveUnlocked) this.retryLocked();
     for (const row of round.writes.keys()) round.batch?.run.locked?.(row, round.version);
     for (const each of round.transactions) this.answer(round, each, answers);
-    // Retry again for the transactions that `answer` has just added to `locked`. They ran before the round's single-key
-    // writes, which may have released the locks that they met.
+    // `answer` may have just added transactions to `locked`, so retry those too. They ran before this round's
+    // single-key writes, which may have released the locks that blocked them.
     if (mayHaveUnlocked) this.retryLocked();
     for (const { task, version } of round.changes) {
       answers.push(() => task.done({ kind: 'done', reply: undefined, version }));
@@ -491,8 +501,9 @@ export class Leaseholder {
   }
 
   /**
-   * Starts the next round or sends the commit notice, and only then answers the clients. A client that next reads from
-   * another replica then usually finds the entry applied there.
+   * Tells the other replicas that the entry is chosen, by proposing the next entry or with a commit notice, and only
+   * then answers the clients. In this order, a client that next reads from another replica usually finds its write
+   * already applied there.
    */
   private continueAfter(answers: readonly (() => void)[], round?: JournalRound): void {
     const { deps } = this;
@@ -505,9 +516,9 @@ export class Leaseholder {
 }
 
 /**
- * Sets the modification version, which WATCH compares, of a state that a transaction has written. The new modification
- * version is the entry's ballot. A state that still carries the row's previous modification version was not modified,
- * and is returned unchanged.
+ * Sets the modification version, which WATCH compares, in a state that a transaction has written. The new value is the
+ * ballot of the journal entry. If the state still has the modification version of `before`, the transaction did not
+ * modify the row, and the state is returned unchanged.
  */
 function stamped(state: Uint8Array, before: Uint8Array | undefined, ballot: Version): Uint8Array {
   const was = modifiedOf(before);

@@ -44,7 +44,7 @@ export class Leases implements RowLeases {
   private isClosed = false;
   /** The node is shutting down, and starts no more leases. */
   private isFinishing = false;
-  /** Set while `finish` waits for this node's replica to have no open journal. */
+  /** During a shutdown, the callback to run once this node's replica has no open journal left. */
   private whenAllClosed: (() => void) | undefined = undefined;
   /** Counters for INFO. */
   private readonly counts = { journalsOpened: 0, journalsBorrowed: 0, journalTransactions: 0 };
@@ -74,8 +74,9 @@ export class Leases implements RowLeases {
     owner.journals.onCloseWanted = (home, id) => this.requestClose(home, id);
     owner.journals.onEntryAwaited = (home) => this.requestNotice(home);
     owner.journals.onUpdated = (home) => this.onJournalUpdated(home);
-    // A replica that has missed an entry gets no hints for the entry's rows, only at best a hint with the journal's
-    // last state. So anti-entropy compares the slots with every other replica when a wide journal is closed.
+    // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Hints are not enough:
+    // a replica that has missed a journal entry gets no hints for the rows that the entry wrote, at most one for the
+    // journal itself.
     owner.journals.onWideClosed = (home, slots) => {
       for (const member of view.owners(home).current) if (member !== view.self) deps.suspect(member, slots);
     };
@@ -170,8 +171,8 @@ export class Leases implements RowLeases {
    * proposal causes the lease to be closed.
    */
   take(row: RowName, task: RowTask, deadlineMs: number): boolean {
-    // System rows are never part of a journal entry. A flush marker is such a row, and stays ordered with the entries
-    // because its PREPARE closes the journal.
+    // Internal rows, such as transaction records and flush markers, are never written through a lease. A flush is still
+    // ordered with the lease's writes, because the PREPARE of its marker makes the replicas close the journal.
     if (isInSystem(row)) return false;
     const slot = slotOfRow(row);
     const lease = this.leases.size === 0 ? undefined : this.leaseAt(slot);
@@ -200,7 +201,8 @@ export class Leases implements RowLeases {
   /** Returns the slot's leaseholder, or undefined if there is none or it is unreachable. */
   leaseholderOf(slot: number): MemberId | undefined {
     const { owner, view } = this.deps;
-    // During a transfer, writes wait at the new leaseholder.
+    // If the slot's lease is being transferred to this node, this node already counts as the leaseholder, so that
+    // writes queue here.
     if (this.leases.size > 0 && this.leases.get(slot)?.isTransfer === true) return view.self;
     const actor = owner.journals.leaseholderOf(slot);
     if (actor === undefined) return undefined;
@@ -328,7 +330,10 @@ export class Leases implements RowLeases {
     for (const lease of this.leases.values()) if (isWanted(lease)) lease.step({ kind: 'close' });
   }
 
-  /** Ends every lease that this replica knows. Unlike a move, the loss of a data centre has not waited for them. */
+  /**
+   * Gets every journal closed that is open at this replica. Called when a data centre is declared lost. That changes
+   * the slots' replicas at once, whereas an ordinary slot move waits for leases to end.
+   */
   private revokeAll(): void {
     for (const { home, id } of this.deps.owner.journals.opened) this.requestClose(home, id);
   }
@@ -367,7 +372,8 @@ export class Leases implements RowLeases {
   private onJournalUpdated(home: number): void {
     const { env, owner } = this.deps;
     const lease = this.leases.get(home);
-    // The replica is still in the middle of its write, so the entry is applied at the end of the tick.
+    // The local replica calls this in the middle of storing the journal's new state. So the lease, which will apply the
+    // entry to the rows, is told only at the end of the tick.
     if (lease?.core.awaitsReplica === true) env.timers.atTurnEnd(() => lease.step({ kind: 'replica-updated' }));
     if (this.whenAllClosed !== undefined && owner.journals.opened.length === 0) this.whenAllClosed();
   }

@@ -17,8 +17,9 @@ import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, type LeaseMessage } from './lease-message.ts';
 
 /**
- * Before it acquires a wide lease, a node computes the missing Merkle hashes of at most this many slots. If more are
- * missing, the node does not acquire the lease until the background build has caught up.
+ * A node needs the Merkle hashes of all slots of a wide lease before it can acquire the lease. It computes at most this
+ * many missing ones on demand. If more are missing, it goes without the lease until the background task that builds the
+ * Merkle trees has caught up.
  */
 const MAX_UNKNOWN = 256;
 

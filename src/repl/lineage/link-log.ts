@@ -20,8 +20,8 @@ import { type Link, readLink, writeLink } from './link.ts';
 const CHUNK_BYTES = 256 * 1024;
 
 /**
- * When a chunk is added, the oldest chunks are dropped if the log would exceed `MAX_BYTES`, or if they are older than
- * `MAX_AGE_MS`.
+ * The log of links is a list of byte chunks. When a chunk is added, the oldest chunks are dropped if the log would
+ * exceed `MAX_BYTES`, or if they are older than `MAX_AGE_MS`.
  */
 const MAX_BYTES = 24 * 1024 * 1024;
 const MAX_AGE_MS = 10_000;

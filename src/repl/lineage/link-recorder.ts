@@ -4,7 +4,7 @@
  *
  * The recorder also upholds the two rules that the lineage depends on:
  * - The modification version of a key only rises.
- * - A proposal with a tracked request has a modification version above the request's id.
+ * - A proposal with a forwarded request has a modification version above the request's id, which is a timestamp.
  *
  * To keep the fast path cheap, a write on it gets no link unless another node has forwarded the write.
  */
@@ -24,17 +24,26 @@ import { NO_RECEIPTS, type Receipt, writeLink } from './link.ts';
 import { LinkLog } from './link-log.ts';
 
 export interface RunReceipt extends Receipt {
-  /** Whether the request publishes messages when its proposal is chosen. */
+  /**
+   * Whether the request publishes pub/sub messages when its proposal is chosen. Such a request must not run twice, even
+   * if it modifies nothing.
+   */
   readonly publishes: boolean;
 }
 
-/** A write that is part of a proposal. */
+/**
+ * A write that can report what it contributed to a proposal, so that a node that lost the answer to a forwarded request
+ * can find out its outcome later.
+ */
 export interface Receipted {
-  /** Returns a receipt for each forwarded request that the latest execution of this write included. */
+  /**
+   * Returns a receipt (the request's id and reply) for each forwarded request that this write executed when it last
+   * ran.
+   */
   receipts?(): readonly RunReceipt[];
   /**
-   * Returns the writes of other keys that the latest execution of this write included. For example, a lease's journal
-   * entry includes writes of the leased keys.
+   * Returns the writes of other keys that this write contained when it last ran. For example, a write to a lease's
+   * journal contains the writes of the leased keys.
    */
   includedRuns?(): readonly ProposedRun[];
 }
@@ -42,7 +51,7 @@ export interface Receipted {
 /** One execution of a batch of writes (`tasks`) on a row. The resulting state, `after`, is proposed to the replicas. */
 export interface ProposedRun {
   readonly row: RowName;
-  /** The modification version that the tasks were given. */
+  /** The version that the writes record as the row's modification time: the proposal's ballot, or a fresh version. */
   readonly ballot: Version;
   /** The modification version of the state that the tasks ran on. */
   readonly parent: Version;
@@ -54,7 +63,10 @@ export interface LinkRecorderDeps {
   readonly view: Pick<ClusterView, 'owners' | 'self'>;
   readonly hlc: Pick<Hlc, 'observe'>;
   nowMs(): number;
-  /** Sends links to a member. Does nothing if the member is unhealthy, or runs a release that does not know links. */
+  /**
+   * Sends encoded links (records of this node's proposals) to a member. Does nothing if the member is unhealthy, or
+   * runs a release that does not support them.
+   */
   send(to: MemberId, links: Uint8Array): void;
 }
 
@@ -62,10 +74,16 @@ export class LinkRecorder implements RowListener {
   readonly isListening = true;
   readonly log = new LinkLog();
   private readonly deps: LinkRecorderDeps;
-  /** Links that are not sent yet, by the replicas of their rows. */
+  /**
+   * The encoded links (records of this node's proposals) that are not sent yet, grouped by the replica set that must
+   * receive them.
+   */
   private readonly unsent = new Map<Owners, ByteWriter>();
   private readonly spare: ByteWriter[] = [];
-  /** The highest id of a tracked request that has arrived. */
+  /**
+   * The highest id of any forwarded request that has arrived at this node. An id is a timestamp of the sender's hybrid
+   * logical clock.
+   */
   private newestRequest = 0;
 
   constructor(deps: LinkRecorderDeps) {
@@ -73,8 +91,9 @@ export class LinkRecorder implements RowListener {
   }
 
   /**
-   * Advances this node's clock past the id of a forwarded request, so that the request can be given a modification
-   * version above its id. Returns false if the id is too far ahead of this node's clock.
+   * Advances this node's clock past the id of a forwarded request, which is a timestamp. The request's write must get a
+   * modification version above its id, because a search for its outcome goes back only that far in the row's history.
+   * Returns false if the id is too far ahead of this node's clock.
    */
   admit(id: number): boolean {
     if (!this.deps.hlc.observe(id)) return false;
@@ -83,9 +102,9 @@ export class LinkRecorder implements RowListener {
   }
 
   /**
-   * Whether a write on this state needs a fresh stamp as its modification version, because its ballot is too low. The
-   * version must be above the state's modification version, and above the id of every forwarded request that has
-   * arrived. If the result is true, the clock's next stamp is high enough.
+   * Whether a write on this state must record a fresh timestamp as the row's modification version, because its ballot
+   * is too low. The new modification version must be above the state's current one, and above the id (a timestamp) of
+   * every forwarded request that has arrived. If the result is true, the clock's next timestamp is high enough.
    */
   needsNewStamp(row: RowName, ballot: Version, state: Uint8Array | undefined): boolean {
     // A flush marker must have its ballot as its version. A flush is never forwarded, so it needs no fresh stamp.
@@ -98,8 +117,8 @@ export class LinkRecorder implements RowListener {
 
   /**
    * Called when a key is stored. Advances the clock past the key's modification version, so that this node's later
-   * writes get higher versions. This is needed because repair copies a key without the higher ballot that the key's
-   * replicas promised when they accepted the write.
+   * writes get higher versions. The modification version can be newer than the key's ballot. A replica that accepted
+   * the write has already seen a higher timestamp, but one that gets the key through repair has not.
    */
   wrote(_key: Bytes, _start: number, _end: number, _before: Head | undefined, after: Head): void {
     if (after.modifiedStamp > after.stamp) this.deps.hlc.observe(after.modifiedStamp);
@@ -108,8 +127,9 @@ export class LinkRecorder implements RowListener {
   record({ row, ballot, parent, after, tasks }: ProposedRun): void {
     const modified = modifiedOf(after);
     const isModified = !equalVersions(modified, parent);
-    // A hint that is applied through a proposal (handoff/late-hints.ts) keeps the version of its original write.
-    // Several proposals may then share that version, so the version cannot identify a link, and none is recorded.
+    // Record no link if the write has set a modification version other than this proposal's. That happens when a hint
+    // is applied through Paxos (handoff/late-hints.ts) and keeps its original timestamp. Several proposals may then
+    // share that version, so it cannot identify a link.
     if (isModified && !equalVersions(modified, ballot)) return;
     let receipts: Receipt[] | undefined;
     for (const task of tasks) {

@@ -60,10 +60,15 @@ export function readLink(reader: ByteReader): Link {
   return { row, modified, parent, receipts };
 }
 
-/** The known links of one row. */
+/**
+ * The known history of one row. Each link leads from a modification version to the version from which it was computed.
+ */
 export class Lineage {
   private readonly links = new Map<string, Link>();
-  /** Receipts of proposals that modified nothing. */
+  /**
+   * The receipts of forwarded requests whose proposals left the row unchanged, and so are not part of the chain of
+   * versions.
+   */
   readonly unmodifying: Receipt[] = [];
 
   add(link: Link): void {
@@ -72,9 +77,9 @@ export class Lineage {
   }
 
   /**
-   * Follows the links from `newest`, the modification version of a chosen state, back to the stamp `since`. Calls
-   * `match` for each version, and returns the first result that is not undefined. Returns `none` if the walk is
-   * complete and nothing matched, and `gap` if a link is missing.
+   * Walks the row's history backwards from `newest`, the modification version of a chosen state, to the timestamp
+   * `since`. Calls `match` for each version, and returns the first result that is not undefined. Returns `none` if the
+   * walk is complete and nothing matched, and `gap` if a link is missing.
    */
   find<T>(
     newest: Version,

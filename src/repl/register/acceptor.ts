@@ -120,8 +120,9 @@ export class Acceptor {
   }
 
   /**
-   * Returns a refusal if a direct write fails the extra conditions that `takesDirect` checks. Otherwise returns
-   * undefined, and the caller must still call `accept`.
+   * Returns a refusal if this replica must reject a direct write: it stores a newer version than the one from which the
+   * write was computed, or it has promised a ballot to another node. Otherwise returns undefined, and the caller must
+   * still call `accept`.
    */
   refuseDirect(row: RowName, ballot: Version, builtOn: Version, held: Version): FinalRefusal | undefined {
     if (equalVersions(ballot, held) || takesDirect(ballot, builtOn, held, this.promises.reserved(row, held)))

@@ -18,19 +18,20 @@ import type { Version } from '../../keyspace/versions/version.ts';
 const CACHED_BALLOT_MS = 3_600_000;
 
 /**
- * A write normally uses its ballot's timestamp as the row's modification time. If the cached ballot is older than this
- * limit, the write gets a fresh timestamp instead. With the old timestamp, last-write-wins could prefer an eventual
- * write that was made earlier but is delivered later, as a hint. The limit is about the clock skew that is tolerated
- * anyway.
+ * A write normally records its ballot's timestamp as the row's modification time. If the cached ballot is older than
+ * this limit, the write records a fresh timestamp instead. Otherwise the write would look older than it is, and could
+ * lose under last-write-wins to an earlier eventual write that arrives later as a hint. The limit is about as large as
+ * the clock skew that is tolerated anyway.
  */
 const STAMP_MS = 250;
 
 /**
- * The capacity of the ballot cache. Entries take about 72 bytes each, and the oldest are evicted. With three replicas
- * per slot, a replica must remember the promises behind at most three full caches, and its promise table is larger than
- * that (promise-table.ts). So the coordinator drops a ballot before the replicas forget their promise of it. That order
- * matters because a replica that has forgotten the promise refuses a write under the ballot. If only some replicas
- * refuse, the write's outcome is unknown.
+ * The capacity of the ballot cache. Entries take about 72 bytes each, and the oldest are evicted.
+ *
+ * The cache must evict a ballot before the replicas forget that they promised it. A replica that has forgotten the
+ * promise refuses a write under that ballot, and if only some replicas refuse, the write's outcome is unknown. With
+ * three replicas per slot, a replica holds promises for at most three nodes' caches, so its promise table
+ * (promise-table.ts) is larger than three caches.
  */
 const MAX_CACHED_BALLOTS = 250_000;
 

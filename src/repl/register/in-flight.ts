@@ -5,7 +5,10 @@
  * current one is promoted to the old generation.
  */
 
-/** The map is replaced after MIN_ADDED insertions, plus ADDED_FACTOR for each entry that must be copied. */
+/**
+ * The inner `Map` is replaced by a fresh copy after `MIN_ADDED + ADDED_FACTOR * size` insertions. The second term
+ * amortizes the cost of copying a large map.
+ */
 const MIN_ADDED = 256;
 const ADDED_FACTOR = 8;
 

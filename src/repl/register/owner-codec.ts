@@ -169,8 +169,8 @@ function decodeFields(payload: Uint8Array, start: number, end: number): OwnerReq
 }
 
 /**
- * Flags the request at `start` as continuing a series, which means that the replica may serve it only if the preceding
- * request in the batch has succeeded.
+ * Flags the encoded request at `start` as dependent on the preceding request in its batch: the replica may serve it
+ * only if that request has succeeded. This keeps the commands of a pipeline in order.
  */
 export function markFollowing(bytes: Uint8Array, start: number): void {
   bytes[start] = (bytes[start] as number) | kindFlag.FOLLOWING;
@@ -245,7 +245,7 @@ export const ACCEPTED_BYTES: Uint8Array = Uint8Array.of(answerKind.ACCEPTED);
 
 const NEED = Uint8Array.of(answerKind.NEED);
 
-/** A scratch buffer for the answer to a digest READ. */
+/** A scratch buffer in which `isDigestOf` encodes the expected answer to a READ that asks only for the version. */
 const DIGEST = new Uint8Array(2 + VERSION_BYTES);
 
 /**
@@ -256,7 +256,7 @@ export function encodeDigest(stamp: number, actor: number): Uint8Array {
   return writeDigest(pooledBytes(DIGEST.length), stamp, actor);
 }
 
-/** Whether the message is the answer to a digest READ and reports exactly this version. */
+/** Whether the message is a replica's answer to a READ that asked only for the version, and reports this version. */
 export function isDigestOf(message: Message, { stamp, actor }: Version): boolean {
   return hasPayload(message, writeDigest(DIGEST, stamp, actor));
 }

@@ -12,8 +12,9 @@ import type { Version } from '../../keyspace/versions/version.ts';
  */
 interface LevelRequest {
   /**
-   * Set if the request is not part of Paxos. A replica that cannot change the row at the moment may then park the
-   * write, that is, store it as a hint for itself. A read may return such a parked write (handoff/parked-writes.ts).
+   * Set if the request is not part of Paxos. A replica that cannot change the row at the moment may then store the
+   * write as a hint for itself, and apply it later. A read with this flag may return the value of such a stored write
+   * (handoff/parked-writes.ts).
    */
   readonly isEventual?: boolean;
   /**
@@ -52,13 +53,14 @@ export interface ReadRequest extends LevelRequest {
   /** Asks for the version only. That is enough to compare replicas, because a version identifies one state. */
   readonly digest: boolean;
   /**
-   * For a large collection, asks for a reference instead of the elements. A reference is the collection's head plus the
-   * version of the replica's copy (row-delta.ts).
+   * If the row is a large collection, asks the replica to leave out the elements. The replica then sends only the
+   * collection's head and the version of its copy (row-delta.ts).
    */
   readonly byReference?: boolean;
   /**
-   * Set if the replica should answer at once, even though the row is in a journal entry whose outcome is not known yet.
-   * Only requests to the local replica have this field; it is not encoded.
+   * Set if the replica should answer at once from its stored row. Normally a read waits while a leaseholder has
+   * proposed a write of the row and the replica does not know whether that write was chosen. Only requests to the local
+   * replica have this field; it is not encoded.
    */
   readonly skipsPending?: boolean;
 }

@@ -18,8 +18,9 @@ import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
 /**
- * The capacity of the promise table. Promises take about 72 bytes each, and the oldest are evicted. The table is so
- * large that proposers have dropped a ballot from their caches before its promise is evicted here.
+ * The capacity of the promise table. Promises take about 72 bytes each, and the oldest are evicted. Proposers cache
+ * promised ballots for later writes (ballot-cache.ts). This table is much larger than such a cache, so that a proposer
+ * has stopped using a ballot before the replica evicts its promise.
  */
 const MAX_PROMISES = 1_000_000;
 
@@ -27,8 +28,8 @@ const MAX_PROMISES = 1_000_000;
 const PROMISE_FIELD = FIRST_FIELD;
 
 /**
- * The offset of the fields that the version cache `HeldRows` (owner/held-rows.ts) keeps in a row's record, after the
- * promise. These fields are zero in a new record.
+ * A row's record in the promise table also caches the row's stored version, for `HeldRows` (owner/held-rows.ts). This
+ * is the offset of those fields, which follow the promise. They are zero in a new record.
  */
 export const HELD_FIELD = FIRST_FIELD + 2;
 const FIELDS = 6;
@@ -47,14 +48,15 @@ export class PromiseTable {
    */
   readonly rows: RowRecords;
   /**
-   * The two ballots of each slot (see `slotField`), stored side by side because every ACCEPT needs both. The array
-   * extends to the pseudo-slot LOCAL_PREFIX, which the register of the topology uses.
+   * Holds two ballots for each slot: the promise that applies to all its rows, and the highest promise for any one row.
+   * They are adjacent because every ACCEPT needs both. The array also covers LOCAL_PREFIX, the pseudo-slot in which the
+   * cluster's topology is stored as a register.
    */
   private readonly slots = new Float64Array((LOCAL_PREFIX + 1) * SLOT_FIELDS);
   private promisedBefore: Version;
   /**
-   * The highest timestamp of any slot-wide promise (a slot's floor). Nearly all ballots are newer, and `isSlotAbove`
-   * then need not read the floor of their slot.
+   * The highest timestamp of any promise that applies to a whole slot. Nearly all ballots are newer than this, which
+   * lets `isSlotAbove` return without looking up their slot.
    */
   private highestFloor = 0;
 
@@ -162,8 +164,8 @@ export class PromiseTable {
   }
 
   /**
-   * Returns an upper bound of the promises made for single rows of the slot, ignoring slot-wide promises. Accepting a
-   * version also promises it, so the result bounds the accepted versions of those rows too.
+   * Returns an upper bound of the promises made for single rows of the slot, ignoring promises for the slot as a whole.
+   * A replica that accepts a version also promises it, so the result is an upper bound of those rows' versions too.
    */
   highestOfRows(slot: number): Version {
     const highest = versionAt(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST);

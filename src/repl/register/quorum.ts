@@ -55,7 +55,9 @@ export class Tally {
     return (mask & this.all) === this.all;
   }
 
-  /** Whether a quorum is impossible without the replicas in `no`. */
+  /**
+   * Whether a quorum has become impossible, given that the replicas in the bit mask `no` will not vote for the request.
+   */
   isHopeless(no: number): boolean {
     return !this.isQuorum(this.all & ~no);
   }

@@ -51,7 +51,7 @@ export type ReadEvent<V> =
       readonly id: number;
       readonly row: RowName;
       readonly deadlineMs: number;
-      /** For a large collection, asks only for a reference to a replica's copy, without the elements. */
+      /** If the row is a large collection, the read returns only its head and version, without the elements. */
       readonly byReference?: boolean;
     }
   | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: OwnerAnswer<V> }
@@ -89,9 +89,9 @@ export class ReadWork<V> {
    * disagrees, and the read waits briefly for the rest. `backoff`: the read waits before a retry.
    */
   phase: 'quorum' | 'all' | 'others' | 'backoff' = 'quorum';
-  /** Identifies the current round. Answers to earlier rounds are ignored. */
+  /** The id of the read's current round of requests to the replicas. Answers to earlier rounds are ignored. */
   attempt = 0;
-  /** When this phase times out. */
+  /** When the read's current `phase` times out. */
   dueMs = 0;
   tally: Tally;
   ranked: readonly MemberId[] = [];
@@ -100,8 +100,8 @@ export class ReadWork<V> {
   /** A bit mask of the replicas that were asked for the version only. `tally` assigns the bits. */
   digests = 0;
   /**
-   * `seen` holds this round's answers, in the order of `tally.members`. `seenMask` is a bit mask of the replicas that
-   * have given them.
+   * `seen` holds the replicas' answers since the read was last started or retried, in the order of `tally.members`.
+   * `seenMask` is a bit mask of the replicas that have answered.
    */
   readonly seen: (Held<V> | undefined)[] = [undefined, undefined, undefined];
   seenMask = 0;
@@ -364,7 +364,10 @@ export class ReadCore<V> {
   }
 }
 
-/** The replicas that are asked first, and a mask of those that are asked for a digest only. */
+/**
+ * The replicas that a quorum read asks first. `digests` is a bit mask of those that are asked only for the row's
+ * version, without its state.
+ */
 interface FirstRound {
   readonly members: readonly MemberId[];
   readonly digests: number;
@@ -383,7 +386,8 @@ function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
     mask |= tally.bitOf(must(ranked[first++], 'the ranking must contain a quorum of replicas'));
   const firstBit = tally.bitOf(ranked[0] as MemberId);
   const lastBit = tally.bitOf(ranked[first - 1] as MemberId);
-  // The last replica must send the state only if the replicas after the first form a quorum by themselves.
+  // At least one member of every possible quorum must send the row's state, not just its version. The first replica
+  // always does. If the others form a quorum without it, the last replica must send the state too.
   const digests = tally.isQuorum(mask & ~firstBit) ? mask & ~firstBit & ~lastBit : mask & ~firstBit;
   return { members: ranked.slice(0, first), digests };
 }

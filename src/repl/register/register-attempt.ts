@@ -14,13 +14,16 @@ export interface Waiting<C> {
   readonly deadlineMs: number;
 }
 
-/** Writes that were proposed with an unknown outcome. The next PREPARE usually reveals the outcome. */
+/**
+ * Writes whose ACCEPT failed in a way that leaves it unknown whether they took effect. The row's next PREPARE usually
+ * reveals the outcome.
+ */
 export interface Doubt<C, R> {
   readonly version: Version;
   readonly changes: readonly Waiting<C>[];
   /**
-   * The replies to send if the proposal turns out to have taken effect. It is undefined once the writes have run a
-   * second time, because the replies of their first run are then lost.
+   * The replies to send if the proposal turns out to have taken effect. This field is cleared when the writes' handlers
+   * run a second time, which overwrites the replies of the first run.
    */
   replies: readonly R[] | undefined;
   /**
@@ -118,8 +121,8 @@ export class RowWork<V, C, R> {
   /** When the attempt times out, or the backoff before the next attempt ends. */
   dueMs = 0;
   /**
-   * Whether the row's writes are waiting for data that their command handlers need to be loaded. No attempt is in
-   * progress meanwhile.
+   * Whether the row's writes are suspended while data that their command handlers need is being loaded. No attempt is
+   * in progress meanwhile.
    */
   isLoading = false;
   /** The number of consecutive refused attempts. */
@@ -132,12 +135,15 @@ export class RowWork<V, C, R> {
 }
 
 /**
- * The capacity of the attempt table. It is a power of two above the limit on pending writes (MAX_CHANGES), and
- * therefore above the number of attempts in progress.
+ * The maximum number of Paxos attempts in progress. It is a power of two above the limit on pending writes
+ * (MAX_CHANGES), so it is never reached.
  */
 const ATTEMPT_SLOTS = 2 ** 17;
 
-/** Attempt ids wrap around after this many attempts. No answer arrives that late. */
+/**
+ * The sequence number in an attempt's id wraps around at this value. No replica's answer is delayed for that many
+ * attempts, so reusing an id is safe.
+ */
 const ATTEMPT_SEQUENCES = 2 ** 32;
 
 /** Finds the row of an attempt in progress by the attempt's id. */
@@ -146,7 +152,10 @@ export class AttemptTable<V, C, R> {
   private readonly freeSlots: number[] = [];
   private lastSequence = 0;
 
-  /** Returns a new id: a sequence number × ATTEMPT_SLOTS + an index that no other attempt in progress uses. */
+  /**
+   * Returns a new attempt id. Its low bits are a free index in `works`. Its high bits are a sequence number, which
+   * distinguishes the attempt from earlier ones that used the same index.
+   */
   newId(): number {
     const slot = this.freeSlots.pop() ?? this.works.push(undefined) - 1;
     assert(slot < ATTEMPT_SLOTS, 'too many Paxos attempts in progress');
@@ -195,8 +204,8 @@ export class AttemptTable<V, C, R> {
 }
 
 /**
- * Moves no-op writes whose proposal has an unknown outcome back to the row's queue. Running them again is harmless. It
- * is also necessary, because they must return the state of the version that is finally chosen, and that version may
+ * After an ACCEPT with an unknown outcome, moves the no-op writes among its writes back to the row's queue. Running
+ * them again is harmless. It is also necessary, because they must return the state that is finally chosen, which may
  * include other writes. `looks` says whether a write is a no-op.
  */
 export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C) => boolean): void {
@@ -211,10 +220,10 @@ export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C)
 }
 
 /**
- * Whether a PREPARE that a majority has answered should also wait for the remaining replicas. It waits if all queued
- * writes are no-op writes, because repair uses those to spread the newest version. That version may be an eventual
- * write that exists on one replica only. If the no-op write built on a majority without that replica, it would
- * overwrite the very write that it should spread.
+ * Whether a PREPARE that a majority has answered should also wait for the remaining replicas. It should if all queued
+ * writes are no-op writes, because repair uses those to copy a row's newest version to all replicas. The newest version
+ * may be an eventual write that only one replica has. A no-op write that did not wait for that replica would overwrite
+ * it with an older value.
  */
 export function wantsAll<V, C, R>(
   { doubt, waiting }: RowWork<V, C, R>,
@@ -234,8 +243,8 @@ export function isDecisive<V, R>(attempt: Attempt<V, R>, owner: MemberId): boole
 }
 
 /**
- * Returns a `Doubt` for those writes of `batch` that `isOpen` marks as still unanswered, or undefined if there are
- * none.
+ * Records that the proposal with this `version` has an unknown outcome. The result holds those writes of `batch` that
+ * are still unanswered, as marked by `isOpen`. Returns undefined if there are none.
  */
 export function doubtOf<C, R>(
   batch: readonly Waiting<C>[],

@@ -68,8 +68,8 @@ export class RegisterCore<V, C, R> {
   private nextTickMs = Number.POSITIVE_INFINITY;
   private changes = 0;
   /**
-   * The rows whose first attempt is delayed until the event `begin`. It is undefined except between a call of `hold`
-   * and that event.
+   * While `hold` is in effect, the rows whose new writes wait for the event `begin`, so that several writes of a row
+   * can share one ACCEPT. It is undefined at all other times.
    */
   private held: RowWork<V, C, R>[] | undefined = undefined;
   private effects: RegisterEffect<V, C, R>[] = [];
@@ -102,8 +102,8 @@ export class RegisterCore<V, C, R> {
 
   /**
    * Counts one more write towards the limit on pending writes. Returns false, without counting it, if the limit is
-   * reached. The fast path calls this too. Its write then counts until it calls `release`, or until this class has
-   * adopted the write and answered it.
+   * reached. The fast path calls this for its writes too. It must then either call `release`, or hand the write over to
+   * this class with `adopt`.
    */
   reserve(): boolean {
     if (this.changes >= this.limits.maxChanges) return false;
@@ -137,9 +137,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Whether the attempt's ACCEPT may still be sent to a replica. A request carries the topology epoch that is current
-   * when it is sent. Under a later epoch, the recipient might vote as a member of a different replica set than the one
-   * whose majority the attempt counts.
+   * Whether the attempt's ACCEPT may still be sent to a replica. It may not once the attempt has ended or the slot's
+   * replica set has changed. In the latter case the request would carry the new topology epoch, so the recipient would
+   * vote as a member of the new set, while the attempt counts a majority of the old one.
    */
   mayStillAsk(attempt: number): boolean {
     const work = this.attempts.workOf(attempt);
@@ -428,8 +428,9 @@ export class RegisterCore<V, C, R> {
   private judgeDoubt(work: RowWork<V, C, R>, doubt: Doubt<C, R>, found: Version): void {
     const fate = this.fateOf(doubt, found);
     doubt.isOut = fate === 'out';
-    // If the proposal's fate is now known, its writes are still answered only once the next version is chosen. Until
-    // then the fate can change, because the proposal may be stored by only a minority of the replicas.
+    // Do not answer yet, even if the PREPARE has shown whether the earlier proposal took effect. That proposal may be
+    // stored by only a minority of the replicas, so the finding becomes final only when the row's next version is
+    // chosen.
     if (doubt.isOut || (fate === 'in' && doubt.replies !== undefined)) return;
     work.doubt = undefined;
     for (const waiting of doubt.changes) this.reply(waiting, UNCERTAIN);
@@ -447,8 +448,8 @@ export class RegisterCore<V, C, R> {
     nowMs: number,
   ): void {
     const isOutdated = this.deps.needsNewStamp?.(work.row, ballot, held.value) === true || isOld({ sinceMs }, nowMs);
-    // A fresh modification timestamp is issued separately from the next ballot. The two must differ, because the row's
-    // next write may use that ballot as its own modification timestamp.
+    // If the write cannot use its ballot as the row's modification time, it gets a fresh timestamp. That timestamp must
+    // differ from `next`, because the row's next write may use `next` as its own modification time.
     const modified = isOutdated ? this.newBallot() : ballot;
     const next = this.newBallot();
     if (next === undefined || modified === undefined) {
@@ -561,10 +562,10 @@ export class RegisterCore<V, C, R> {
     for (const waiting of doubt?.changes ?? []) this.reply(waiting, UNCERTAIN);
     const replies = (attempt.result as Result<V, R>).replies.slice(doubt?.isOut === true ? doubt.changes.length : 0);
     work.doubt = undefined;
-    // If the ACCEPT of a flush marker has an unknown outcome, the flush is answered `uncertain` at once. Finding the
-    // marker in a later PREPARE would not mean success: the marker's version is its old ballot, so it does not cover
-    // rows written since. Nor may the flush be retried, because a replica that has the marker may already have removed
-    // rows.
+    // If the ACCEPT of a flush marker has an unknown outcome, the flush is answered `uncertain` at once. Even if a
+    // later PREPARE found the marker, the flush would not have succeeded: the marker keeps its original timestamp, so
+    // it does not delete rows written since. The flush cannot be retried either, because a replica that has accepted
+    // the marker may already have deleted rows.
     if (isMarkRow(work.row)) for (const waiting of batch) this.reply(waiting, UNCERTAIN);
     else work.doubt = this.doubtOf(batch, replies, attempt.ballot, nowMs);
     if (this.deps.looks !== undefined) requeueNoOps(work, this.deps.looks);
@@ -572,8 +573,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Handles writes whose proposal has an unknown outcome. Returns a `Doubt` with those that have time for another
-   * PREPARE, or undefined if none has. Answers the remaining writes with `uncertain`.
+   * Handles writes whose proposal has an unknown outcome. Writes that are past their deadline are answered `uncertain`.
+   * The others are returned, so that another PREPARE can find out whether they took effect. Returns undefined if no
+   * write is left.
    */
   private doubtOf(
     batch: readonly Waiting<C>[],
@@ -608,9 +610,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /**
-   * Moves this node's clock ahead, by an amount that doubles with each refused attempt. The ballot of a slot-wide
-   * register (a flush marker or a journal) must exceed every promise in the slot. Other nodes, whose clocks may be
-   * ahead, keep raising those promises.
+   * Moves this node's hybrid logical clock ahead, by an amount that doubles with each refused attempt. This is used for
+   * writes of a flush marker or a lease's journal, whose ballot must exceed every promise in the slot. Without it, such
+   * a write could be outbid forever by nodes whose clocks are ahead and that keep writing rows of the slot.
    */
   private advanceClock(tries: number): void {
     const from = this.newBallot();

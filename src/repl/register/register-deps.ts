@@ -29,15 +29,15 @@ export interface RegisterDeps<V, C, R> {
   random(): number;
   owners(slot: number): Owners;
   /**
-   * Whether these replicas, a majority of which has promised, may be asked to accept. That is so if they are still the
-   * slot's replicas, or if the request's epoch identifies them.
+   * Whether the proposer may send its ACCEPT to `owners`, the replica set in which a majority answered its PREPARE. It
+   * may if they are still the slot's replicas, or if the ACCEPT will carry the topology epoch in which they were.
    */
   mayAccept(slot: number, owners: Owners): boolean;
   /** Returns this node's copy of the row, or undefined if this node is not a replica or the row is not in memory. */
   held(row: RowName): Held<V> | undefined;
   /**
-   * Returns the replicas that forwarded the write and may get an early reply, which becomes valid once they have
-   * accepted the proposal themselves (coordinator/learner-reply.ts).
+   * Returns the replicas that forwarded this write to this node. They can be sent the reply before the write is chosen,
+   * and pass it to their client once they have accepted the proposal themselves (coordinator/learner-reply.ts).
    */
   learnersOf?(change: C): readonly MemberId[];
   /**
@@ -46,8 +46,9 @@ export interface RegisterDeps<V, C, R> {
    */
   looks?(change: C): boolean;
   /**
-   * Whether a write to the state `value` needs a fresh modification timestamp although its ballot is recent. One case
-   * is a state whose own modification time is not older than the ballot (lineage/link-recorder.ts).
+   * Whether a write on the state `value` must record a fresh timestamp as the row's modification time, although its
+   * ballot is recent. For example, modification times must rise, so a ballot that is not newer than the state's
+   * modification time cannot be used (lineage/link-recorder.ts).
    */
   needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
   /** Returns the extra time that a phase is allowed for sending this state to the replicas. The default is 0. */
@@ -96,7 +97,10 @@ export type RegisterEvent<V, C> =
     }
   /** The data that the row's handlers wanted to read is in memory. */
   | { readonly kind: 'loaded'; readonly row: RowName }
-  /** Starts the writes that were submitted since the call of `RegisterCore.hold`. */
+  /**
+   * Starts the writes that have been delayed since the call of `RegisterCore.hold`, so that those of one row share an
+   * ACCEPT.
+   */
   | { readonly kind: 'begin' }
   /** The time that `RegisterCore.wakeAtMs` asked for has been reached. */
   | { readonly kind: 'wake' };
@@ -121,7 +125,7 @@ export type RegisterEffect<V, C, R> =
    * is missing, so the write is chosen as soon as the learner has accepted `version`.
    */
   | { readonly kind: 'tell-learner'; readonly change: C; readonly version: Version; readonly learner: MemberId }
-  /** `from` knows a newer topology. */
+  /** The replica `from` has reported a newer topology epoch. The caller should fetch that topology. */
   | { readonly kind: 'learn'; readonly from: MemberId; readonly epoch: number };
 
 export interface RegisterLimits {

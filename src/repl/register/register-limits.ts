@@ -38,8 +38,9 @@ export const BACKOFF_MS = 1;
 export const MAX_BACKOFF_MS = 64;
 
 /**
- * How far a proposer may move its clock ahead to outbid all promises in a slot, which the write of a flush marker or a
- * journal must do. The limit is well below the lead at which replicas refuse a ballot.
+ * How far a proposer may move its hybrid logical clock ahead to get a ballot above all promises in a slot. Writes of a
+ * flush marker or of a lease's journal need such a ballot. The limit is well below the clock skew at which replicas
+ * refuse a ballot.
  */
 export const MAX_MARK_AHEAD_MS = 64;
 
@@ -51,10 +52,12 @@ export const DEFAULT_LIMITS: RegisterLimits = {
 };
 
 /**
- * Returns the backoff before attempt `tries` + 1. `chance`, in [0, 1), adds a jitter of ±50 %.
+ * Returns how long to wait after a refused Paxos attempt. `tries` is the number of earlier refusals, and `chance` is a
+ * random number in [0, 1) that adds a jitter of ±50 %.
  *
- * A competing proposer needs two round trips to finish. So between data centres, repeated refusals add a random wait
- * of up to that long, and more after further ones. The first refusal usually means only that the ballot was too low.
+ * With several data centres, the wait must also let a competing proposer finish its two round trips. So the second
+ * refusal adds a random wait of up to two round trips, and later ones up to four. The first refusal adds none, because
+ * it usually means only that the ballot was too low.
  */
 export function backoffMs(tries: number, chance: number, remoteRttMs = 0): number {
   const remoteMs = 2 * Math.min(tries, 2) * remoteRttMs * chance;

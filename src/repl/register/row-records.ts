@@ -30,8 +30,8 @@ const USED = 0x1_0000;
 const MAX_PASSED = 4_096;
 
 /**
- * The bits of an index entry that hold the record's number. The other bits come from the hash, so that a lookup rarely
- * fetches a wrong record.
+ * The bits of a hash index entry that hold the record's number. The other bits hold part of the row name's hash, so
+ * that a lookup can skip most non-matching records without reading them.
  */
 const PLACE_MASK = 0x1f_ffff;
 
@@ -123,7 +123,10 @@ function placeOf(entry: number): number {
   return (entry & PLACE_MASK) - 1;
 }
 
-/** Whether an index entry can belong to a name with this hash. */
+/**
+ * Whether the hash bits stored in an index entry match `hashed`. If so, the caller must still compare the record's full
+ * hash.
+ */
 function mayBe(entry: number, hashed: number): boolean {
   return ((entry ^ hashed) & ~PLACE_MASK) === 0;
 }
@@ -149,7 +152,7 @@ export class RowRecords {
   private lastFound: RowName = '';
   private lastAt = -1;
 
-  /** `fields` is the number of user fields in a record. */
+  /** `fields` is how many numbers the caller stores in each record. */
   constructor(options: { limit: number; fields: number }) {
     assert(options.limit < PLACE_MASK, 'the record limit must fit into an index entry');
     this.limit = options.limit;
