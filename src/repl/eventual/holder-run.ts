@@ -77,8 +77,9 @@ export class HolderRun implements Run {
   }
 
   /**
-   * Asks a replica whose row has too old a version for the row's modification version. The replica may have the write
-   * after all, because a write can be stored under a ballot that is older than the write's own timestamp.
+   * Reads from a replica the version at which the row's value was last modified. This is needed when the row's own
+   * version (its ballot) looks too old. The replica may have the write after all, because a write can be stored under a
+   * ballot that is older than the write's own timestamp.
    */
   private askWhenModified(to: MemberId, bit: number): void {
     const { deps, row } = this;
@@ -88,7 +89,9 @@ export class HolderRun implements Run {
     });
   }
 
-  /** Counts one answer. `bit` is the replica's bit if it has the version, and 0 otherwise. */
+  /**
+   * Counts one replica's answer. `bit` is the replica's bit in `mask` if it has the awaited version, and 0 otherwise.
+   */
   private answered(bit: number): void {
     const { deps } = this;
     this.mask |= bit;

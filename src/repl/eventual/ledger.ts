@@ -9,13 +9,13 @@ import { equalVersions, type Version } from '../../keyspace/versions/version.ts'
 
 export const MAX_LEDGER_ENTRIES = 1_024;
 
-/** An entry keeps at most this many bytes from the start of the row's state. */
+/** The ledger keeps at most this many bytes from the start of a discarded write's state. */
 export const MAX_LEDGER_BYTES = 1_024;
 
 export interface Discarded {
   readonly row: RowName;
   readonly version: Version;
-  /** The version that won. */
+  /** The newer version to which this write lost. */
   readonly newer: Version;
   readonly level: string;
   /** When the loss was recorded, in Unix milliseconds. */

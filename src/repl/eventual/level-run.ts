@@ -38,17 +38,24 @@ import { type ElementsSent, type ReadDone, readOutcome } from '../coordinator/ro
 import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
-/** With this many operations in progress, further reads and writes are refused before anything is sent. */
+/**
+ * The most reads and writes at levels other than `quorum` that may be in progress. Further ones are refused before
+ * anything is sent.
+ */
 const MAX_LEVEL_RUNS = 100_000;
 
 /** How often timeouts are checked while an operation is in progress. */
 const TICK_MS = 4;
 
-/** A write gives up after this many refused attempts. So many refusals mean that another node keeps writing the row. */
+/**
+ * An eventual write gives up after this many refused attempts. So many refusals mean that another node keeps writing
+ * the row.
+ */
 const MAX_TRIES = 8;
 
 /**
- * How long a write whose hints are enough still waits for a replica to take it. A replica may first wait 100 ms for a
+ * At level `available`, durable hints alone can acknowledge a write, but reads do not see hints. So the write waits
+ * this much longer for a replica to accept it. The time allows for a replica that first waits 100 ms for a lease's
  * journal to close (handoff/parked-writes.ts).
  */
 const AFTER_HINTS_MS = 150;
@@ -118,8 +125,8 @@ export class LevelRun {
   }
 
   /**
-   * Reads the highest version among as many replicas as the level needs. At level `all`, replicas that disagree cause a
-   * quorum read.
+   * Reads a row from as many replicas as `level` needs, and reports the highest version. At level `all`, if the
+   * replicas disagree, a quorum read decides the result.
    */
   read(row: RowName, level: Level, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
     if (this.runs.size >= MAX_LEVEL_RUNS) {
@@ -249,16 +256,19 @@ class ReadRun implements Run {
   private tally!: Tally;
   private round = 0;
   private ranked: readonly MemberId[] = [];
-  /** How many replicas at the start of `ranked` are asked before any in another data centre; 0 if that is no concern. */
+  /**
+   * At level `local-quorum`, the number of replicas in this node's data centre, which come first in `ranked` and are
+   * asked before any others. It is 0 if the read does not prefer the local data centre.
+   */
   private nearby = 0;
   private asked = 0;
   private answered = 0;
   private failed = 0;
-  /** A bit mask of the replicas that are not asked. */
+  /** A bit mask of the replicas that this read does not ask, because the slot is still moving to them. */
   private spared = 0;
   private best: Version = ZERO_VERSION;
   private state: Uint8Array | undefined = undefined;
-  /** A bit mask of the replicas that have `best`. */
+  /** A bit mask of the replicas that have `best`, the highest version that this read has found so far. */
   private holders = 0;
 
   constructor(
@@ -288,8 +298,8 @@ class ReadRun implements Run {
       return;
     }
     const missing = this.ranked.length - this.asked;
-    // At level `available`, any one answer is enough once the hedging delay has passed, even if a slower replica has a
-    // newer version.
+    // At level `available`, one answer is enough once the read has waited the usual time for the others (the hedging
+    // delay), even if a slower replica has a newer version.
     if (this.level.name === 'available' && this.answered !== 0) this.finish();
     else if (this.level.isEnoughToRead(this.tally, this.answered, this.levels.centres)) this.finish();
     else if (this.asked < this.nearby) {
@@ -328,7 +338,10 @@ class ReadRun implements Run {
     this.askUpTo(needed);
   }
 
-  /** Moves the healthy replicas of this data centre to the front, if they are enough. Returns their number, or 0. */
+  /**
+   * Moves the healthy replicas in this node's data centre to the front of `ranked`, and returns their number. Returns 0
+   * and changes nothing if they cannot satisfy the level alone, or if there are no other replicas.
+   */
   private rankNearbyFirst(): number {
     const { levels, tally, ranked } = this;
     const [local = 0] = levels.centres(tally);
@@ -388,7 +401,10 @@ class ReadRun implements Run {
   /**
    * Returns whether the read must wait for more answers before it concludes that the row does not exist. That is the
    * case if no answer so far has the row, the slot has a new replica that may still lack rows, and some replicas have
-   * yet to answer. A move leaves each row at a majority, so a read that stays nearby stops once no majority is left.
+   * yet to answer.
+   *
+   * A read that prefers its own data centre stops waiting once the replicas that have not answered are fewer than a
+   * majority. A slot move leaves each row on a majority, so one of the answers would have had the row.
    */
   private mayBeElsewhere(): boolean {
     if (this.best.stamp !== 0 || !this.levels.hasNewOwner(slotOfRow(this.row))) return false;
@@ -432,10 +448,13 @@ class WriteRun implements Run {
   private written = 0;
   /** A bit mask of the replicas that count as written only because a durable hint is stored for them. */
   private hinted = 0;
-  /** A bit mask of the replicas that refused the current attempt. */
+  /** A bit mask of the replicas that refused the current attempt to write. */
   private refused = 0;
   private missed = 0;
-  /** A bit mask of the replicas that may have accepted some attempt, or for which a hint is stored. */
+  /**
+   * A bit mask of the replicas that the write may reach: each may have accepted some attempt, or has a hint stored for
+   * it. While it is 0, a failure is certain to have had no effect.
+   */
   private touched = 0;
   private isDiscarded = false;
 

@@ -32,7 +32,10 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Ledger, MAX_LEDGER_BYTES } from './ledger.ts';
 import type { Answered } from '../coordinator/owner-asks.ts';
 
-/** The most isolated writes that are remembered. The oldest are forgotten first. */
+/**
+ * The most eventual writes that this node remembers having made while it could not reach a majority. The oldest are
+ * forgotten first.
+ */
 const MAX_ISOLATED = 100_000;
 
 /**
@@ -90,7 +93,7 @@ export class LostWrites {
 
   /**
    * Records that an eventual write missed the replica `target`. If this node made the write and cannot reach a majority
-   * of the replicas, the write is remembered as isolated.
+   * of the replicas, it remembers the write in `isolated`, so that it can later list the writes that lose to it.
    */
   noteMissed(target: MemberId, row: RowName, version: Version): void {
     const { view, actor } = this.deps;
@@ -102,7 +105,10 @@ export class LostWrites {
     if (this.isolated.size > MAX_ISOLATED) this.isolated.delete(this.isolated.keys().next().value as number);
   }
 
-  /** Delivers a hint, and records any write that loses. `isWeak` says whether the hint is of an eventual write. */
+  /**
+   * Delivers a hint. If last-write-wins then discards a write, either the hint's or one at the replica, that write is
+   * recorded for KV.LEDGER. `isWeak` says whether the hint is of an eventual write.
+   */
   deliver(to: MemberId, hint: Hint, isWeak: boolean, answered: Answered): void {
     const send = (): void =>
       this.deps.send(to, hint, (answer) => {
@@ -140,8 +146,9 @@ export class LostWrites {
   }
 
   /**
-   * Checks whether the write of a hint that its target refused has lost to a later write. The check compares
-   * modification versions, because a no-op write raises a row's ordinary version without changing its value.
+   * Called when the replica `to` has refused a hint because it has a newer version. Checks whether the hinted write has
+   * really lost to a later write, and if so may record it for KV.LEDGER. The check compares the versions at which the
+   * value was last modified, because a no-op write raises a row's version without changing its value.
    */
   private async checkRefused(to: MemberId, { row, value: state }: Hint, isWeak: boolean): Promise<void> {
     const { view, ledger, stateAt, ask } = this.deps;

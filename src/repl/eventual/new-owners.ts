@@ -15,7 +15,7 @@ const NEW_MS = 60_000;
 
 export class NewOwners {
   private readonly nowMs: () => number;
-  /** For each slot, the time until which one of its replicas counts as new. */
+  /** For each slot that has gained a replica, the time until which that replica is assumed to lack some rows. */
   private readonly untilMs = new Float64Array(SLOT_COUNT);
   /** The latest time in `untilMs`, or 0 if no slot has gained a replica. */
   private lastMs = 0;

@@ -36,15 +36,18 @@ const FORMAT = 1;
 const BODY_AT = 5;
 
 /**
- * The most rows that a token lists. Beyond that, the row that was recorded longest ago is dropped from the list, and
- * its version raises `floor`, the watermark for all unlisted rows.
+ * The most rows that a session token lists. Beyond that, the row that was recorded longest ago is dropped, and its
+ * version is merged into `floor`, a single version that stands for all unlisted rows.
  */
 export const MAX_SESSION_ROWS = 512;
 
 /** How many replicas were asked for a row: fewer than a majority, a majority, or all. */
 export type Reach = 'few' | 'majority' | 'all';
 
-/** A row with a longer name is not listed in the token. Its version only raises the watermark for unlisted rows. */
+/**
+ * A row with a longer name is not listed in the session token. Its version is merged into `floor`, a single version
+ * that stands for all unlisted rows.
+ */
 const MAX_NAME_BYTES = 1_024;
 
 export class SessionToken {
@@ -85,7 +88,10 @@ export class SessionToken {
     for (const [row, version] of other.rows) this.note(row, version);
   }
 
-  /** Raises the watermark for rows that are not listed. `isWeak` means that the version may not be at a majority. */
+  /**
+   * Raises the version that the session is assumed to have seen of every row that the token does not list. `isWeak`
+   * means that `version` may be stored on fewer replicas than a majority.
+   */
   raiseFloor(version: Version, isWeak: boolean): void {
     this.floor = maxVersion(this.floor, version);
     if (isWeak) this.weakFloor = maxVersion(this.weakFloor, version);

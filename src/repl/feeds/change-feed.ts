@@ -23,14 +23,17 @@ import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** The size limit of a notice. If one tick writes more, the notice says instead that any row may have changed. */
+/**
+ * The size limit of a notice that lists the rows written in one tick. If the list would be longer, the notice says
+ * instead that any row may have changed.
+ */
 const MAX_NOTICE_BYTES = 256 * 1024;
 
 export interface ChangeFeedDeps {
   readonly timers: Pick<Timers, 'atTurnEnd'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
-  /** Returns a feed id that has never been used. */
+  /** Returns an id for a new subscription. No id is ever returned twice. */
   newFeed(): number;
   tell(name: string, method: number, payload: Uint8Array): void;
   /** Reports a written row directly to this node, without the bus. `row` is undefined for FLUSHALL or FLUSHDB. */
@@ -64,8 +67,8 @@ export class ChangeFeed implements RowListener {
   }
 
   /**
-   * Starts or renews another node's subscription (the request FOLLOW), and returns the answer. Throws `DamagedError` if
-   * the request is malformed.
+   * Starts or renews another node's subscription to this replica's writes (the request FOLLOW), and returns the answer.
+   * Throws `DamagedError` if the request is malformed.
    */
   onFollow(from: string, request: Uint8Array): Uint8Array {
     const reader = new ByteReader(request);
@@ -81,7 +84,7 @@ export class ChangeFeed implements RowListener {
     return new ByteWriter().u64(follower.feed).u64(follower.sent).finish();
   }
 
-  /** Reports a written row, unless the write is invisible to readers. */
+  /** Reports a written row to the subscribed nodes, unless the write has changed nothing that readers can see. */
   wrote(bytes: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
     const isFlush = bytes[start + 2] === SYSTEM_DATABASE;
     if (isFlush ? !isMarkRow(latin1(bytes, start, end)) : looksAsBefore(before, after)) return;

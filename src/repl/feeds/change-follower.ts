@@ -26,7 +26,7 @@ import { sleep, type Timer, type Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** How often the subscriptions are renewed. */
+/** How often this node renews its subscriptions to the other members' writes. */
 const ASK_MS = 1_000;
 
 /**
@@ -35,10 +35,16 @@ const ASK_MS = 1_000;
  */
 const TRUST_MS = 3_000;
 
-/** How long a member keeps reporting without a renewal. This must be longer than TRUST_MS. */
+/**
+ * How long a member keeps reporting its writes to this node without a renewal of the subscription. This must be longer
+ * than TRUST_MS.
+ */
 const SUBSCRIPTION_MS = 10_000;
 
-/** How often all caches are invalidated while a member is unreachable. */
+/**
+ * How often clients are told to drop their whole cache while a member is unreachable, because that member's writes go
+ * unreported.
+ */
 const INVALIDATE_INTERVAL_MS = 30_000;
 
 /**
@@ -47,10 +53,10 @@ const INVALIDATE_INTERVAL_MS = 30_000;
  */
 const GATHER_MS = 20;
 
-/** The length of an answer to FOLLOW. */
+/** The length of a member's answer to a subscription request (FOLLOW). */
 const ANSWER_BYTES = 16;
 
-/** The most rows for which `own` remembers the version that was last written to this node's own copy. */
+/** The size limit of the map `own`, which remembers the versions recently written to this node's own copies of rows. */
 const MAX_OWN = 100_000;
 
 export interface ChangeFollowerDeps {
@@ -61,19 +67,19 @@ export interface ChangeFollowerDeps {
   members(): readonly string[];
   /** Sends a request to a member. `answered` receives undefined if there is no answer in time. */
   ask(name: string, method: number, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
-  /** Starts or stops the reports of this node's own feed. */
+  /** Starts or stops the reporting of writes to this node's own copies of rows. */
   followSelf(follows: boolean): void;
   changed(row: RowName): void;
-  /** Called when any row may have changed. */
+  /** Called when this node may have missed a write, so that clients must drop their whole cache. */
   anyChanged(): void;
 }
 
-/** The state of one member's feed. */
+/** This node's subscription to the writes of one member. */
 interface Source {
   feed: number;
-  /** The number of the next expected notice. */
+  /** The sequence number that the member's next notice of written rows should have. Any other number reveals a gap. */
   next: number;
-  /** How many notices the member had sent when it last answered FOLLOW. */
+  /** How many notices of written rows the member had sent when it last answered a subscription request (FOLLOW). */
   sent: number;
   trustedUntilMs: number;
 }
@@ -83,7 +89,8 @@ export class ChangeFollower {
   private readonly sources = new Map<string, Source>();
   /**
    * The versions written to this node's own copies of rows since the subscriptions were last renewed. `ownBefore` holds
-   * those of the preceding interval.
+   * those of the preceding interval. When another replica reports one of these writes, clients need not be notified
+   * again.
    */
   private own = new Map<RowName, Version>();
   private ownBefore = new Map<RowName, Version>();
@@ -166,7 +173,10 @@ export class ChangeFollower {
     this.own = new Map();
   }
 
-  /** Renews all subscriptions, and drops the members that have not answered for too long. */
+  /**
+   * Renews this node's subscription to the writes of every member. If a member has not answered for too long, its
+   * subscription is dropped and clients are told to drop their caches.
+   */
   private async askAll(): Promise<void> {
     const { deps, sources } = this;
     this.rotateOwn();

@@ -35,15 +35,18 @@ import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { looksAsBefore } from './change-feed.ts';
 
-/** The maximum number of rows with subscribers. For further rows, the waiting nodes rely on polling. */
+/**
+ * The most rows for which this replica keeps subscriptions on behalf of blocked clients. Nodes that wait for further
+ * rows must poll them.
+ */
 const MAX_WANTED_ROWS = 100_000;
 
 /** How often expired subscriptions are removed. */
 const SWEEP_MS = 5_000;
 
 /**
- * A subscriber that has not checked for this long may not have renewed its subscriptions in time either, so its next
- * answer is incomplete.
+ * The longest allowed gap between two of a subscriber's requests for its changed rows (CHECK_ROWS). After a longer gap
+ * its subscriptions may have expired, so this replica marks its next answer as incomplete.
  */
 const MAX_SILENCE_MS = 5_000;
 
@@ -53,15 +56,22 @@ const NOTICE_BYTES = 256 * 1024;
 /** The bus name of a subscriber, or undefined for this node. */
 type Listener = string | undefined;
 
-/** What has happened since a subscriber's last check. */
+/**
+ * What this replica has recorded for one subscriber since the subscriber last asked for its changed rows (CHECK_ROWS).
+ */
 interface Unreported {
   readonly sinceMs: number;
-  /** The number of rows that have arrived in its WANT_ROWS. */
+  /**
+   * How many row subscriptions (WANT_ROWS) have arrived. The subscriber says how many it sent, which reveals any loss.
+   */
   received: number;
   readonly rows: Set<RowName>;
 }
 
-/** An answer to CHECK_ROWS. */
+/**
+ * A replica's answer to CHECK_ROWS: the subscribed rows that may have changed since the previous check. If `isComplete`
+ * is false, others may have changed too.
+ */
 export interface Checked {
   readonly isComplete: boolean;
   readonly rows: readonly RowName[];
@@ -84,9 +94,12 @@ export class RowInterest implements RowListener {
   private readonly deps: RowInterestDeps;
   /** For each row and subscriber, the time at which the subscription expires. */
   private readonly wanted = new Map<RowName, Map<Listener, number>>();
-  /** The number of rows in `wanted` for each slot. It spares most writes the lookup of their name. */
+  /** For each slot, how many of its rows have subscribers. A write to a slot with none skips the lookup in `wanted`. */
   private readonly wantedInSlot = new Uint32Array(SLOT_COUNT);
-  /** A subscriber without an entry gets an incomplete answer. */
+  /**
+   * For each subscriber, what to report when it next asks for its changed rows (CHECK_ROWS). A subscriber without an
+   * entry is told that the answer is incomplete.
+   */
   private readonly unreported = new Map<Listener, Unreported>();
   private sweepAtMs = 0;
 
@@ -98,7 +111,10 @@ export class RowInterest implements RowListener {
     return this.unreported.size > 0;
   }
 
-  /** Subscribes to the rows at their replicas, which may include this node. Returns how many rows each was sent. */
+  /**
+   * Subscribes to the rows at their replicas, which may include this node. Returns, for each replica, the number of
+   * rows subscribed to there.
+   */
   want(rows: Iterable<RowName>, durationMs: number): Map<MemberId, number> {
     const { deps } = this;
     const counts = new Map<MemberId, number>();
@@ -144,8 +160,9 @@ export class RowInterest implements RowListener {
   }
 
   /**
-   * Answers CHECK_ROWS. The `locked` rows are listed as long as they are locked, because their transaction may have
-   * committed and its node have died. Throws `DamagedError` if the request is malformed.
+   * Answers a subscriber that asks which of its rows have changed since it last asked (CHECK_ROWS). Subscribed rows in
+   * `locked` are listed too, because the transaction that holds the lock may have committed, and its node may have died
+   * before writing them. Throws `DamagedError` if the request is malformed.
    */
   onCheck(from: Listener, request: Uint8Array, locked: Iterable<RowName>): Uint8Array {
     const reader = new ByteReader(request);
@@ -172,13 +189,18 @@ export class RowInterest implements RowListener {
     if (this.wantedInSlot[slot] !== 0) this.unreported.clear();
   }
 
-  /** Returns the task, wrapped to notify the subscribers of its row if there are any. */
+  /**
+   * If `row` has subscribers, wraps the write `task` so that it notifies them after changing the row. Otherwise returns
+   * `task` itself.
+   */
   readonly watched = (row: RowName, task: RowTask): RowTask => {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return task;
     return new WatchedTask(task, (type) => this.changed(row, type));
   };
 
-  /** Notifies the subscribers of a row that was changed to this state. */
+  /**
+   * Notifies the subscribers of `row` that it has changed. `state` is its new state, or undefined if it was deleted.
+   */
   noteChange(row: RowName, state: Uint8Array | undefined): void {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return;
     this.changed(row, state === undefined ? rowType.DELETED : decodeRowState(state).type);
@@ -190,14 +212,16 @@ export class RowInterest implements RowListener {
     this.sweepIfDue(nowMs);
     let listeners = wanted.get(row);
     if (listeners === undefined) {
-      // The row is not counted as received, so the subscriber's next answer is incomplete.
+      // There is no room for the subscription. It is not counted as received, so the subscriber's next check
+      // (CHECK_ROWS) reveals the loss, and the subscriber polls instead.
       if (wanted.size >= MAX_WANTED_ROWS) return;
       wanted.set(row, (listeners = new Map()));
       this.countInSlot(row, 1);
     }
     const unreported = this.unreported.get(listener);
     if (unreported !== undefined) unreported.received++;
-    // The row may have been written after the subscriber tried it, while the subscription was on its way.
+    // Report a newly subscribed row as changed. It may have been written after the subscriber last read it but before
+    // the subscription arrived.
     if (!listeners.has(listener)) unreported?.rows.add(row);
     listeners.set(listener, nowMs + durationMs);
   }
@@ -237,7 +261,10 @@ export class RowInterest implements RowListener {
   }
 }
 
-/** Encodes CHECK_ROWS. */
+/**
+ * Encodes the request CHECK_ROWS, which asks a replica for the subscribed rows that have changed. `sentRows` is the
+ * number of subscriptions sent to that replica since the previous check.
+ */
 export function encodeCheck(sentRows: number): Uint8Array {
   return new ByteWriter().u32(sentRows).finish();
 }
@@ -263,7 +290,7 @@ function encodeChange(row: RowName, type: RowType): Uint8Array {
   return payload;
 }
 
-/** Wraps a task, and notifies the row's subscribers when the task has changed the row. */
+/** Wraps a write of one row. If the write changes the row, the nodes whose blocked clients wait for it are notified. */
 class WatchedTask implements RowTask {
   readonly passOn?: () => void;
   private readonly task: RowTask;

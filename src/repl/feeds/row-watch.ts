@@ -14,7 +14,8 @@
  * write reaches a quorum, so a confirmed replica reports it.
  *
  * Invariants:
- * - A row that is not covered is polled once a second. An earlier release refuses the check, so it is never confirmed.
+ * - A row that is not covered is polled once a second. A replica that runs an earlier release refuses CHECK_ROWS, so it
+ *   never becomes confirmed.
  * - A replica's rows are polled when it becomes confirmed, and when it ceases to be.
  * - Each replica has at most one check in flight.
  */
@@ -28,16 +29,21 @@ import { type Checked, decodeChecked, encodeCheck } from './row-interest.ts';
 
 const CHECK_MS = 500;
 
-/** How often the subscriptions are renewed, and how long a replica keeps them. */
+/**
+ * How often this node renews its subscriptions to the rows that blocked clients wait for, and how long a replica keeps
+ * a subscription.
+ */
 const RENEW_MS = 3_000;
 const SUBSCRIPTION_MS = 10_000;
 
-/** How often rows that are not covered are polled. */
+/** How often an awaited row is polled while its replicas cannot be relied on to report every write. */
 const UNCOVERED_POLL_MS = 1_000;
 
 /**
- * Covered rows are polled too, one with each check, and each at most this often. Replicas do not report a write that
- * leaves the modification version unchanged, such as XGROUP SETID, and its proposer may be unreachable from this node.
+ * The shortest interval at which an awaited row is polled even though its replicas report their writes. Polling is
+ * still needed because replicas do not report a write that leaves the modification version unchanged, such as XGROUP
+ * SETID. The proposer of such a write does send a notice, but it may be unable to reach this node. One row is polled
+ * every `CHECK_MS`.
  */
 const COVERED_POLL_MS = 60_000;
 
@@ -46,41 +52,50 @@ export interface RowWatchDeps {
   readonly view: Pick<ClusterView, 'owners' | 'isHealthy'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
-  /** Subscribes to the rows at their replicas. Returns how many rows each replica was sent. */
+  /** Subscribes to the rows at their replicas. Returns, for each replica, the number of rows subscribed to there. */
   want(rows: Iterable<RowName>, durationMs: number): ReadonlyMap<MemberId, number>;
-  /** Sends CHECK_ROWS to a replica, which may be this node. `answered` gets undefined on a failure or timeout. */
+  /**
+   * Asks a replica, which may be this node, which subscribed rows have changed (CHECK_ROWS). `answered` receives
+   * undefined on a failure or timeout.
+   */
   check(member: MemberId, request: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
   /** Whether a client is waiting for the row. */
   isAwaited(row: RowName): boolean;
-  /** Called if the row may have changed without a notice. */
+  /** Makes the clients that are blocked on the row look at it again, because it may have changed without a notice. */
   poll(row: RowName): void;
 }
 
 interface Replica {
   readonly id: MemberId;
   state: 'lapsed' | 'renewed' | 'confirmed';
-  /** The number of rows that it was sent since the last check. */
+  /** How many row subscriptions this node has sent to the replica since it last asked the replica for changed rows. */
   sent: number;
   isChecking: boolean;
 }
 
 export interface WatchedRow {
-  /** Whether a client has begun to wait for the row since the last renewal. */
+  /** Whether a client has begun to wait for the row since the subscriptions were last renewed. */
   isRecent: boolean;
-  /** A hint that the row is probably missing: no try has found it since it was last empty, and no notice has named it. */
+  /**
+   * Whether the row is probably still absent: since it was last seen empty, no blocked command has found it, and no
+   * replica has reported a write to it. This is only a guess.
+   */
   isQuiet: boolean;
 }
 
 export class RowWatch {
   private readonly deps: RowWatchDeps;
-  /** A row outlasts its last client by one renewal, since a worker usually waits again at once. */
+  /**
+   * The rows to which this node subscribes. A row stays for one more renewal after its last client stops waiting,
+   * because a queue worker usually blocks on the same key again at once.
+   */
   private readonly rows = new Map<RowName, WatchedRow>();
   private readonly replicas = new Map<MemberId, Replica>();
   private timer: Timer | undefined = undefined;
   private renewAtMs = 0;
   private pollUncoveredAtMs = 0;
   private pollCoveredAtMs = 0;
-  /** The rows that the present round over the covered rows has not polled yet. */
+  /** The rows that the slow background poll (see `COVERED_POLL_MS`) has yet to visit in its current pass. */
   private unpolled: RowName[] = [];
 
   constructor(deps: RowWatchDeps) {
@@ -196,7 +211,10 @@ export class RowWatch {
     }
   }
 
-  /** The rows are polled because the replica may have been their proposer, and have died before it sent a notice. */
+  /**
+   * Stops relying on the replica to report writes. If this node relied on it until now, the replica's rows are polled
+   * once, because it may have proposed a write and died before it sent the notice.
+   */
   private lapse(replica: Replica): void {
     if (replica.state === 'confirmed') this.pollRowsOf(replica);
     replica.state = 'lapsed';

@@ -28,8 +28,8 @@ import type { OwnerAnswer } from '../register/owner-message.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /**
- * Limits on the size of hints, in total and for one target. They leave room for a ten-minute outage under 2,000 writes
- * a second that are spread over 100,000 keys.
+ * Limits on the size of the stored hints, in total and for one replica. They leave room for a ten-minute outage under
+ * 2,000 writes a second that are spread over 100,000 keys.
  */
 const MAX_HINT_BYTES = 1024 * 1024 * 1024;
 const MAX_TARGET_BYTES = 256 * 1024 * 1024;
@@ -37,16 +37,21 @@ const MAX_TARGET_BYTES = 256 * 1024 * 1024;
 /** The size of a hint besides its value: its key, its version and its entry in the index. */
 export const HINT_OVERHEAD_BYTES = 200;
 
-/** The most hints in flight to one target. This many keep a LAN busy, and still leave room for client traffic. */
+/** The most hints in flight to one replica. This many keep a LAN busy, and still leave room for client traffic. */
 const DELIVERY_WINDOW = 64;
 
-/** A target's delivery queue is compacted when this many of its entries have been sent. */
+/**
+ * Hints that have been sent stay at the front of a replica's delivery queue. They are cut off once there are this many.
+ */
 const QUEUE_SLACK = 8_192;
 
 /** The wait before a hint is sent again after a temporary refusal. */
 const HINT_RETRY_MS = 1_000;
 
-/** After this many consecutive refusals, as from a full disk, a target is sent only one hint in each retry interval. */
+/**
+ * Once a replica has refused this many hints in a row, for example because its disk is full, it is sent only one hint
+ * in each retry interval.
+ */
 const MAX_REFUSALS = 16;
 
 export type HintEvent =
@@ -72,11 +77,11 @@ export type HintEvent =
   | { readonly kind: 'reachable'; readonly target: MemberId }
   | { readonly kind: 'unreachable'; readonly target: MemberId }
   /**
-   * The target is no longer a member. Its loose hints (those not known to be chosen) must already have been stored for
-   * other replicas, by way of the event `displaced`.
+   * `target` has left the cluster, so its hints are deleted. A hint that may be the only copy of its write (`loose`)
+   * must first have been stored for other replicas, by way of the event `displaced`.
    */
   | { readonly kind: 'gone'; readonly target: MemberId }
-  /** The target may have lost slots. `owns` says whether it still owns a row. */
+  /** The topology has changed, so `target` may have lost slots. `owns` says whether it is still a replica of a row. */
   | { readonly kind: 'displaced'; readonly target: MemberId; readonly owns: (row: RowName) => boolean }
   | {
       readonly kind: 'answer';
@@ -85,7 +90,7 @@ export type HintEvent =
       readonly version: Version;
       readonly answer: OwnerAnswer<unknown>;
     }
-  /** Anti-entropy has compared the target with other replicas. */
+  /** Anti-entropy has compared `target` with other replicas, which makes up for any hints that could not be stored. */
   | { readonly kind: 'repaired'; readonly target: MemberId }
   | { readonly kind: 'wake' };
 
@@ -95,19 +100,22 @@ export type HintEffect =
   /** Remove the hint stored under (target, row). */
   | { readonly kind: 'remove'; readonly target: MemberId; readonly row: RowName }
   /**
-   * Send the stored state to the target as an ACCEPT of this version. Then report the event `answer`, with the answer
-   * `unable` if the target did not respond.
+   * Send the stored hint to the replica `target` as an ACCEPT of this version. Then report the result in the event
+   * `answer`, as `unable` if the replica did not respond.
    */
   | { readonly kind: 'deliver'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
-  /** Store the hint again for the row's current replicas. Report `answer` with `accepted`, or `unable` on failure. */
+  /**
+   * `target` is no longer a replica of the row, so store its hint again for the current replicas. Then report the
+   * result in the event `answer`: `accepted`, or `unable` on failure.
+   */
   | { readonly kind: 'redirect'; readonly target: MemberId; readonly row: RowName; readonly version: Version }
   /**
-   * Make a no-op write of the row, because the target lacks the hint's version but has promised a higher ballot. The
-   * target may refuse the no-op write too, because after a restart it has promised ballots that are ahead of the
-   * clocks. So the hint stays until the target has the hint's version or a newer one.
+   * Make a no-op write of the row. This is needed when a replica lacks a hint's version but refuses the hint, because
+   * it has promised a higher ballot. The replica may refuse the no-op write too, since after a restart its promises are
+   * ahead of the clocks. So the hint is kept until the replica has that version or a newer one.
    */
   | { readonly kind: 'settle'; readonly row: RowName }
-  /** A hint was refused for lack of room, so the target needs anti-entropy when it is back. */
+  /** There was no room to store a hint for `target`, so anti-entropy must repair that replica when it is back. */
   | { readonly kind: 'incomplete'; readonly target: MemberId };
 
 interface Hint {
@@ -124,11 +132,12 @@ interface Target {
   queue: RowName[];
   first: number;
   bytes: number;
-  /** The number of loose hints, which are those whose version is not known to be chosen. */
+  /** The number of hints whose version is not known to be chosen, so that each may be the only copy of its write. */
   loose: number;
   sent: number;
   /**
-   * How many hints in a row the target has refused. From `MAX_REFUSALS` on, it is sent none before `backoffUntilMs`.
+   * How many consecutive hints the replica has refused. Once this reaches `MAX_REFUSALS`, the replica is sent no hint
+   * before `backoffUntilMs`.
    */
   refusals: number;
   backoffUntilMs: number;
@@ -169,13 +178,14 @@ export class HintCore {
     return this.allBytes;
   }
 
-  /** Returns the number of hints stored for a target. */
+  /** Returns the number of hints stored for the replica `target`. */
   count(target: MemberId): number {
     return this.targets.get(target)?.hints.size ?? 0;
   }
 
   /**
-   * Returns the number of a target's hints that are loose, which means that their version is not known to be chosen.
+   * Returns how many of the hints for `target` may be the only copy of their write, because their version is not known
+   * to be chosen.
    */
   looseCount(target: MemberId): number {
     return this.targets.get(target)?.loose ?? 0;
@@ -194,27 +204,30 @@ export class HintCore {
     return (this.targets.get(target)?.refusals ?? 0) >= MAX_REFUSALS;
   }
 
-  /** Returns the number of hints that are being delivered or redirected. */
+  /** Returns how many hints for `target` are being delivered, or are being stored again for other replicas. */
   onTheWay(target: MemberId): number {
     return this.targets.get(target)?.sent ?? 0;
   }
 
-  /** Returns whether this version of the row, or a newer one, is stored for the target. */
+  /** Returns whether a hint with this version of the row, or a newer one, is stored for `target`. */
   isKept(target: MemberId, row: RowName, version: Version): boolean {
     const hint = this.targets.get(target)?.hints.get(row);
     return hint !== undefined && compareVersions(hint.version, version) >= 0;
   }
 
   /**
-   * Returns the version of the hint for this target and row if that hint is loose (not known to be chosen). Returns
-   * undefined otherwise.
+   * Returns the version of the hint for `target` and `row` if that version is not known to be chosen, as with an
+   * eventual write. Returns undefined for any other hint, or if there is none.
    */
   looseVersion(target: MemberId, row: RowName): Version | undefined {
     const hint = this.targets.get(target)?.hints.get(row);
     return hint?.loose === true ? hint.version : undefined;
   }
 
-  /** Returns false if a hint for the target was refused, and anti-entropy has not compared the target since. */
+  /**
+   * Returns false if a hint for `target` could not be stored for lack of room, and anti-entropy has not compared that
+   * replica since.
+   */
   isComplete(target: MemberId): boolean {
     return this.targets.get(target)?.incomplete !== true;
   }
@@ -297,7 +310,7 @@ export class HintCore {
       target.sent++;
       this.effects.push({ kind: 'deliver', target: id, row: hint.row, version: hint.version });
     }
-    // Compacting copies the whole queue, so it is done only occasionally.
+    // Remove the sent entries from the front of the queue. That copies the rest, so it is done only occasionally.
     if (target.first < QUEUE_SLACK && target.first < target.queue.length) return;
     target.queue = target.queue.slice(target.first);
     target.first = 0;

@@ -1,5 +1,6 @@
 /**
- * The shell of hint-core.ts. It stores hints in this node's engine, and delivers them from there.
+ * Hinted handoff: stores hints in this node's engine, and delivers them from there. The decisions are made by the state
+ * machine in hint-core.ts. The *target* of a hint is the replica that missed the write.
  *
  * ```
  * key     local prefix "hint:" (keyspace/rows/row-key.ts) | u32 BE target | name of the row
@@ -14,7 +15,8 @@
  *   be the only copy of an eventual write. If its target has lost the slot, it is first stored again for the slot's
  *   current replicas.
  * - If a hint cannot be written, `keep` returns false.
- * - The timer that checks whether targets are reachable runs only while some target has hints or is incomplete.
+ * - The timer that checks whether targets are reachable runs only while some target has hints, or awaits anti-entropy
+ *   because a hint for it could not be stored.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -39,7 +41,7 @@ import {
   type Version,
 } from '../../keyspace/versions/version.ts';
 
-/** How often the reachability of targets is checked while hints are stored. */
+/** How often this node checks whether the replicas for which it stores hints are reachable. */
 const REACH_INTERVAL_MS = 100;
 
 /** The number of stored hints that are loaded in one tick of the event loop at startup. */
@@ -58,19 +60,23 @@ export interface HintsOptions {
   /** If given, hints are written through this function instead of `store.write`. */
   readonly write?: (batch: Batch) => void;
   readonly view: Pick<ClusterView, 'topology' | 'owners' | 'isHealthy' | 'onTopology'>;
-  /** Sends the request at a lower priority than client traffic. Calls `answered` once, with `unable` on a timeout. */
+  /**
+   * Sends a hint to a replica, at a lower priority than client traffic. Calls `answered` once, with `unable` on a
+   * timeout.
+   */
   send(to: MemberId, request: AcceptRequest<Uint8Array>, answered: (answer: OwnerAnswer<Uint8Array>) => void): void;
   /** Makes a no-op write of the row. */
   settle(row: RowName): void;
   /**
-   * Applies the hint of an eventual write that its target has refused, unless the row has a later write
-   * (late-hints.ts). Calls `done` once, with true if the hint may be removed.
+   * Handles the hint of an eventual write that the replica `target` has refused as too old. The write is applied under
+   * a new version, unless the row has a later write (late-hints.ts). Calls `done` once, with true if the hint may be
+   * removed.
    */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void;
   readonly limits?: Partial<HintLimits>;
 }
 
-/** The hint of an eventual write that its target has refused, because the target has promised a higher ballot. */
+/** The hint of an eventual write that a replica has refused, because the replica has promised a higher ballot. */
 export interface LateHint {
   readonly row: RowName;
   readonly version: Version;
@@ -89,7 +95,10 @@ export class Hints {
   private readonly batch: Batch;
   private readonly found = new Found();
   private readonly targets = new Map<MemberId, boolean>();
-  /** Targets that may have lost slots, so that their hints of eventual writes may have to go to other replicas. */
+  /**
+   * The members for which hints are stored and which may have lost slots in a topology change. Their hints of eventual
+   * writes may have to go to the new replicas instead.
+   */
   private readonly displaced = new Set<MemberId>();
   private timer: Timer | undefined = undefined;
   private isClosed = false;
@@ -140,17 +149,18 @@ export class Hints {
   }
 
   /**
-   * Stores a hint for a target that missed this version of the row, unless a newer hint exists. `loose` means that the
-   * version is not known to be chosen. Returns false if the hint cannot be stored. A stored hint is durable as soon as
-   * all of the engine's writes so far are durable.
+   * Stores a hint for the replica `target`, which missed this version of the row, unless a newer hint exists. `loose`
+   * means that the version is not known to be chosen. Returns false if the hint cannot be stored. A stored hint is
+   * durable as soon as all of the engine's writes so far are durable.
    */
   keep(target: MemberId, row: RowName, version: Version, state: Uint8Array | undefined, loose = false): boolean {
     if (this.store.refusal !== undefined || this.isClosed) {
       this.counts.dropped++;
       return false;
     }
-    // A repair gives an old value a new version. So the hint of a repair could replace a loose hint that is the only
-    // copy of a later write. Comparing the modification version of `state` prevents that.
+    // Do not overwrite the hint of an eventual write, which may be its only copy, with an older value. That could
+    // happen because a repair gives an old value a new version. So compare the version at which the value in `state`
+    // was last modified.
     const waiting = loose ? undefined : this.core.looseVersion(target, row);
     if (waiting !== undefined && compareVersions(modifiedOf(state), waiting) < 0) return false;
     this.watch(target);
@@ -162,14 +172,14 @@ export class Hints {
   }
 
   /**
-   * Returns the version of the hint for this target and row if that hint is loose (not known to be chosen). Returns
-   * undefined otherwise.
+   * Returns the version of the hint for `target` and `row` if that version is not known to be chosen, as with an
+   * eventual write. Returns undefined for any other hint, or if there is none.
    */
   looseVersion(target: MemberId, row: RowName): Version | undefined {
     return this.core.looseVersion(target, row);
   }
 
-  /** Returns the number of hints stored for a target. */
+  /** Returns the number of hints stored for the replica `target`. */
   count(target: MemberId): number {
     return this.core.count(target);
   }
@@ -197,7 +207,10 @@ export class Hints {
     return waiting;
   }
 
-  /** Records that anti-entropy has compared the target, which makes up for hints that were refused for lack of room. */
+  /**
+   * Records that anti-entropy has compared the replica `target`, which makes up for hints that this node had no room to
+   * store.
+   */
   caughtUp(target: MemberId): void {
     if (!this.core.isComplete(target)) this.step({ kind: 'repaired', target });
   }
@@ -218,8 +231,8 @@ export class Hints {
   // --- effects -----------------------------------------------------------------------------------------------------
 
   /**
-   * Gives an event to the core and carries out the effects. For a `keep` event, `state` is the row's state to store.
-   * Returns false if the write to the engine failed.
+   * Passes an event to the state machine (hint-core.ts) and carries out its effects. For a `keep` event, `state` is the
+   * row's state to store in the hint. Returns false if the write to the engine failed.
    */
   private step(event: HintEvent, state?: Uint8Array): boolean {
     if (this.isClosed) return false;
@@ -287,14 +300,14 @@ export class Hints {
         this.later(() => answered(stored === undefined ? ACCEPTED : REFUSED));
         return;
       }
-      // The stored hint may be newer than `version`. In that case the newer hint is delivered now, and the core, which
-      // asked for the older one, will have it sent once more.
+      // The stored hint may be newer than `version`, which the state machine asked to deliver. Then the newer hint is
+      // sent now, and the state machine, which does not know that, sends it once more later. That is harmless.
       const { version: ballot, state: value } = stored;
       let isAsking = true;
       this.send(target, { kind: 'accept', row, ballot, value, next: ballot }, (answer) => {
         if (answer.kind === 'accepted' || answer.kind === 'conflict') this.counts.delivered++;
-        // The core marks the target unreachable on `unsent`. Record the same here, so that `checkTargets` tells the
-        // core when the target is reachable again.
+        // On the answer `unsent`, the state machine marks the replica unreachable. Record the same in `targets`, so
+        // that `checkTargets` sees a change, and tells the state machine, when the replica is reachable again.
         if (answer.kind === 'unsent') this.targets.set(target, false);
         if (answer.kind === 'conflict' && stored.loose) {
           const hint = { row, version: ballot, state: value };
@@ -309,8 +322,8 @@ export class Hints {
   }
 
   /**
-   * Handles a hint whose target no longer owns the row. If the hint is loose (not known to be chosen), it is stored
-   * again for the row's current replicas. Any other hint is just removed.
+   * Handles a hint for a member that is no longer a replica of the row. If the hint may be the only copy of its write
+   * (`loose`), it is stored again for the row's current replicas. Any other hint is just removed.
    */
   private redirect(target: MemberId, row: RowName, version: Version): void {
     this.read(target, row, (stored) => {
@@ -359,7 +372,10 @@ export class Hints {
     });
   }
 
-  /** Defers an answer, because the core must not be re-entered from the step that caused the request. */
+  /**
+   * Defers `run` to the end of the tick, so that the hint state machine is not re-entered while its effects are being
+   * carried out.
+   */
   private later(run: () => void): void {
     this.env.timers.atTurnEnd(run);
   }
@@ -396,13 +412,13 @@ export class Hints {
     this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.checkTargets());
   }
 
-  /** Stops watching a target that has no hints. The next hint for it starts the watch again. */
+  /** Stops checking the reachability of a replica that has no hints left. The next hint for it restarts the checks. */
   private forget(target: MemberId): void {
     this.targets.delete(target);
     this.step({ kind: 'unreachable', target });
   }
 
-  /** Handles a new topology, in which targets may have left or lost slots. */
+  /** Handles a new topology, in which members for which hints are stored may have left or lost slots. */
   private follow(): void {
     for (const target of this.targets.keys()) this.displaced.add(target);
     this.displace();

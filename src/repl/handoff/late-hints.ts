@@ -41,7 +41,7 @@ export interface LateHintsOptions {
   readonly ledger: Ledger;
   readonly ask: AskMember;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  /** Returns the slot's purge watermark in effect at this node. */
+  /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
 }
 
@@ -52,7 +52,10 @@ export class LateHints {
     this.options = options;
   }
 
-  /** Applies or discards the hint. Calls `done` once, with false if the hint must be tried again. */
+  /**
+   * Applies or discards the hint of an eventual write that `target` has refused as too old. Calls `done` once, with
+   * false if the hint must be tried again.
+   */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void {
     const { ask, view, floorOf, weakWrites } = this.options;
     weakWrites.announce();
@@ -103,7 +106,11 @@ export class LateHints {
 
 type Outcome = 'written' | 'lost' | 'locked' | 'passed';
 
-/** Decides the outcome of a late write with this version, given the row's current state. */
+/**
+ * Decides what becomes of a delayed eventual write with this version, given the row's current state `found`. If the row
+ * is absent and the write is not newer than `passed`, a purge may have removed a later deletion, so the write must not
+ * be applied.
+ */
 function outcomeOf(version: Version, found: Uint8Array | undefined, passed: number): Outcome {
   if (found === undefined) return version.stamp <= passed ? 'passed' : 'written';
   const { modified, lock } = decodeRowState(found);

@@ -31,7 +31,8 @@ import type { Hints } from './hints.ts';
 import type { KeepHint } from '../coordinator/missed-writes.ts';
 
 /**
- * How long a request waits for a journal to close. Closing takes about three round trips if a majority is reachable.
+ * How long a request below quorum waits for a lease's journal to close before this replica answers it anyway. Closing
+ * takes about three round trips if a majority is reachable.
  */
 const JOURNAL_WAIT_MS = 100;
 
@@ -55,8 +56,9 @@ export class ParkedWrites {
   }
 
   /**
-   * Returns whether the request may see or cause a parked write, and so must go through `ask`. Otherwise the replica
-   * answers the request in the ordinary way.
+   * Returns whether the request must go through `ask`, because it may read or cause a *parked* write: an eventual write
+   * that this replica stores as a hint to itself while the slot is leased or recovering. Other requests are answered in
+   * the ordinary way.
    */
   concerns(request: OwnerRequest<Uint8Array>): boolean {
     if (request.isEventual !== true) return false;
@@ -115,7 +117,10 @@ export class ParkedWrites {
     });
   }
 
-  /** Asks the local replica and calls `answered`. If the request waits too long for a journal, calls `instead`. */
+  /**
+   * Passes the request to this node's replica, and its answer to `answered`. If the request waits too long for a
+   * lease's journal to close, calls `instead` and ignores the answer.
+   */
   private askBriefly(request: OwnerRequest<Uint8Array>, epoch: number, instead: () => void, answered: Answered): void {
     const { owner, timers } = this.options;
     const slot = slotOfRow(request.row);

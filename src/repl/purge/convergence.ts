@@ -1,6 +1,7 @@
 /**
- * The step CONVERGE of a purge (purge.ts). It finds the slots in which all replicas agree on the versions at or below
- * the watermark (`floor`). This node compares itself with each other replica:
+ * The step CONVERGE of a tombstone purge (purge.ts). It finds the slots in which all replicas agree on the versions at
+ * or below the purge watermark (`floor`), the timestamp up to which tombstones are to be removed. This node compares
+ * itself with each other replica:
  *
  * 1. If the digests of a slot are equal at any of a few attempts, the slot has converged.
  * 2. A slot that is written constantly may never have equal digests, so both replicas list its rows instead. Each
@@ -24,15 +25,15 @@ import { compareLists } from '../repair/list-comparison.ts';
 import { isUnknownAt, type TreeRequest, unequalSlots } from '../repair/tree-answers.ts';
 
 /**
- * How many times the digests are compared. If a slot is written only occasionally, some attempt falls between two
- * writes and finds the digests equal.
+ * How many times the Merkle digests of two replicas are compared. If a slot is written only occasionally, some attempt
+ * falls between two writes and finds the digests equal.
  */
 const ATTEMPTS = 5;
 const RETRY_MS = 100;
 
 /**
- * The most slots whose rows are compared one by one with one replica. If more slots differ, the replica is taken to be
- * lagging rather than busy, and none of those slots is purged in this round.
+ * The most slots whose rows this node compares one by one with another replica. If the digests of more slots differ,
+ * that replica is probably lagging, rather than just receiving writes, so none of those slots is purged in this round.
  */
 const MAX_LISTED = 64;
 
@@ -40,13 +41,16 @@ const ALL_LEAVES = 2 ** LEAVES - 1;
 const LIST_ROWS = 256;
 
 /**
- * The number of differing rows whose versions are read again concurrently. Before the first of these reads, the check
- * waits `IN_FLIGHT_MS` for writes that were in flight while the rows were listed.
+ * Rows that differ between two replicas are read again, this many at a time, to see whether they have been overwritten
+ * since. The first of these reads waits `IN_FLIGHT_MS`, so that writes in flight can complete.
  */
 const ASKED_AT_A_TIME = 64;
 const IN_FLIGHT_MS = 20;
 
-/** If more rows than this differ in a slot, the replica is taken to be lagging, and the slot is not purged for now. */
+/**
+ * If two replicas differ in more rows of a slot than this, one is taken to be lagging, and the slot's tombstones are
+ * not purged for now.
+ */
 const MAX_ASKED = 100_000;
 
 export interface ConvergenceOptions {
@@ -54,8 +58,8 @@ export interface ConvergenceOptions {
   readonly self: MemberId;
   readonly floor: number;
   /**
-   * Sends a TREE request, which reads Merkle trees, under the topology epoch of the purge. `owner` may be this node.
-   * Resolves to undefined if there is no answer.
+   * Reads Merkle trees from the replica `owner`, which may be this node (the request TREE). The request carries the
+   * topology epoch in which the purge began. Resolves to undefined if there is no answer.
    */
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Reads a replica's version of a row. Resolves to undefined if the replica does not answer. */
@@ -69,7 +73,10 @@ export class Convergence {
     this.options = options;
   }
 
-  /** Returns those of `slots` in which all of `owners` agree on the versions at or below the purge watermark. */
+  /**
+   * Returns those of `slots` in which all replicas (`owners`) have the same row versions up to the purge watermark, the
+   * timestamp up to which tombstones are to be removed.
+   */
   async among(owners: readonly MemberId[], slots: readonly number[]): Promise<number[]> {
     const converged = new Set(slots);
     for (const owner of owners) {
@@ -83,8 +90,9 @@ export class Convergence {
   }
 
   /**
-   * Compares the slots' digests with those at `owner` several times. `unequal` are the slots whose digests were never
-   * equal. `busy` are the slots in `unequal` for which both replicas have built their Merkle trees.
+   * Compares this node's Merkle digests of `slots` with those of the replica `owner`, several times. Returns in
+   * `unequal` the slots whose digests never matched. `busy` is the subset for which both replicas have built their
+   * trees, so that the mismatch may be due to ongoing writes.
    */
   private async byDigests(
     owner: MemberId,

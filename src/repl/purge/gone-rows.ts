@@ -21,16 +21,19 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
 
-/** The number of purgeable tombstones that a scan collects before it removes them. */
+/** How many purgeable tombstones a scan of a slot collects before it stops to delete them. */
 const BATCH_ROWS = 1_024;
 
 /** A range delete is used only if it removes at least this many tombstones. */
 const MIN_EMPTIED_ROWS = 64;
 
-/** The most slots in one range delete. The more slots it spans, the more likely one of them is written meanwhile. */
+/**
+ * The most slots that one range delete of tombstones covers. The more slots it spans, the more likely it is that one of
+ * them is written between the scan and the delete.
+ */
 const MAX_RUN_SLOTS = 1_024;
 
-/** A pause lasts this many times as long as the work before it. */
+/** To leave time for clients, the removal of tombstones pauses for this many times as long as it has just worked. */
 const PAUSE_FACTOR = 3;
 const WORK_MS = 5;
 
@@ -41,14 +44,17 @@ export interface GoneRowsOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly trees: HashTrees;
-  /** Whether a large collection is being copied into the slot, so that it may have elements without a head. */
+  /**
+   * Whether a large collection is being copied into the slot. The slot may then contain cells whose head has not
+   * arrived yet.
+   */
   isFilling(slot: number): boolean;
   /**
    * Resolves a lock that a transaction left on a tombstone. Normally the next client to access a row resolves such a
    * lock, but a deleted row may never be accessed again.
    */
   endLock(row: RowName, lock: RowLock): void;
-  /** Flushes the deletions to an SSTable, where compaction can see them. */
+  /** Flushes the memtable, so that the deletions of tombstones reach an SSTable, where compaction can see them. */
   flush(): Promise<void>;
 }
 
@@ -115,8 +121,8 @@ export class GoneRows implements RowListener {
   }
 
   /**
-   * Flushes the deletions to an SSTable now, because an idle node might not flush for a long time. A failure is
-   * ignored, because later writes will cause another flush.
+   * Flushes the memtable after tombstones were deleted, because an idle node might not flush for a long time. A failure
+   * is ignored, because later writes will cause another flush.
    */
   private async flush(): Promise<void> {
     try {
@@ -165,7 +171,10 @@ export class GoneRows implements RowListener {
     else for (let slot = run.from; slot < run.end; slot++) await this.removeOneByOne(slot);
   }
 
-  /** Empties consecutive slots with range deletes. Slots written since they were scanned are left for the next pass. */
+  /**
+   * Removes consecutive slots that contained only purgeable tombstones, using range deletes. A slot that has been
+   * written since it was scanned is left for the next pass.
+   */
   private empty(run: Run): void {
     const { store, trees, isFilling } = this.options;
     let from = run.from;

@@ -1,6 +1,6 @@
 /**
- * A member's side of a purge: it carries out the steps that the driver (purge.ts) sends. Every member takes part,
- * because even a member that is not a replica of the slots may store hints for them.
+ * Carries out, at one member, the steps of a tombstone purge. The node that drives the purge (purge.ts) sends the steps
+ * to every member, because even a member that is not a replica of the slots may store hints for them.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -59,7 +59,8 @@ export class PurgeSteps {
         for (const { from, end } of slots) for (let slot = from; slot < end; slot++) trees.upset(slot);
         gone.add(slots);
       } else if (!floors.hasAgreed(slots, floor)) {
-        // The rows on which the replicas were found to agree must survive a power failure.
+        // The replicas have been compared and found to agree. The compared rows must survive a power failure, so flush
+        // them before the watermark is stored.
         if (isReplica) await flush();
         if (mayAnswer()) await floors.agree(slots, floor);
       }
@@ -90,7 +91,10 @@ export class PurgeSteps {
     }
   }
 
-  /** Promises to refuse ballots at or below `floor` from now on. Returns false if this node cannot promise that yet. */
+  /**
+   * Makes this node refuse all writes to `slots` with a ballot at or below the purge watermark `floor`, so that a
+   * delayed write cannot resurrect a deleted key. Returns false if this node cannot promise that yet.
+   */
   private async refuseBallots(slots: readonly SlotRange[], floor: number, isReplica: boolean): Promise<boolean> {
     const { owner, isBehind } = this.deps;
     if (!owner.refuseUpTo(slots, ceilingVersion(floor))) return false;

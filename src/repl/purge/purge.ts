@@ -66,8 +66,9 @@ import { encodeTreeRequest, type TreeRequest } from '../repair/tree-answers.ts';
 import type { WeakWrites } from './weak-writes.ts';
 
 /**
- * How far the purge watermark stays behind the clock. Replicas refuse ballots at or below the watermark, so a write
- * under a ballot that is older than this margin must start again with PREPARE.
+ * How far the purge watermark, the timestamp up to which tombstones are removed, stays behind the clock. Replicas
+ * refuse ballots at or below the watermark, so a write whose ballot is older than this margin must start again with
+ * PREPARE.
  */
 const MARGIN_MS = 60_000;
 
@@ -75,24 +76,30 @@ const MARGIN_MS = 60_000;
 const CHECK_MS = 30_000;
 
 /**
- * Purging a slot is costly, because it reads the heads of all the slot's rows. So the purge waits until the slot has
- * this many tombstones per live row, or until `MAX_DELAY_MS` have passed since the last purge of slots with the same
- * replicas.
+ * A slot is purged once it has this many tombstones per live row, because a purge is costly: it reads the head of every
+ * row in the slot. A slot with fewer tombstones is purged when `MAX_DELAY_MS` have passed since the last purge of slots
+ * with the same replicas.
  */
 const DELETED_PART = 0.1;
 const MAX_DELAY_MS = 6 * 3_600_000;
 
-/** The number of replica sets that are purged concurrently, so that they can share one memtable flush. */
+/**
+ * Slots with the same replicas are purged as one group. This many groups are purged concurrently, so that they can
+ * share one memtable flush.
+ */
 const GROUPS_AT_A_TIME = 16;
 
 const TIMEOUT_MS = 5_000;
-/** The timeout of the step FLOOR is longer than that of the other steps, because FLOOR waits for a memtable flush. */
+/**
+ * The timeout of the purge step FLOOR, in which each replica makes its rows durable. It is longer than that of the
+ * other steps, because the replica waits for a memtable flush.
+ */
 const FLOOR_TIMEOUT_MS = 60_000;
 
 export type PurgeStep = 'fence' | 'floor' | 'purge' | 'floors';
 const STEPS = ['fence', 'floor', 'purge', 'floors'] as const;
 
-/** A member's answer to a step. */
+/** A member's answer when it is asked to carry out one step of a tombstone purge. */
 export const stepAnswer = { NOT_NOW: 0, DONE: 1, HAS_HINTS: 2 } as const;
 export type StepAnswer = (typeof stepAnswer)[keyof typeof stepAnswer];
 
@@ -139,9 +146,9 @@ export interface PurgeOptions {
   /** Returns the latest topology epoch that the member is known to have stored durably, or 0. */
   epochOf(member: MemberId): number;
   readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
-  /** Returns the slot's purge watermark that is in effect at this node. */
+  /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
-  /** Carries out a step at this node. */
+  /** Carries out one step of the purge at this node, without going through the bus. */
   stepHere(request: PurgeRequest): Promise<StepAnswer>;
 }
 
@@ -173,7 +180,7 @@ export class Purge {
    * waits for `marginMs` after that time, because it cannot remove tombstones that are younger than `marginMs`.
    */
   private readonly worthSinceMs = new Float64Array(SLOT_COUNT).fill(Number.NaN);
-  /** The members that blocked the latest round, with the reasons. */
+  /** The members that prevented the latest round of the purge from completing, each with the reason. */
   private blockers = new Map<MemberId, string>();
   marginMs = MARGIN_MS;
 
@@ -197,7 +204,10 @@ export class Purge {
     return [...this.blockers].map(([member, why]) => ({ member, why }));
   }
 
-  /** Runs one round of the purge for the slots that are due. With `atOnce`, every slot that has a tombstone is due. */
+  /**
+   * Runs one round of the purge for the slots that are due. If `atOnce` is true, every slot that has a tombstone is
+   * due.
+   */
   async look(atOnce = false): Promise<void> {
     const { env, view, weakWrites } = this.options;
     const { topology } = view;
@@ -220,7 +230,10 @@ export class Purge {
     }
   }
 
-  /** Returns `groups` without the slots that the unreachable `member` owns, or may still believe that it owns. */
+  /**
+   * Returns `groups` without the slots that cannot be purged while `member` is unreachable. Those are the slots of
+   * which it is a replica, or of which it may still believe so because its topology is outdated.
+   */
   private notHeldBy(member: MemberId, topology: Topology, groups: readonly Group[]): Group[] {
     const epoch = this.options.epochOf(member);
     return groups.flatMap(({ owners, slots }) => {
@@ -304,7 +317,7 @@ export class Purge {
     return aligned;
   }
 
-  /** Sends one step of the purge to the round's members. Returns whether all of them have carried it out. */
+  /** Sends one step of the purge to every reachable member. Returns whether all of them have carried it out. */
   private async all({ members, epoch }: Round, request: PurgeRequest): Promise<boolean> {
     const payload = encodePurgeRequest(request);
     const timeoutMs = request.step === 'floor' ? FLOOR_TIMEOUT_MS : TIMEOUT_MS;
@@ -322,7 +335,7 @@ export class Purge {
     return !this.isClosed && answers.every((answer) => answer === stepAnswer.DONE);
   }
 
-  /** Returns the slots in which all replicas agree on the versions at or below the watermark. */
+  /** Returns those of `slots` in which all replicas have the same row versions up to the purge watermark `floor`. */
   private converged({ owners, epoch }: Round, slots: readonly number[], floor: number): Promise<number[]> {
     const { env, view, askSelf, versionAt } = this.options;
     const askTrees = async (owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
@@ -343,14 +356,14 @@ export class Purge {
   }
 }
 
-/** Encodes the answer to the request `floors`: the purge watermark of each slot, in order. */
+/** Encodes the purge watermarks of `slots`, in order, as the answer to a PURGE request of the kind `floors`. */
 export function encodeFloors(floors: Float64Array, slots: readonly SlotRange[]): Uint8Array {
   const writer = new ByteWriter();
   for (const { from, end } of slots) for (let slot = from; slot < end; slot++) writer.u64(floors[slot] as number);
   return writer.finish();
 }
 
-/** Decodes the answer to the request `floors`: one watermark for each slot, in order. */
+/** Decodes the answer to a PURGE request of the kind `floors`: the purge watermark of each requested slot, in order. */
 export function decodeFloors(answer: Uint8Array): number[] {
   const floors: number[] = [];
   for (let at = 0; at + 8 <= answer.length; at += 8) {

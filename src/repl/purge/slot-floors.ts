@@ -1,5 +1,6 @@
 /**
- * Stores the purge watermark (`floor`) of each slot; see purge.ts. A watermark passes through these stages:
+ * Stores the purge watermark (`floor`) of each slot: the timestamp at or below which the slot's tombstones are removed
+ * (purge.ts). A watermark passes through these stages:
  *
  * - *fenced*: this node stores no new hint at or below the watermark. The fence is kept only in memory. It guards
  *   against hints from writes that are still in flight, and those writes do not survive a restart either.
@@ -32,7 +33,10 @@ export class SlotFloors {
   private readonly values: DurableValues;
   private clusterId = '';
 
-  /** This class updates the array `inForce` in place. */
+  /**
+   * `inForce` holds the purge watermark in effect for each slot. The caller shares the array, and this class updates it
+   * in place.
+   */
   constructor(options: { inForce: Float64Array; values: DurableValues }) {
     this.inForce = options.inForce;
     this.values = options.values;
@@ -57,7 +61,7 @@ export class SlotFloors {
     }
   }
 
-  /** From now on, this node stores no hint for these slots with a timestamp at or below `floor`. */
+  /** Makes this node stop storing hints for these slots whose timestamp is at or below the purge watermark `floor`. */
   fence(slots: readonly SlotRange[], floor: number): void {
     raise(this.fences, slots, floor);
   }
@@ -76,13 +80,16 @@ export class SlotFloors {
     await this.write();
   }
 
-  /** Puts into force a watermark to which all members have agreed. Returns false if this node has not agreed to it. */
+  /**
+   * Stores the purge watermark `floor` durably and then puts it into effect. All members must have agreed to it.
+   * Returns false if this node has no record of having agreed.
+   */
   async enforce(slots: readonly SlotRange[], floor: number): Promise<boolean> {
     if (!this.hasAgreed(slots, floor)) return false;
     const { clusterId } = this;
     raise(this.confirmed, slots, floor);
     await this.write();
-    // A watermark of one cluster must not take effect in another that this node has joined meanwhile.
+    // This node may have joined another cluster during the write. The old cluster's watermark must not apply there.
     if (this.clusterId !== clusterId) return false;
     raise(this.inForce, slots, floor);
     return true;

@@ -46,8 +46,9 @@ export interface WeakWritesOptions {
 
 export class WeakWrites {
   /**
-   * The highest watermark of any purge that skipped an unreachable member. It is undefined until this node has read
-   * from the register that the cluster has had an eventual write (`isUsed`).
+   * The highest purge watermark of any tombstone purge that went ahead without an unreachable member. It is undefined
+   * until this node has learned that the cluster has had an eventual write; from then on no purge skips a member, so
+   * the value is final.
    */
   passed: number | undefined = undefined;
   private readonly options: WeakWritesOptions;
@@ -58,7 +59,10 @@ export class WeakWrites {
     this.options = options;
   }
 
-  /** Records, in the background, that this node has made an eventual write. */
+  /**
+   * Records in a cluster-wide register, in the background, that this node has made an eventual write. From then on,
+   * tombstone purges wait for every member.
+   */
   announce(): void {
     if (this.isAnnouncing) return;
     this.isAnnouncing = true;
@@ -66,7 +70,8 @@ export class WeakWrites {
   }
 
   /**
-   * Returns whether a purge with the watermark `floor` may skip unreachable members that own none of the purged slots.
+   * Returns whether a tombstone purge up to the timestamp `floor` may go ahead without unreachable members that are not
+   * replicas of the purged slots. It may only if the cluster has never had an eventual write.
    */
   async mayPass(floor: number): Promise<boolean> {
     if (this.passed !== undefined) return false;
@@ -85,7 +90,10 @@ export class WeakWrites {
     }
   }
 
-  /** Updates the register unless `isUsed` is set. Resolves to its new content, or to undefined if the write failed. */
+  /**
+   * Applies `next` to the register that records whether the cluster has had an eventual write. Once `isUsed` is set,
+   * the register is left unchanged. Resolves to the register's content, or to undefined if the write failed.
+   */
   private change(next: (use: Use) => Use): Promise<Use | undefined> {
     const { coordinator } = this.options;
     const change: RowChange<Use> = (found, modified) => {

@@ -2,9 +2,9 @@
  * Lists and counts the keys of the whole cluster (SCAN, KEYS, DBSIZE), by merging the answers of a quorum of each
  * slot's replicas.
  *
- * - A list includes tombstones, and the highest version of each row wins. The result ends at the earliest point where a
- *   replica's list was cut off. If only some replicas list a row, the other replicas may have removed it for a FLUSHALL
- *   or FLUSHDB, so the slot's flush marker is read.
+ * - A replica's list includes tombstones, and the highest version of each row wins. Lists have a size limit, so the
+ *   merged result ends where the first truncated list ends. If only some replicas list a row, the others may have
+ *   removed it for a FLUSHALL or FLUSHDB, so the slot's flush marker is read.
  * - A count adds up live rows. Where the replicas' counts or digests differ, the slot is listed if it is small;
  *   otherwise the highest count is used.
  *
@@ -47,25 +47,25 @@ import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { ReadOutcome } from '../coordinator/row-tasks.ts';
 
 /**
- * The number of rounds of requests before a list or a count fails. In the next round, a replica that did not answer is
- * replaced by another. If there is no other, the same replica is asked again: while slots move, it may simply not have
- * known the request's topology epoch yet.
+ * How many rounds of requests to the replicas are tried before listing or counting keys fails. A replica that did not
+ * answer is replaced by another in the next round. If there is no other, the same replica is asked again: while slots
+ * move, it may simply not have known the request's topology epoch yet.
  */
 const MAX_ROUNDS = 8;
 
-/** The delay before the second round. It doubles with each further round. */
+/** The delay before the replicas are asked a second time. It doubles with each further round. */
 const RETRY_MS = 20;
 
 /** How long one member may take to answer. It may have to read from disk. */
 const ROUND_TIMEOUT_MS = 5_000;
 
 /**
- * The maximum number of pages that a count reads when it lists the slots on whose counts the replicas disagree. Pages
- * include tombstones, so even a few live rows may need several pages.
+ * If replicas disagree on the number of keys in some slots, this node lists those slots to get the exact number. This
+ * is the most pages that it reads. Pages include tombstones, so even a few live rows may need several.
  */
 const MAX_COUNTED_PAGES = 8;
 
-/** How many locks are resolved concurrently. */
+/** How many of a transaction's row locks are resolved concurrently before keys are listed or counted. */
 const LOCKS_AT_ONCE = 256;
 
 const NO_LOCKS: Locks = new Map();
@@ -75,7 +75,7 @@ interface SlotsAnswer extends ClientList {
   readonly ranges: readonly SlotRange[];
 }
 
-/** The counts that the replicas have reported. */
+/** The numbers of keys per slot that the replicas have reported. */
 interface ReportedCounts {
   readonly highest: Uint32Array;
   /** The slots for which the replicas reported different counts. */
@@ -87,8 +87,8 @@ interface ReportedCounts {
 type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array };
 
 /**
- * The lock resolution that a list needs in order to include the writes of committed transactions whose rows are still
- * locked.
+ * Resolves transaction locks for SCAN, KEYS and DBSIZE, whose results must include the writes of committed transactions
+ * even if the rows are still locked.
  */
 export interface ListedLocks {
   /**
@@ -133,7 +133,10 @@ export class RowLists {
   private readonly ask: AskMember;
   private readonly coordinator: Pick<Coordinator, 'read' | 'nowMs'>;
   private readonly timers: Pick<Timers, 'after'>;
-  /** Resolves the locks that replicas report. It is undefined until the layer that runs transactions sets it. */
+  /**
+   * Resolves the transaction locks that replicas report with their lists. It is undefined until the layer that runs
+   * transactions sets it.
+   */
   locks: ListedLocks | undefined = undefined;
 
   constructor(options: {
@@ -148,7 +151,10 @@ export class RowLists {
     this.coordinator = options.coordinator;
   }
 
-  /** Lists rows. Returns undefined if some slot had no quorum. */
+  /**
+   * Lists the live rows of the slots by merging the lists of a quorum of replicas. Returns undefined if some slot had
+   * no quorum.
+   */
   list({ slots, ...options }: ListOptions): Promise<MergedRows | undefined> {
     return this.listOf(slotsIn(slots), options);
   }
@@ -179,8 +185,9 @@ export class RowLists {
   }
 
   /**
-   * Returns the rows of a slot that are newer than its flush markers, or undefined if the markers cannot be read.
-   * `asked` is the number of replicas that listed the slot.
+   * Returns the rows in `merged` that no FLUSHALL or FLUSHDB has deleted, or undefined if the slot's flush markers
+   * cannot be read. `asked` is the number of replicas that listed the slot. If all of them listed every row, the
+   * markers need not be read.
    */
   private async unflushed(
     slot: number,
@@ -208,7 +215,8 @@ export class RowLists {
       some.reduce((sum, slot) => sum + (counts[slot - slots.from] as number), 0) <= MAX_LISTED;
     const disputed = [reported.differing, reported.disputed].find(isShort);
     if (disputed === undefined || disputed.length === 0) return counts;
-    // Usually the counts differ because one replica has not yet received an acknowledged deletion.
+    // The replicas disagree, usually because one has not yet received an acknowledged deletion. So list the rows of
+    // those slots and count them exactly.
     const exact = counts.slice();
     for (const slot of disputed) exact[slot - slots.from] = 0;
     let after: RowName | undefined;
@@ -226,9 +234,9 @@ export class RowLists {
   }
 
   /**
-   * Returns the highest count that any replica reports for each slot, or undefined if some slot had no quorum. Unlike
-   * the result of `counts`, this count is never 0 for a slot with an acknowledged row, even if one replica holds a
-   * deletion of that row that will never be chosen.
+   * Returns, for each slot, the highest number of live rows that any replica of a quorum reports, or undefined if some
+   * slot had no quorum. The number is never 0 for a slot with an acknowledged row. `counts` cannot promise that,
+   * because it honours a deletion that only one replica holds and that may never be chosen.
    */
   async highestCounts(slots: SlotRange, database: number): Promise<Uint32Array | undefined> {
     return (await this.reportedCounts(slots, database))?.highest;
@@ -273,8 +281,8 @@ export class RowLists {
     if (answers === undefined) return undefined;
     const resolution = await this.endLocks(answers);
     if (resolution === 'failed') return undefined;
-    // If any lock was removed, ask again to see the applied writes. Locks in the new answers can be ignored, because
-    // their transactions were undecided when the call began.
+    // If any lock was removed, its transaction's write may have just been applied, so ask the replicas again. Locks in
+    // the new answers can be ignored, because their transactions were undecided when the call began.
     return resolution === 'standing' ? answers : await this.askQuorums(slots, requestOf);
   }
 
@@ -350,9 +358,9 @@ export class RowLists {
   }
 
   private async askWithLocks(to: MemberId, request: AskRequest): Promise<ClientList | undefined> {
-    // The plain request, whose answer names no locks, is used only for a healthy member that is known to run an earlier
-    // release. A member that seems unreachable gets CLIENT_LIST whatever its release. If it answers after all, a plain
-    // answer could miss a committed transaction, whereas CLIENT_LIST at worst fails.
+    // CLIENT_LIST wraps the request, and makes the replica also report its locked rows. Earlier releases do not know
+    // it, so they get the bare request. The release of a member that seems unreachable is unknown, so it gets
+    // CLIENT_LIST: that at worst fails, whereas an answer without locks could miss a committed transaction.
     const isEarlierRelease = this.view.isHealthy(to) && !this.view.supports(to, 'client-lists');
     if (this.locks === undefined || isEarlierRelease) {
       const payload = await this.askOne(to, request);
@@ -368,7 +376,10 @@ export class RowLists {
     return new Promise((resolve) => this.ask(to, request, (payload) => resolve(payload && Uint8Array.from(payload))));
   }
 
-  /** Returns the slots to ask each member for, or undefined if too few replicas are left for some slot. */
+  /**
+   * Chooses a quorum of replicas for each slot, avoiding the members in `failed`. Returns the slots to request from
+   * each member, or undefined if some slot has too few replicas left.
+   */
   private quorums(slots: readonly number[], failed: ReadonlySet<MemberId>): Map<MemberId, number[]> | undefined {
     const chosen = new Map<Owners, readonly MemberId[] | undefined>();
     const byMember = new Map<MemberId, number[]>();
@@ -412,13 +423,18 @@ function slotsIn({ from, end }: SlotRange): number[] {
   return slots;
 }
 
-/** The highest version of a row, and the number of lists that have the row in any version. */
+/**
+ * A row in the highest version that any replica has listed, and the number of replicas that listed it in any version.
+ */
 interface MergedRow {
   row: ListedRow;
   lists: number;
 }
 
-/** Returns the live rows, sorted by name, up to the last name that every list covers. */
+/**
+ * Merges the replicas' lists, keeping the highest version of each row. Returns the live rows, sorted by name. If any
+ * list was truncated, the result ends at the earliest truncation, which is returned as `after`.
+ */
 function mergeLists(lists: readonly RowList[]): { readonly rows: MergedRow[]; readonly after: RowName | undefined } {
   let frontier: RowName | undefined;
   for (const { rows, complete } of lists) {

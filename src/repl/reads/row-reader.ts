@@ -8,8 +8,8 @@
  *    own write may have reached only one.
  * 4. The state of a large collection is only a reference to its elements. Use this node's copy if it has that version.
  *
- * The layers below treat such a reference like any other value. For reads, only this file replaces a reference by the
- * local copy. For writes, only change-runner.ts does.
+ * The replication protocols treat such a reference like any other value. Only this file (for reads) and
+ * change-runner.ts (for writes) replace it by the local copy of the collection.
  */
 
 import { baseOf, isDelta, isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
@@ -33,9 +33,9 @@ export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
 }
 
 /**
- * The result of a read that needs a large collection's elements on this node, if this node has no copy or a different
- * version. `isLarge` says that the collection is so large that it is normally copied in parts instead of being sent
- * whole (owner/row-copies.ts).
+ * The result of a read that needs the elements of a large collection, when this node has no copy of the collection or
+ * has another version. `isLarge` says that the collection is so large that replicas normally copy it in parts instead
+ * of sending it whole (owner/row-copies.ts).
  */
 export interface Elsewhere {
   readonly kind: 'elsewhere';
@@ -59,12 +59,12 @@ export class RowReader {
   }
 
   /**
-   * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the elements in this node's
-   * copy are guaranteed to match the returned state only during that callback. Later, the caller must check with
-   * `isHere`.
+   * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the caller reads the elements
+   * of a large collection from this node's own copy. That copy is guaranteed to match the returned state only during
+   * the callback; later, the caller must check with `isHere`.
    *
-   * Returns false, having done nothing, if `task` asks to join a series (pipelined reads that are sent together and
-   * take effect in order) and cannot. Only reads at `quorum` may ask to join one.
+   * A read at `quorum` may pass `task` to join a series of pipelined reads, which are sent together and take effect in
+   * order. If it cannot join, this method does nothing and returns false.
    */
   read(row: RowName, options: ReadOptions, done: (read: RowRead) => void, task?: SeriesRead): boolean {
     const { coordinator, levelRun, transactions } = this.options;
@@ -93,8 +93,8 @@ export class RowReader {
   }
 
   /**
-   * Whether a command handler can run on this state now. It can if the state is complete, or if it refers to a large
-   * collection in the version that this node stores.
+   * Whether a command handler can run on `state` at this node now. It can if the state contains the whole value, or if
+   * it refers to a large collection in the version that this node stores.
    */
   isHere(row: RowName, state: Uint8Array | undefined): boolean {
     return !isDelta(state) || this.ownCopy(row, baseOf(state)) !== undefined;
@@ -112,8 +112,8 @@ export class RowReader {
     const { version, state } = outcome;
     const own = this.ownCopy(row, version);
     if (own === undefined) return { kind: 'elsewhere', isLarge: this.options.coordinator.isCopied(state) };
-    // The local copy may still carry a lock that the read has already checked and removed from its result. In that
-    // case, remove the lock from the returned state too.
+    // This node's copy may still carry a transaction's lock that the read has already resolved and removed from its
+    // result. In that case, return the copy without the lock too.
     return { kind: 'done', version, state: isLockedState(own) && !isLockedState(state) ? unlockedState(own) : own };
   }
 
@@ -123,7 +123,7 @@ export class RowReader {
   }
 }
 
-/** Returns how many replicas a session's read has asked at this level. */
+/** Returns how many replicas a read at `level` asks. A session uses this to judge whether the result is new enough. */
 function reachOf(level: Level): Reach {
   if (level.name === 'session') return 'few';
   return level === QUORUM ? 'majority' : 'all';

@@ -43,24 +43,25 @@ import {
 import { runTreeJob } from './tree-job.ts';
 
 /**
- * The name under which a clean stop stores the slots that still await a comparison. See open-slots.ts for the format.
+ * The name of the durable value in which a clean shutdown stores the slots that anti-entropy still has to compare. See
+ * open-slots.ts for the format.
  */
 const OPEN_SLOTS = 'open-slots';
 
 /**
- * How long the first comparisons are delayed after a crash. Each node stores a ceiling that its timestamps do not
- * exceed. Until the clocks of all nodes have passed the ceilings of their previous runs, several nodes may coordinate
- * one row, and the writes of a repair would outbid each other's ballots.
+ * How long anti-entropy waits after a crash before its first comparison. Each node persists an upper bound on the
+ * timestamps that it issues. Until every node's clock has passed the bound from before the crash, several nodes may act
+ * as the coordinator of one row, and their repair writes would outbid each other's ballots.
  */
 const CRASH_DELAY_MS = 4_000;
 
 /**
- * The comparison of a member that may have missed writes waits while more hints than this are pending between that
- * member and this node. Delivering the hints will remove most differences anyway.
+ * Anti-entropy postpones the comparison with a member while more hints than this are pending between that member and
+ * this node. Delivering the hints will remove most differences anyway.
  */
 const MANY_HINTS = 1_000;
 
-/** How long a stopping node waits for a disk that may not respond. */
+/** How long a shutdown waits for the list of uncompared slots to be stored, in case the disk does not respond. */
 const STOP_WAIT_MS = 1_000;
 
 export interface AntiEntropyOptions
@@ -73,7 +74,10 @@ export interface AntiEntropyOptions
   writeDelayMs(): number;
   /** Returns false if the member is known to refuse writes, for example because its disk is full. */
   takesWrites(member: MemberId): boolean;
-  /** Called when a member has been compared in every slot in which it may have missed writes. */
+  /**
+   * Called when anti-entropy has compared `member` with another replica in every slot in which it may have missed
+   * writes.
+   */
   caughtUp(member: MemberId): void;
 }
 
@@ -83,7 +87,7 @@ export class AntiEntropy {
   private readonly table = new RangeTable();
   private readonly core: SchedulerCore;
   private readonly repair: RowRepair;
-  /** The continuations of the jobs that have yielded. */
+  /** For each priority whose comparison job has paused between two steps, the function that resumes the job. */
   private readonly suspended = new Map<Priority, () => void>();
   private readonly timer: WakeTimer;
   private readonly stopFollowing: () => void;
@@ -149,7 +153,10 @@ export class AntiEntropy {
 
   // --- sources of work -----------------------------------------------------------------------------------------------
 
-  /** Schedules a comparison of a member that may have missed writes in these slots, as when a hint was dropped. */
+  /**
+   * Schedules a comparison of `member` with another replica, because it may have missed writes in `slots`, for example
+   * when a hint was dropped.
+   */
   suspect(member: MemberId, slots: readonly number[]): void {
     const wasEmpty = this.open.isEmpty;
     this.open.openOwned(member, slots, this.options.view.topology);
@@ -169,7 +176,7 @@ export class AntiEntropy {
     this.pause(false);
   }
 
-  /** KV.REPAIR PAUSE and RESUME. */
+  /** Pauses or resumes the manual and periodic comparisons (KV.REPAIR PAUSE and RESUME). */
   pause(isPaused: boolean): void {
     this.core.isPaused = isPaused;
     this.wake();
@@ -251,7 +258,10 @@ export class AntiEntropy {
 
   // --- status --------------------------------------------------------------------------------------------------------
 
-  /** The state of the manual and periodic comparisons, for the current topology. */
+  /**
+   * When each range of slots was last compared with each other replica. The table is first brought up to date with the
+   * topology.
+   */
   get ranges(): RangeTable {
     const { topology, self } = this.options.view;
     this.table.follow(topology, self);
@@ -283,8 +293,8 @@ export class AntiEntropy {
   }
 
   /**
-   * The slots in which this node's rows may be incomplete, in ascending order. Each is either moving to this node, or
-   * awaits a comparison with a reachable member after writes may have been missed.
+   * The slots in which this node may lack rows, in ascending order. Such a slot is either moving to this node, or has
+   * yet to be compared with a reachable member because writes may have been missed.
    */
   get unverifiedSlots(): readonly number[] {
     const { view } = this.options;

@@ -5,7 +5,7 @@ import type { AskMember } from '../reads/row-lists.ts';
 import type { LackingRow } from './lacking-rows.ts';
 import type { TreeRequest } from './tree-answers.ts';
 
-/** The number of rows in one page of a comparison. */
+/** How many rows a replica lists in one answer when anti-entropy compares two replicas. */
 export const PAGE_ROWS = 1_024;
 
 /** What a comparison job (list-job.ts, tree-job.ts) needs from the node and from the scheduler. */
@@ -21,8 +21,8 @@ export interface JobDeps {
   /** Reports a row that one of the two replicas lacks, or has in an older version. */
   found(lacking: LackingRow): void;
   /**
-   * Ends a step of the job that took `workedMs`. Resolves when the scheduler grants the next step, at least `waitMs`
-   * later.
+   * Pauses the comparison job after a step of work that took `workedMs`. Resolves when the scheduler lets the job
+   * continue, at least `waitMs` later.
    */
   yieldStep(workedMs: number, waitMs?: number): Promise<void>;
 }

@@ -22,7 +22,10 @@ import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 
-/** The most repairs in progress. Each costs one small request, and a no-op write if the row is still missing. */
+/**
+ * The most rows that are repaired concurrently. Each repair costs one small request, and a no-op write if the replica
+ * still lacks the row.
+ */
 const WINDOW = 64;
 
 const FIRST_WAIT_MS = 500;
@@ -58,7 +61,7 @@ export class LackingRows {
     return this.byOwner.get(owner)?.size ?? 0;
   }
 
-  /** When to call `next`. Infinity means that nothing is due until `add` or `brought` is called. */
+  /** When `next` will have a row to repair. Infinity means that nothing is due until `add` or `brought` is called. */
   get wakeAtMs(): number {
     return this.underWay < WINDOW ? this.due.nextMs : Number.POSITIVE_INFINITY;
   }

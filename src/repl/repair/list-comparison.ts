@@ -23,7 +23,10 @@ import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/vers
 
 export type Side = 0 | 1;
 
-/** The replica on `side` lacks this version of the row, which the other replica has. */
+/**
+ * A difference between two compared replicas: the one identified by `side` lacks `version` of `row`, which the other
+ * one has.
+ */
 export interface Difference {
   readonly row: RowName;
   readonly version: Version;
@@ -44,7 +47,9 @@ interface Listed {
 export class ListComparison {
   private readonly sides: readonly [Listed, Listed] = [newList(), newList()];
 
-  /** The sides whose next page is needed. It is empty when the comparison is complete. */
+  /**
+   * Which of the two replicas must supply their next page of rows. The array is empty when the comparison is complete.
+   */
   get wanted(): Side[] {
     return ([0, 1] as const).filter((side) => {
       const { rows, next, isComplete } = this.sides[side];
@@ -52,12 +57,15 @@ export class ListComparison {
     });
   }
 
-  /** Returns the row after which this side's next page begins, or undefined for the first page. */
+  /** Returns the row after which the next page from the replica `side` must begin, or undefined for the first page. */
   after(side: Side): RowName | undefined {
     return this.sides[side].after;
   }
 
-  /** Takes the next page of a side that is in `wanted`, and returns the differences that the page reveals. */
+  /**
+   * Adds the next page of rows from the replica `side`, which must be in `wanted`. Returns the differences that the
+   * page reveals.
+   */
   take(side: Side, page: RowList): Difference[] {
     const list = this.sides[side];
     assert(list.next === list.rows.length, 'a new page must not replace rows that have not been compared');
@@ -99,10 +107,14 @@ function newList(): Listed {
 
 export interface ComparedLists {
   readonly clock: Clock;
-  /** Fetches the replica's page that begins after this row. Resolves to undefined if that fails. */
+  /**
+   * Fetches from the replica `side` the page of rows that follows the row `after`. Resolves to undefined on failure.
+   */
   page(side: Side, after: RowName | undefined): Promise<RowList | undefined>;
   found(difference: Difference): void;
-  /** Awaited after each round of requests, with the time that the round took. */
+  /**
+   * Throttles the comparison. It is awaited after each round of page requests; `workedMs` is how long the round took.
+   */
   pause(workedMs: number): Promise<void>;
 }
 

@@ -41,7 +41,7 @@ export interface Pair {
 export class OpenSlots {
   private readonly byMember = new Map<MemberId, Uint8Array>();
 
-  /** The number of open slots, counted once for each member. */
+  /** The number of slots that await a comparison, summed over all members. */
   get size(): number {
     let size = 0;
     for (const slots of this.byMember.values()) size += sumOf(slots);
@@ -56,7 +56,10 @@ export class OpenSlots {
     return [...this.byMember.keys()];
   }
 
-  /** Returns the open slots of the members that `isThere` selects. A slot may appear several times. */
+  /**
+   * Returns the slots that await a comparison of any member for which `isThere` is true. A slot may appear several
+   * times.
+   */
   slots(isThere: (member: MemberId) => boolean): number[] {
     return [...this.byMember].flatMap(([member, open]) => (isThere(member) ? slotsOf(open) : []));
   }
@@ -82,7 +85,7 @@ export class OpenSlots {
     }
   }
 
-  /** Marks every slot of this node as awaiting a comparison of each of the slot's other replicas. */
+  /** Marks all slots that this node stores as needing a comparison with each of their other replicas. */
   openAll({ slots }: Topology, self: MemberId): void {
     for (const [slot, { owners }] of slots.entries()) {
       if (!owners.current.includes(self)) continue;
@@ -91,8 +94,8 @@ export class OpenSlots {
   }
 
   /**
-   * Removes slots from those that await a comparison of `member`. The caller does so when the comparison begins, and
-   * opens the slots again if the comparison fails.
+   * Removes `slots` from those that await a comparison of `member`. The caller does so when the comparison begins, and
+   * adds the slots again if the comparison fails.
    */
   close(member: MemberId, slots: readonly number[]): void {
     const open = this.byMember.get(member);
@@ -121,15 +124,17 @@ export class OpenSlots {
       const isGained = !before.owners.current.includes(self) || before.owners.incoming.length === 0;
       const lost = before.owners.current.filter((id) => !current.includes(id));
       if (!isGained && !lost.some(isGone)) continue;
-      // When a replica was lost, each pair of remaining replicas needs one comparison. The lower id runs it.
+      // A replica was removed while it was down, so its hints are lost and the remaining replicas must be compared. Of
+      // each pair, the one with the lower id does that. A node that has gained the slot compares itself with all
+      // others.
       for (const id of current) if (id !== self && (isGained || self < id)) this.open(id, slot);
     }
     for (const member of this.members) this.closeLost(member, next);
   }
 
   /**
-   * Closes the slots that `member` no longer owns. The member may never be reachable again, so they would stay open
-   * forever.
+   * Cancels the pending comparisons of `member` in slots of which it is no longer a replica. The member may never be
+   * reachable again, so they would stay pending forever.
    */
   private closeLost(member: MemberId, { slots }: Topology): void {
     const lost: number[] = [];
@@ -140,8 +145,8 @@ export class OpenSlots {
   }
 
   /**
-   * Returns at most `limit` slots in which to compare `member` next, and the replica to compare it with. Returns
-   * undefined if each of the member's open slots is moving or has no other reachable replica.
+   * Chooses the next comparison for `member`: at most `limit` of the slots in which it may have missed writes, and the
+   * replica to compare it with. Returns undefined if each of those slots is moving or has no other reachable replica.
    */
   next(member: MemberId, topology: Topology, view: PairView, limit: number): Pair | undefined {
     const open = this.byMember.get(member);
@@ -162,7 +167,7 @@ export class OpenSlots {
     return against === undefined ? undefined : { member, against, slots };
   }
 
-  /** Returns the value to store at a clean stop. */
+  /** Encodes the slots that await a comparison, so that a clean shutdown can store them. */
   encode(): Uint8Array {
     const writer = new ByteWriter().u8(VERSION);
     for (const [member, open] of this.byMember) {
@@ -172,7 +177,9 @@ export class OpenSlots {
     return writer.finish();
   }
 
-  /** Opens the slots that the previous run stored. Returns false if that run did not stop cleanly. */
+  /**
+   * Restores the slots that awaited a comparison at the last shutdown. Returns false if that shutdown was not clean.
+   */
   load(value: Uint8Array | undefined): boolean {
     if (value === undefined || value[0] !== VERSION) return false;
     try {

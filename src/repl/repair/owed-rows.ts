@@ -14,13 +14,13 @@ import type { Env, Timer } from '../../env/env.ts';
 
 const TICK_MS = 500;
 
-/** The number of `TICK_MS` intervals between two requests to a member that has no rows for this node. */
+/** A member that has no rows to deliver to this node is asked again after this many intervals of `TICK_MS`. */
 const IDLE_TICKS = 20;
 
 interface Debt {
   /** The number of rows that the member has yet to deliver to this node; undefined until the member has answered. */
   rows: number | undefined;
-  /** The number of `TICK_MS` intervals until the next request. */
+  /** The number of `TICK_MS` intervals until the member is asked again. */
   ticks: number;
 }
 
@@ -28,8 +28,8 @@ export interface OwedRowsOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   /**
-   * Asks a member how many rows it has for this node (LACKING). `answered` receives undefined if the member does not
-   * respond or does not know the method.
+   * Asks a member how many rows it has yet to deliver to this node (the request LACKING). `answered` receives undefined
+   * if the member does not respond or does not know the request.
    */
   ask(member: MemberId, answered: (answer: Uint8Array | undefined) => void): void;
 }
@@ -44,7 +44,10 @@ export class OwedRows {
     this.timer = options.timers.every(TICK_MS, () => this.poll());
   }
 
-  /** The number of rows that reachable members have for this node. A member that has not answered yet counts as 1. */
+  /**
+   * The number of rows that reachable members have yet to deliver to this node, as hints or repairs. A member that has
+   * not answered yet counts as 1.
+   */
   get total(): number {
     let total = 0;
     for (const id of this.reachable()) total += this.debts.get(id)?.rows ?? 1;

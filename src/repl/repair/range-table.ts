@@ -9,12 +9,15 @@ import type { Topology } from '../../cluster/topology.ts';
 import { minOf } from '../../util/arrays.ts';
 import type { SlotRange } from '../owner/slot-list.ts';
 
-/** The number of consecutive slots in a range. */
+/** Anti-entropy compares slots in ranges of this many consecutive slots. */
 export const RANGE_SLOTS = 1_024;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
-/** Why a range could not be compared. KV.REPAIR STATUS shows these words; "building" refers to the Merkle trees. */
+/**
+ * Why a range of slots could not be compared with another replica. KV.REPAIR STATUS shows these words. "building" means
+ * that the Merkle trees are still being built.
+ */
 export type RangeBlocker = 'absent' | 'no answer' | 'moving' | 'building here' | 'building there';
 
 export interface RangeOutcome {
@@ -24,7 +27,10 @@ export interface RangeOutcome {
   readonly rowsDiffered?: number;
 }
 
-/** The part of a range that this node shares with one peer. Times are monotonic, and -Infinity means never. */
+/**
+ * The slots of one range that both this node and `member` store, and when the two last compared them. Times are from
+ * the monotonic clock, and -Infinity means never.
+ */
 export interface SharedRange {
   readonly member: MemberId;
   /** The first slot of the range. */
@@ -57,10 +63,13 @@ export class RangeTable {
   readonly counts = { rangesCompared: 0, rowsDiffered: 0 };
   /** The topology from which `all` was derived. */
   private topology: Topology | undefined = undefined;
-  /** The first slots of the ranges that KV.REPAIR START has named, and the time of that command. */
+  /** The pending KV.REPAIR START, if any: the first slot of each range that it covers, and the time of the command. */
   private requested: { readonly starts: ReadonlySet<number>; readonly atMs: number } | undefined = undefined;
 
-  /** Derives the ranges from the topology. A range keeps its history if its slots are unchanged. */
+  /**
+   * Recomputes from the topology which ranges of slots this node shares with each other replica. A range whose slots
+   * are unchanged keeps the record of its last comparison.
+   */
   follow(topology: Topology | undefined, self: MemberId): void {
     if (topology === this.topology) return;
     this.topology = topology;
@@ -82,7 +91,10 @@ export class RangeTable {
     this.endRequestIfDone();
   }
 
-  /** Requests a comparison of every range that has one of these slots. It replaces any earlier request. */
+  /**
+   * Requests a comparison of every range that contains one of `slots` (KV.REPAIR START). It replaces any earlier
+   * request.
+   */
   request(slots: readonly SlotRange[], nowMs: number): void {
     const starts = new Set<number>();
     for (const { from, end } of slots) for (let at = startOf(from); at < end; at += RANGE_SLOTS) starts.add(at);
@@ -94,12 +106,12 @@ export class RangeTable {
     this.requested = undefined;
   }
 
-  /** Returns whether the operator's request still waits for this range. */
+  /** Returns whether KV.REPAIR START has asked for this range, and the range has not been compared since. */
   isRequested({ from, comparedMs }: SharedRange): boolean {
     return this.requested?.starts.has(from) === true && comparedMs < this.requested.atMs;
   }
 
-  /** The progress of the operator's request, or undefined if there is none or it is complete. */
+  /** The progress of KV.REPAIR START, counted in ranges, or undefined if no such request is pending. */
   get progress(): { readonly done: number; readonly total: number; readonly sinceMs: number } | undefined {
     const { requested } = this;
     if (requested === undefined) return undefined;
@@ -108,13 +120,13 @@ export class RangeTable {
     return { done, total: wanted.length, sinceMs: requested.atMs };
   }
 
-  /** Records the outcome of a job that began at `startedMs`. */
+  /** Records the outcome of a comparison of `range` that began at `startedMs`. */
   record(range: SharedRange, startedMs: number, { blocker, rowsDiffered }: RangeOutcome): void {
     range.blocker = blocker;
     range.rowsDiffered = rowsDiffered ?? range.rowsDiffered;
     this.counts.rowsDiffered += rowsDiffered ?? 0;
     if (blocker !== undefined) return;
-    // A manual job may have overtaken a periodic job on the same range.
+    // Keep the later time: a manual comparison of this range may have begun after a periodic one and finished first.
     range.comparedMs = Math.max(range.comparedMs, startedMs);
     this.counts.rangesCompared++;
     this.endRequestIfDone();

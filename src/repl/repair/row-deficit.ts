@@ -19,7 +19,7 @@ export interface RowDeficitOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly ask: AskMember;
-  /** Returns the slots to count, in ascending order. */
+  /** Returns the slots in which this node may lack rows, in ascending order. */
   slots(): readonly number[];
 }
 
@@ -27,7 +27,7 @@ export class RowDeficit {
   private readonly options: RowDeficitOptions;
   private readonly timer: Timer;
   private isAsking = false;
-  /** The latest estimate. */
+  /** The latest estimate of how many rows this node lacks. */
   total = 0;
 
   constructor(options: RowDeficitOptions) {
@@ -48,7 +48,10 @@ export class RowDeficit {
     this.isAsking = false;
   }
 
-  /** Groups the slots by another reachable replica that can count their rows. */
+  /**
+   * Picks for each slot another reachable replica that can count its rows, and returns the slots grouped by that
+   * replica.
+   */
   private byOwner(): Map<MemberId, number[]> {
     const { view, slots } = this.options;
     const byOwner = new Map<MemberId, number[]>();

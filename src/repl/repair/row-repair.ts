@@ -27,7 +27,9 @@ export interface RowRepairDeps {
   writeNoOp(row: RowName, done: () => void): void;
   /** Whether the replica is reachable and accepts writes. */
   isWritable(owner: MemberId): boolean;
-  /** The repair of rows in these slots was abandoned, so the replica must be compared again. */
+  /**
+   * Called when the repair of the replica's rows in `slots` is given up, so that those slots are compared again later.
+   */
   abandoned(owner: MemberId, slots: Iterable<number>): void;
 }
 

@@ -46,15 +46,21 @@ export interface SchedulerLimits {
    * bursts, and recent writes may still be in flight.
    */
   readonly eventDelayMs: number;
-  /** The wait after an event job has failed, or when none of the waiting slots can be compared yet. */
+  /**
+   * The wait before a replica that may have missed writes is tried again, after its comparison failed or could not
+   * start.
+   */
   readonly eventRetryMs: number;
-  /** The time between two periodic comparisons of a range with one peer. */
+  /** The time between two periodic comparisons of the same range of slots with the same replica. */
   readonly periodMs: number;
-  /** The shortest time between two attempts to compare a range with one peer. */
+  /** The shortest time between two attempts to compare the same range of slots with the same replica. */
   readonly rangeRetryMs: number;
-  /** The pause after a step lasts `factor` times as long as its work took, and at least `minMs`. */
+  /**
+   * For each priority, how long a comparison job pauses after a step: `factor` times as long as the step took, and at
+   * least `minMs`.
+   */
   readonly pauses: Readonly<Record<Priority, { readonly factor: number; readonly minMs: number }>>;
-  /** How long a priority gives way to higher ones before it takes one step. */
+  /** How long a job waits for jobs of higher priority before it takes one step anyway, so that it does not starve. */
   readonly maxWaitMs: number;
   readonly maxLackingRows: number;
   /**
@@ -78,12 +84,12 @@ export const SCHEDULER_LIMITS: SchedulerLimits = {
   backlogPollMs: 10,
 };
 
-/** The cluster and this node, as they are at the moment of a step. */
+/** What the scheduler knows about the cluster and this node at the moment when it handles an event. */
 export interface SchedulerView {
   readonly topology: Topology | undefined;
   readonly self: MemberId;
   isHealthy(member: MemberId): boolean;
-  /** Whether it is worth comparing `member` now: it takes writes, and not many hints are pending for it. */
+  /** Whether it is worth comparing `member` now: it accepts writes, and only few hints are waiting to be delivered. */
   isRepairable(member: MemberId): boolean;
   /** The number of rows that were found to be missing and are not repaired yet. */
   readonly lackingRows: number;
@@ -101,7 +107,7 @@ export type SchedulerEvent =
    * comparison, `isPaused`, or the operator's request.
    */
   | { readonly kind: 'tick' }
-  /** A job has completed a step, and wants to wait for at least `waitMs`. */
+  /** A comparison job has completed a step that took `workedMs`, and wants to pause for at least `waitMs`. */
   | { readonly kind: 'yielded'; readonly priority: Priority; readonly workedMs: number; readonly waitMs: number }
   | { readonly kind: 'pair-finished'; readonly isCompared: boolean }
   | { readonly kind: 'range-finished'; readonly priority: RangePriority; readonly outcome: RangeOutcome };
@@ -116,7 +122,7 @@ export type SchedulerEffect =
 interface PriorityState {
   job: Job | undefined;
   isRunning: boolean;
-  /** The end of the pause after the last step. */
+  /** When the pause after the last step of this priority ends, so that the next step may begin. */
   readyAtMs: number;
 }
 
@@ -126,20 +132,29 @@ export class SchedulerCore {
   private readonly limits: SchedulerLimits;
   private readonly states: Record<Priority, PriorityState> = { event: idle(), manual: idle(), periodic: idle() };
   /**
-   * The earliest time at which the next job of priority `event` may start; undefined while no slot awaits such a job.
+   * The earliest time for the next comparison of a replica that may have missed writes; undefined while none is needed.
    */
   private eventsAtMs: number | undefined = undefined;
   private eventDelayMs: number;
-  /** The member of the last event job. Members take turns in the order of their ids. */
+  /**
+   * The member that was last compared because it may have missed writes. Such members take turns in the order of their
+   * ids.
+   */
   private lastMember = 0;
-  /** Set by KV.REPAIR PAUSE. It stops manual and periodic jobs after their current step, but not event jobs. */
+  /**
+   * Set by KV.REPAIR PAUSE. It stops manual and periodic comparisons after their current step. Comparisons of replicas
+   * that may have missed writes continue.
+   */
   isPaused = false;
-  /** The number of slots that event jobs have compared. */
+  /** The number of slots that have been compared because a replica may have missed writes. */
   slotsCompared = 0;
-  /** When the next `tick` is due. */
+  /** When the caller must next pass a `tick` event to `step`. */
   wakeAtMs = 0;
 
-  /** `firstEventDelayMs` replaces `limits.eventDelayMs` for the first burst of events. */
+  /**
+   * `firstEventDelayMs` replaces `limits.eventDelayMs` once, for the first comparison after missed writes. The caller
+   * makes it longer after a crash.
+   */
   constructor(options: { open: OpenSlots; ranges: RangeTable; limits: SchedulerLimits; firstEventDelayMs: number }) {
     this.open = options.open;
     this.ranges = options.ranges;
@@ -148,8 +163,9 @@ export class SchedulerCore {
   }
 
   /**
-   * The replicas and slots that the current event job compares. The job's slots were removed from `open` when it began.
-   * So if such a slot is opened again during the job, it is compared once more.
+   * The two replicas that are being compared because one may have missed writes, and the slots concerned. These slots
+   * were removed from the pending set `open` when the job began. So a slot that is added again during the job is
+   * compared once more.
    */
   get pair(): Pair | undefined {
     const { job } = this.states.event;
@@ -225,8 +241,8 @@ export class SchedulerCore {
         }
         state.isRunning = state.job !== undefined;
       }
-      // A priority also counts as busy during the pause after its step. The pause is meant to leave time for clients,
-      // so lower priorities must not use it up.
+      // A priority counts as busy while it has a job, and also during the pause after each step. The pause is meant to
+      // leave time for clients, so jobs of lower priority must not use it up.
       if (state.job !== undefined || !this.hasCome(state.readyAtMs, nowMs)) isHigherBusy = true;
     }
   }
@@ -262,7 +278,10 @@ export class SchedulerCore {
     return undefined;
   }
 
-  /** Picks the due range that was tried longest ago, so that ranges which keep failing do not hold up the others. */
+  /**
+   * Picks the next range of slots for a manual or periodic comparison. Of the ranges that are due, it takes the one
+   * that was tried longest ago, so that ranges which keep failing do not hold up the others.
+   */
   private nextRange(priority: RangePriority, view: SchedulerView, nowMs: number): Job | undefined {
     const { ranges, limits } = this;
     let next: SharedRange | undefined;

@@ -35,7 +35,7 @@ const DIGESTS = 1;
 const LEAVES_OF = 2;
 const ROWS = 3;
 
-/** The most slots whose leaves one request may ask for. */
+/** The most slots whose Merkle leaves one TREE request may ask for. */
 export const MAX_LEAF_SLOTS = 1_024;
 
 export type TreeRequest =
@@ -43,7 +43,7 @@ export type TreeRequest =
   | {
       readonly kind: 'rows';
       readonly slot: number;
-      /** A mask with one bit for each leaf. */
+      /** Selects the leaves of the slot's Merkle tree whose rows are to be listed, with one bit for each leaf. */
       readonly leaves: number;
       readonly limit: number;
       readonly after: RowName | undefined;
@@ -97,7 +97,10 @@ export class TreeAnswers {
     this.walk = options.walk;
   }
 
-  /** Answers a TREE request for slots that this node must own. Rejects with an `EngineError` if a read fails. */
+  /**
+   * Answers a request for Merkle hashes or for the rows under them (TREE). This node must be a replica of the requested
+   * slots. Rejects with an `EngineError` if a read fails.
+   */
   async answer(request: TreeRequest): Promise<Uint8Array> {
     if (request.kind === 'rows') return await this.rows(request);
     const { trees } = this;
@@ -132,7 +135,8 @@ export class TreeAnswers {
 }
 
 /**
- * Returns the slots whose digests differ or are unknown. Returns undefined if either answer is missing or malformed.
+ * Compares two replicas' Merkle digests of `slots`, and returns the slots whose digests differ or are not built yet.
+ * Returns undefined if either answer is missing or malformed.
  */
 export function unequalSlots(
   slots: readonly number[],
@@ -143,7 +147,10 @@ export function unequalSlots(
   return slots.filter((_, i) => isUnknownAt(here, 8 * i) || !isSameAt(here, there, 8 * i));
 }
 
-/** Returns whether the hash at this offset of an answer belongs to a slot whose tree was not built. */
+/**
+ * Returns whether the hash at offset `at` of a TREE answer is all ones, which means that the slot's Merkle tree is not
+ * built yet.
+ */
 export function isUnknownAt(answer: Uint8Array, at: number): boolean {
   return readU32(answer, at) === 0xffffffff && readU32(answer, at + 4) === 0xffffffff;
 }

@@ -43,7 +43,7 @@ export class TreeBuilder {
     this.options = options;
   }
 
-  /** The number of owned slots whose tree is not built. */
+  /** The number of slots that this node stores but has no Merkle tree for yet. */
   get missing(): number {
     let missing = 0;
     for (let slot = 0; slot < SLOT_COUNT; slot++) missing += Number(this.isMissing(slot));
@@ -96,7 +96,8 @@ export class TreeBuilder {
       if (step === lookup.ABSENT) filled = end;
       else if (step === lookup.FOUND) filled = slotOfHead(cursor.key);
     } catch (error) {
-      // The caller goes on to `build`, which handles the read error.
+      // Ignore a read error here. The caller then calls `build` for this slot, which reads it again and handles the
+      // error.
       if (!(error instanceof EngineError)) throw error;
     } finally {
       cursor.close();
@@ -110,7 +111,7 @@ export class TreeBuilder {
     return filled;
   }
 
-  /** Builds the slot's tree now. Resolves to false if the slot cannot be read. */
+  /** Builds the slot's Merkle tree now. Resolves to false if the slot cannot be read. */
   build(slot: number): Promise<boolean> {
     let building = this.building.get(slot);
     if (building === undefined) {

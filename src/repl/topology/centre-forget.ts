@@ -1,6 +1,7 @@
 /**
- * KV.FORGETCENTRE: the survivors remove the members of lost data centres, although they may have no majority of the
- * voters or of a slot's replicas. See docs/design/centres.md.
+ * KV.FORGETCENTRE: removes the members of permanently lost data centres from the cluster. The remaining members, the
+ * *survivors*, can do so even if they are not a majority of the topology's voters or of a slot's replicas. See
+ * docs/design/centres.md.
  *
  * ```
  * SURVEY   every survivor answers, and none reaches a lost member; a dry run ends here
@@ -9,9 +10,10 @@
  * SPREAD   every survivor puts the new document in force
  * ```
  *
- * Why the survivors agree on one document: after the fence, any quorum that a survivor can still complete includes a
- * surviving voter, and so intersects the quorum of all of them. A document that was chosen before the fence is either
- * known to a survivor, and is then adopted first, or never will be.
+ * Why the survivors agree on one topology document: after FENCE a survivor no longer talks to lost members, so any
+ * quorum that it can still complete includes a surviving voter. That quorum therefore intersects the one of CHANGE,
+ * which consists of all surviving voters. If a document was chosen before FENCE and a survivor knows it, it is adopted
+ * first. If no survivor knows it, none ever will.
  *
  * Every step is idempotent, so the command can be repeated at any survivor after a failure.
  */
@@ -42,13 +44,18 @@ import { slotsOf } from './topology-forget.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
-/** How long a survivor may take to answer. It may first have to fetch and store a topology document. */
+/**
+ * How long a surviving member may take to answer a request of KV.FORGETCENTRE. It may first have to fetch and store a
+ * topology document.
+ */
 const ANSWER_TIMEOUT_MS = 5_000;
 
-/** How long the command may take before it tells the operator to repeat it. */
+/** How long KV.FORGETCENTRE may take before it tells the operator to repeat it. */
 const COMMAND_TIMEOUT_MS = 20_000;
 
-/** The pause before the survivors are asked again, while this node fetches a newer document from one of them. */
+/**
+ * If a surviving member has a newer topology, this node waits this long to fetch it, and then asks all of them again.
+ */
 const CATCH_UP_MS = 100;
 
 export interface CentreForgetOptions {
@@ -60,13 +67,13 @@ export interface CentreForgetOptions {
   readonly hlc: Pick<Hlc, 'newest' | 'observe'>;
 }
 
-/** What the command has done, or would do. */
+/** What KV.FORGETCENTRE has done, or would do in a dry run. */
 export interface CentreReport extends Loss {
   readonly lost: readonly Member[];
   readonly survivors: readonly Member[];
 }
 
-/** The two sides of one topology document. */
+/** The members of one topology document, split into those in the lost data centres and those that survive. */
 interface Sides {
   readonly topology: Topology;
   readonly lost: readonly Member[];
@@ -103,13 +110,15 @@ export class CentreForget {
       const sides = await this.survey(centres, deadlineMs);
       if (changesFor(sides.topology, centres).length === 0) return reportOf(sides);
       const answers = await this.askAll(sides, 'fence');
-      // A survivor may still complete a round in which only lost voters have promised. This node's ballots must be
-      // higher than that round's.
+      // A surviving member may still complete a Paxos round for which only lost voters gave their promises. Advance
+      // this node's clock past every ballot that the survivors have issued, so that its own ballots outrank such a
+      // round.
       if (!hlc.observe(maxOf(answers.map(({ stamp }) => stamp)))) {
         throw new TopologyError('no-quorum', "a survivor's clock is ahead of this node's; repeat the command");
       }
       if (answers.some(({ epoch }) => epoch > sides.topology.epoch)) continue;
-      // A later document may have members that have not been asked. They must be fenced, or must fence, first.
+      // The register may hold a newer topology with other members, which have not been through the FENCE step. In that
+      // case change nothing, so that the loop starts over with those members.
       const isFenced = (topology: Topology): boolean => hasSameSides(topology, sides, centres);
       const next = await register.changeWith(
         (topology) => (isFenced(topology) ? survivingVoters(topology, sides.survivors) : topology.voters),
@@ -125,13 +134,17 @@ export class CentreForget {
     }
   }
 
-  /** Returns the sides of the newest document that any survivor has. Throws unless the centres may be declared lost. */
+  /**
+   * Asks all surviving members for their state, and returns the lost and the surviving members according to the newest
+   * topology that any of them has. Throws unless the data centres may be declared lost.
+   */
   private async survey(centres: readonly string[], deadlineMs: number): Promise<Sides> {
     while (this.nowMs() < deadlineMs) {
       const sides = this.sidesOf(centres);
       const answers = await this.askAll(sides, 'survey');
-      // Once one survivor has fenced a member there is no way back, so an interrupted command must be able to finish
-      // even if that member has returned.
+      // A reachable member shows that its data centre is not lost, unless a survivor has already fenced it (refuses it
+      // for good). Fencing cannot be undone, so an interrupted command must be able to finish even if that member has
+      // returned.
       const fenced = new Set(answers.flatMap((answer) => answer.fenced));
       const reachable = new Set(answers.flatMap((answer) => answer.reachable));
       const alive = sides.lost.find(({ identity }) => reachable.has(identity) && !fenced.has(identity));
@@ -166,7 +179,7 @@ export class CentreForget {
     return { topology, lost, survivors };
   }
 
-  /** Asks every survivor, this node included. Throws unless all of them answer. */
+  /** Sends a request to every surviving member, including this node. Throws unless all of them answer. */
   private async askAll({ lost, survivors }: Sides, kind: CentreRequest['kind']): Promise<CentreAnswer[]> {
     const { keeper } = this.options;
     for (const member of survivors) {
@@ -206,7 +219,10 @@ export class CentreForget {
 
   // --- as a survivor -----------------------------------------------------------------------------------------------
 
-  /** Handles LOST_CENTRE once the sender's document is in force here. Throws `DamagedError`. */
+  /**
+   * Handles a request from the node that runs KV.FORGETCENTRE (LOST_CENTRE). The answer waits until this node has
+   * caught up with the sender's topology epoch. Throws `DamagedError` if the request is malformed.
+   */
   readonly onRequest = ({ message }: Arrival, answer: Answer): void => {
     const request = decodeCentreRequest(message.payload);
     const fail = (error: unknown): void => answer(utf8(messageOf(error)), METHOD_FAILED);
@@ -237,7 +253,10 @@ export class CentreForget {
   }
 }
 
-/** Returns the changes that remove the centres' members. There are none while the rebalancer drains the last ones. */
+/**
+ * Returns the topology changes that declare the members of `centres` lost. A member that is already listed as lost and
+ * still owns slots needs no change, because the rebalancer is moving its slots away.
+ */
 function changesFor(topology: Topology, centres: readonly string[]): TopologyChange[] {
   const ids = membersIn(topology, centres)
     .filter((member) => !isListed(topology, member) || slotsOf(topology, member.id) === 0)
@@ -251,7 +270,10 @@ function isListed({ lost }: Topology, member: Member): boolean {
   return lost.some(({ identity }) => identity === member.identity);
 }
 
-/** A member that an earlier command has declared lost is no survivor, even if it is still being drained. */
+/**
+ * Returns the members outside `centres`. It leaves out those that an earlier KV.FORGETCENTRE has declared lost, which
+ * remain members while their slots are moved away.
+ */
 function survivorsOf(topology: Topology, centres: readonly string[]): Member[] {
   return topology.members.filter((member) => !centres.includes(member.dataCentre) && !isListed(topology, member));
 }
@@ -263,7 +285,11 @@ function hasSameSides(topology: Topology, { lost, survivors }: Sides, centres: r
   );
 }
 
-/** The lowest-numbered survivor always takes part, so that two commands share an acceptor even if no voter survives. */
+/**
+ * Returns the acceptors for the topology change that declares a data centre lost: all surviving voters, each of which
+ * must accept. The survivor with the lowest id is always included, so that two concurrent commands share an acceptor
+ * even if no voter survives.
+ */
 function survivingVoters({ voters }: Topology, survivors: readonly Member[]): Owners {
   const ids = survivors.map(({ id }) => id);
   const lowest = minOf(ids);

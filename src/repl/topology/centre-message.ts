@@ -15,19 +15,19 @@ import type { NodeName } from '../../cluster/swim-message.ts';
 const KINDS = ['survey', 'fence'] as const;
 
 export interface CentreRequest {
-  /** A survey changes nothing. */
+  /** `survey` only asks about the members in `names`. `fence` also makes the receiver refuse them permanently. */
   readonly kind: (typeof KINDS)[number];
   readonly names: readonly NodeName[];
 }
 
 export interface CentreAnswer {
-  /** The epoch of the newest chosen document that the survivor knows. */
+  /** The epoch of the newest topology document that the answering member knows to be chosen. */
   readonly epoch: number;
-  /** An upper bound of the ballots that the survivor has issued. */
+  /** A timestamp at least as high as every ballot that the answering member has issued. */
   readonly stamp: number;
-  /** Those of the request's members that the survivor can reach. */
+  /** The members named in the request that the answering member can reach. */
   readonly reachable: readonly NodeName[];
-  /** Those of the request's members that the survivor refuses already. */
+  /** The members named in the request that the answering member already refuses as lost. */
   readonly fenced: readonly NodeName[];
 }
 

@@ -30,8 +30,8 @@ export interface LargeRow {
 }
 
 /**
- * Returns the first such value that exceeds `maxBytes`, or undefined if there is none. A value that grows during
- * the scan may be missed. Rejects with an `EngineError` if a read fails.
+ * Returns the first live value that is stored in a single record and exceeds `maxBytes`, or undefined if there is none.
+ * A value that grows during the scan may be missed. Rejects with an `EngineError` if a read fails.
  */
 export async function findLargeRow(
   deps: { readonly store: Store; readonly timers: Env['timers']; readonly keyspace: Pick<Keyspace, 'isFlushed'> },

@@ -41,8 +41,9 @@ export class LostMembers {
   }
 
   /**
-   * Once members have been lost, a node that claims to be in this cluster but is not in the document may have joined
-   * the lost side. A node that has just joined this side is admitted as soon as its document arrives here.
+   * Decides how the bus treats a node that connects. After a data centre has been declared lost, a node that claims to
+   * be in this cluster but is not in the topology is `unknown`, because it may have joined the lost members' side. A
+   * node that has just joined the surviving side is admitted as soon as the topology that lists it arrives here.
    */
   admission(name: NodeName, clusterId: string | undefined): Admission {
     const { topology } = this.keeper;
@@ -53,7 +54,10 @@ export class LostMembers {
     return hasLost && clusterId === topology.clusterId ? 'unknown' : 'guest';
   }
 
-  /** Returns the voters without those that are fenced. */
+  /**
+   * Returns the topology's voters without those that this node refuses because their data centre is being declared
+   * lost.
+   */
   surviving(voters: Owners): Owners {
     if (this.fenced.size === 0) return voters;
     const survives = (id: number): boolean => !this.fenced.has(this.keeper.nameOf(id));

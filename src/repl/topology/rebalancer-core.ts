@@ -35,8 +35,8 @@ export interface RebalancerLimits {
   readonly firstSlots: number;
   readonly movingSlots: number;
   /**
-   * The batch of moving slots doubles if its moves took less than this time, and halves if they took over four times as
-   * long.
+   * The number of slots that move at the same time doubles if the last batch of moves took less than this time. It
+   * halves if the batch took over four times as long.
    */
   readonly batchTimeMs: number;
   /** How many moves this node runs at once. Moves that start in the same tick share their messages (slot-moves.ts). */
@@ -46,11 +46,15 @@ export interface RebalancerLimits {
    * time of one another are covered by one plan.
    */
   readonly planDelayMs: number;
-  /** The delay before the first plan if the cluster looks balanced already, as it does after a restart. */
+  /**
+   * The delay before the rebalancer first plans slot moves if the cluster looks balanced already, as after a restart.
+   */
   readonly balancedDelayMs: number;
   /** The delay before a failed move is retried. */
   readonly retryMs: number;
-  /** A move is cancelled once its incoming replicas have been down this long. Until then, writes to the slot fail. */
+  /**
+   * A slot move is cancelled once its incoming replicas have been down this long. Until then, writes to the slot fail.
+   */
   readonly cancelAfterMs: number;
 }
 
@@ -98,7 +102,7 @@ interface Running {
 export class RebalancerCore {
   private readonly limits: RebalancerLimits;
   private view: RebalancerView | undefined = undefined;
-  /** The topology document from which `queue` was built. */
+  /** The topology document from which `queue`, the list of slot moves to run, was built. */
   private seen: Topology | undefined = undefined;
   /** The moves that the topology document lists and that this node has yet to run. */
   private queue: Running[] = [];
@@ -113,7 +117,7 @@ export class RebalancerCore {
   /** The epoch of the topology document for which the moves in `planned` were computed. */
   private plannedIn = 0;
   private membersSeen = '';
-  /** The topology document from which the fingerprint `membersSeen` was computed. */
+  /** The topology document from which `membersSeen`, a fingerprint of the members and their weights, was computed. */
   private membersIn: Topology | undefined = undefined;
   private planAtMs = 0;
   private readonly unhealthySinceMs = new Map<MemberId, number>();
@@ -121,7 +125,7 @@ export class RebalancerCore {
   private batch: number;
   private begunMs = 0;
   private changing = false;
-  /** Whether the topology change in progress cancels moves. If so, the moves must be planned again afterwards. */
+  /** Whether the topology change in progress cancels slot moves. If so, the moves must be planned again afterwards. */
   private cancelling = false;
   private effects: RebalancerEffect[] = [];
 
@@ -135,7 +139,7 @@ export class RebalancerCore {
     return { moving: this.moving, planned: this.planned?.length ?? 0 };
   }
 
-  /** `nowMs` is a time on the monotonic clock. */
+  /** Handles one event, and returns the effects that the caller must carry out. `nowMs` is on the monotonic clock. */
   step(event: RebalancerEvent, nowMs: number): RebalancerEffect[] {
     switch (event.kind) {
       case 'look':
@@ -241,8 +245,8 @@ export class RebalancerCore {
   }
 
   /**
-   * Proposes the next change of the topology document, if one is needed. `isMoved` is true if the only thing that has
-   * happened since the last call is that one move has ended.
+   * Proposes the next change of the topology document, if one is needed: it may finish, start or cancel slot moves, or
+   * change the voters. `isMoved` is true if the only event since the last call is the end of one slot move.
    */
   private change(view: RebalancerView, isMoved: boolean, nowMs: number): void {
     const isEnded = this.running.size === 0 && this.queue.length === 0;
@@ -292,7 +296,8 @@ export class RebalancerCore {
       if (canBegin) taken.push(move);
       left.push(move);
     }
-    // The returned moves stay in the plan until they appear in the topology document.
+    // Moves that are about to start stay in `planned` until the topology document lists them, because the change that
+    // starts them may fail.
     this.planned = left;
     return taken;
   }
@@ -358,9 +363,9 @@ function isInPlace({ members, slots }: Topology): boolean {
 type VoterStep = 'finish' | Extract<TopologyChange, { kind: 'start-voters' }>;
 
 /**
- * Whether the topology's voters should change to `to`. Growing to an even number of voters is worse than not growing,
- * because a majority then needs one more voter. So such a step starts only if the next voter to be added, which makes
- * the number odd again, is healthy too.
+ * Returns whether the set of members that vote on the topology should change to `to` now. Growing to an even number of
+ * voters reduces availability, because a majority then needs one more voter. So such a step starts only if the voter to
+ * be added after it, which makes the number odd again, is healthy too.
  */
 function canGoOn(view: RebalancerView, to: readonly MemberId[]): boolean {
   const { topology } = view;
@@ -394,8 +399,9 @@ function fingerprintOf(topology: Topology): string {
 }
 
 /**
- * Returns a plan, which is a function from a topology document to the changes to make. The plan keeps only those wanted
- * changes that are still possible and necessary in the document that it is given.
+ * Returns a function that, given a topology document, lists the changes to make to it. The document may be newer than
+ * the one from which `wanted` was derived, so the function keeps only the changes that are still possible and
+ * necessary.
  */
 function changing(wanted: {
   readonly finish: ReadonlyMap<number, number>;

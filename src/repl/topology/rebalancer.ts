@@ -10,7 +10,7 @@ import { type RebalancerEffect, RebalancerCore, type RebalancerLimits } from './
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
-/** The interval of the periodic step, which notices changes in the members' health. */
+/** How often the rebalancer looks at the cluster, in order to notice changes in the members' health. */
 export const LOOK_INTERVAL_MS = 250;
 
 /** The delay before a failed change of the topology document is retried. */
@@ -53,7 +53,10 @@ export class Rebalancer {
     this.timer = this.env.timers.every(LOOK_INTERVAL_MS, () => this.look());
   }
 
-  /** How many slots are moving, and how many are planned to move. Only the acting rebalancer tracks this. */
+  /**
+   * How many slots are moving, and how many are planned to move. Only the node that acts as the cluster's rebalancer
+   * tracks this.
+   */
   get progress(): { readonly moving: number; readonly planned: number } {
     return this.core.progress;
   }

@@ -1,4 +1,7 @@
-/** Switches a stored feature on for the whole cluster, by adding it to the topology document. */
+/**
+ * Enables a feature that changes what nodes store, for the whole cluster, by adding it to the topology document. Every
+ * member's release must support the feature.
+ */
 
 import type { Bus } from '../../cluster/bus.ts';
 import { type Feature, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
@@ -8,7 +11,10 @@ import type { FeatureAgreement } from '../../keyspace/rows/features.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
-/** Shorter than the default request timeout, so that the waiting write can still finish or fail in time. */
+/**
+ * How long enabling a feature may take. The client's write that needs the feature waits meanwhile, so this is shorter
+ * than the default request timeout.
+ */
 const SWITCH_TIMEOUT_MS = 3_000;
 
 export interface TopologyFeaturesOptions {
@@ -43,7 +49,10 @@ export class TopologyFeatures implements FeatureAgreement {
     await register.change((topology) => this.plan(topology, feature), monotonicMs(env.clock) + SWITCH_TIMEOUT_MS);
   }
 
-  /** The members are checked again, because one may have joined since. */
+  /**
+   * Returns the topology change that enables `feature`. It checks again that all members support the feature, because a
+   * member may have joined since `add` checked.
+   */
   private plan(topology: Topology, feature: Feature): TopologyChange[] {
     if (topology.features.includes(feature)) return [];
     const obstacle = this.obstacleIn(topology, feature);
@@ -52,8 +61,9 @@ export class TopologyFeatures implements FeatureAgreement {
   }
 
   /**
-   * A member that is down counts with the capabilities that it announced last, so that one failed node does not block
-   * the first use of a feature. If it comes back with an earlier release, the others refuse it in the handshake.
+   * Returns why `feature` cannot be enabled, or undefined if every member supports it. A member that is down is judged
+   * by the capabilities that it last announced, so that one failed node does not block the first use of a feature. If
+   * that member comes back with an earlier release, the others refuse it in the handshake.
    */
   private obstacleIn({ members }: Topology, feature: Feature): string | undefined {
     const { keeper, bus } = this.options;

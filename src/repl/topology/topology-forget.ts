@@ -55,7 +55,10 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
   }
 }
 
-/** Throws if the removal could never finish, because the majority that it needs is in an unreachable data centre. */
+/**
+ * Throws if CLUSTER FORGET could never finish, because it needs a majority of the voters or of a slot's replicas, and
+ * too many of those are in an unreachable data centre.
+ */
 function checkCentres(topology: Topology, member: Member, isHealthy: (id: number) => boolean): void {
   const centres = unreachableCentres(topology, isHealthy);
   const { stopsTopology, slotsStopped } = lossOf(topology, membersIn(topology, centres));
@@ -67,7 +70,7 @@ function checkCentres(topology: Topology, member: Member, isHealthy: (id: number
   );
 }
 
-/** Returns a plan that sets the member's weight to 0, so that the rebalancer moves its slots away. */
+/** Returns a topology change that sets the member's weight to 0, so that the rebalancer moves its slots away. */
 export function draining(name: NodeName): TopologyPlan {
   return (topology) => {
     const member = topology.members.find((each) => each.identity === name);
@@ -79,7 +82,10 @@ export function draining(name: NodeName): TopologyPlan {
   };
 }
 
-/** Returns a plan for the next step of a removal: first the member stops being a voter, then it is removed. */
+/**
+ * Returns the next topology change in the removal of a member: first the member stops being a voter, then it is
+ * removed.
+ */
 export function removing(name: NodeName): TopologyPlan {
   return (topology): TopologyChange[] => {
     const member = topology.members.find((each) => each.identity === name);

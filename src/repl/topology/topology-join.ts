@@ -60,7 +60,7 @@ function encodeJoin(request: JoinRequest): Uint8Array {
   return writer.text(host).text(rack).text(dataCentre).finish();
 }
 
-/** Throws `DamagedError`. */
+/** Decodes a JOIN request. Throws `DamagedError` if it is malformed. */
 function decodeJoin(bytes: Uint8Array): JoinRequest {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== VERSION) throw new DamagedError('unknown version of a JOIN request');
@@ -88,7 +88,7 @@ function decodeJoin(bytes: Uint8Array): JoinRequest {
   return { kind, holdsKeys, entry };
 }
 
-/** Returns a plan that adds the node to the topology document, or updates its entry if it is a member already. */
+/** Returns a topology change that adds the node as a member, or updates its entry if it is a member already. */
 function entering(entry: Entry, capabilities: CapabilitySet | undefined): TopologyPlan {
   return (topology: Topology): TopologyChange[] => {
     const known = topology.members.find((member) => member.identity === entry.identity);
@@ -96,7 +96,8 @@ function entering(entry: Entry, capabilities: CapabilitySet | undefined): Topolo
     if (topology.members.length >= MAX_MEMBERS) {
       throw new TopologyError('refused', `the cluster has ${MAX_MEMBERS} members already`);
     }
-    // The handshake checks this too, but a feature may have been switched on since.
+    // The node must support every feature that the cluster uses. The bus handshake has checked this, but a feature may
+    // have been enabled since.
     const missing = missingFeature(topology.features, capabilities);
     if (missing !== undefined) {
       throw new TopologyError('refused', `the cluster uses the feature ${missing}, which needs a later release`);
@@ -112,8 +113,8 @@ function entering(entry: Entry, capabilities: CapabilitySet | undefined): Topolo
 }
 
 /**
- * Returns a plan that updates a member's entry in the topology document. If the member's weight is 0 there, it stays 0,
- * because the member is being drained.
+ * Returns a topology change that updates a member's entry, such as its address. If the member's weight is 0 in the
+ * topology, it stays 0, because the member's slots are being moved away.
  */
 function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
   return (topology) => {
@@ -148,8 +149,8 @@ export interface TopologyJoinOptions {
   /** Scans this node's data. Resolves to the reason why the data cannot be replicated, or to undefined if it can. */
   whyAlone(): Promise<string | undefined>;
   /**
-   * Returns the reason why an earlier SWAPDB prevents replication, or undefined if none does. Unlike `whyAlone`, this
-   * check needs no scan of the data.
+   * Returns why this node's data cannot be replicated because a client has run SWAPDB, or undefined if that is no
+   * obstacle. Unlike `whyAlone`, this check needs no scan of the data.
    */
   whySwapped(): string | undefined;
 }
@@ -158,8 +159,8 @@ export interface TopologyJoinOptions {
 export const RESTORED_POLICIES = 'restored-policies';
 
 /**
- * How long the result of the scan for data that cannot be replicated (`whyAlone`) is reused. The result is kept because
- * a joining node may time out during the scan and ask again.
+ * Before a single node admits another, it scans its data for values that cannot be replicated (`whyAlone`). A clean
+ * result is reused for this long, because the joining node may time out during the scan and ask again.
  */
 const SCAN_VALID_MS = 60_000;
 
@@ -219,7 +220,10 @@ export class TopologyJoin {
     }
   }
 
-  /** A drained member keeps weight 0 even if its configuration now has another weight, so warn the operator. */
+  /**
+   * Warns the operator if the topology gives this node weight 0 although its configuration has a positive weight. A
+   * member that has been drained of its slots keeps weight 0, whatever its configuration says.
+   */
   private warnOfNoWeight({ members }: Topology): void {
     const own = members.find(({ id }) => id === this.keeper.self);
     if (own?.weight !== 0 || this.options.entry.weight === 0) return;
@@ -292,14 +296,14 @@ export class TopologyJoin {
     const isMember = keeper.topology?.members.some((member) => member.identity === entry.identity) === true;
     if (holdsKeys && !isMember) throw new TopologyError('refused', 'a node that has keys of its own cannot join');
     if (!isMember && keeper.topology?.members.length === 1) {
-      // SWAPDB is checked separately, because the result of `whyAlone` is cached and a client may have run SWAPDB
-      // since.
+      // Refuse the join if this node's data cannot be replicated. `whyAlone` caches its result, and a client may have
+      // run SWAPDB since, so SWAPDB is checked separately.
       const reason = (await this.whyAlone()) ?? this.options.whySwapped();
       if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     }
     const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity));
-    // A node that is already a member gets its answer without a change of the topology, unless its entry differs. It
-    // may have crashed while it joined, and a change might need the vote of that very node.
+    // If the node is already a member and its entry is unchanged, answer without changing the topology. The node may
+    // have crashed while it joined, and a topology change might need the vote of that very node.
     let topology = must(keeper.topology, 'a member has a document');
     if (plan(topology).length > 0) {
       topology = await this.options.register.change(plan, this.deadlineMs());

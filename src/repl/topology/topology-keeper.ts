@@ -44,7 +44,10 @@ const FETCH_TIMEOUT_MS = 2_000;
 /** The delay before a failed attempt to fetch or to store a topology document is retried. */
 const FETCH_RETRY_MS = 100;
 
-/** After this many failed fetches, this node stops trying to get an epoch's document until a peer mentions it again. */
+/**
+ * After this many failed attempts to fetch a newer topology document, this node gives up until a peer mentions that
+ * epoch again.
+ */
 const MAX_FETCHES = 20;
 
 /**
@@ -52,7 +55,7 @@ const MAX_FETCHES = 20;
  */
 const MAX_SOURCES = 8;
 
-/** The maximum number of requests that wait for a newer epoch. */
+/** The most requests that may wait for this node to catch up with a newer topology epoch. */
 const MAX_AWAITING = 100_000;
 
 /** A name that no node has. */
@@ -83,16 +86,18 @@ export class TopologyKeeper implements ClusterView {
   /** The members in other data centres than this node's. */
   private remote: readonly Member[] = [];
   /**
-   * The document of the single-node cluster that this node is leaving. It is set by `withdraw`, and cleared when the
-   * next document takes effect.
+   * The topology of the single-node cluster that this node is leaving in order to join another. It is set by
+   * `withdraw`, and cleared when the next topology takes effect.
    */
   private former: Topology | undefined = undefined;
-  /** An index from slots to replicas for `topology` or `former`, built on first use. */
+  /**
+   * An index from each slot to its replicas in the current topology (or else in `former`). It is built on first use.
+   */
   private bySlot: OwnersBySlot | undefined = undefined;
   /** The newest topology document known to be chosen. This node starts to use it as soon as it is durable. */
   private newest: Topology | undefined = undefined;
   private persisting = false;
-  /** The highest epoch that a peer has mentioned. `sources` lists the peers that have it. */
+  /** The highest topology epoch that a peer has mentioned. `sources` lists the peers from which it can be fetched. */
   private wanted = 0;
   private sources: NodeName[] = [];
   private fetching = false;
@@ -138,8 +143,9 @@ export class TopologyKeeper implements ClusterView {
   }
 
   owners(slot: number): Owners {
-    // While this node is leaving its single-node cluster, work that began earlier may still ask for replicas. `former`
-    // then names this node as the only replica, and this node refuses the work.
+    // While this node is leaving its single-node cluster, it has no topology, but requests that began earlier may still
+    // ask for a slot's replicas. They get the old topology (`former`), in which this node is the only replica, and this
+    // node then refuses them.
     const topology = must(this.topology ?? this.former, 'owners are known once there is a document');
     return slot === LOCAL_PREFIX ? topology.voters : (this.bySlot ??= new OwnersBySlot(topology.slots)).of(slot);
   }
@@ -212,7 +218,7 @@ export class TopologyKeeper implements ClusterView {
 
   /**
    * Calls `run` once this node uses a topology document of `epoch` or later, possibly at once. Returns false if too
-   * many callers are waiting. This method does not fetch the document, so call `heard` too.
+   * many callers are waiting. This method only waits; the caller must also call `heard`, which fetches the document.
    */
   reach(epoch: number, run: () => void): boolean {
     if (epoch <= this.epoch) run();
@@ -272,13 +278,15 @@ export class TopologyKeeper implements ClusterView {
     return topology;
   }
 
-  /** Undoes `withdraw`. */
+  /**
+   * Returns this node to its former single-node cluster after it has failed to join another. This undoes `withdraw`.
+   */
   restore(topology: Topology): void {
     this.newest = topology;
     this.enforce(topology);
   }
 
-  /** Returns the encoded document, which is cached. */
+  /** Returns the topology document in encoded form. The encoding is cached. */
   bytesOf(topology: Topology): Uint8Array {
     let bytes = this.encoded.get(topology);
     if (bytes === undefined) {
@@ -345,9 +353,10 @@ export class TopologyKeeper implements ClusterView {
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
     const centre = this.members.get(this.self)?.dataCentre;
     this.remote = next.members.filter(({ dataCentre }) => dataCentre !== centre);
-    // A node that CLUSTER FORGET has removed (`self` is 0) owns nothing. It counts as `isShared`, so that it sends
-    // every request to the members. The only survivor of a lost data centre counts too, because its rows may have locks
-    // and open journals, which only the replicated path resolves.
+    // `isShared` sends requests through the replication protocols instead of straight to local storage. That also
+    // applies to a node that CLUSTER FORGET has removed (`self` is 0): it owns nothing, so it must ask the members. And
+    // it applies to the only survivor after the loss of a data centre: its rows may still have transaction locks and
+    // open lease journals, which only those protocols resolve.
     const isMoving = next.slots.some(({ owners }) => owners.incoming.length > 0);
     this.isShared = next.members.length > 1 || isMoving || this.self === 0 || next.lost.length > 0;
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
@@ -408,7 +417,10 @@ export class TopologyKeeper implements ClusterView {
   }
 }
 
-/** Whether `next` lists all members that `known` lists as lost. If not, a lost data centre has made it on its own. */
+/**
+ * Returns false if the topology `next` is newer than `known` but omits a member that `known` lists as lost. Such a
+ * topology was produced by a data centre that was declared lost and kept running, so it must be ignored.
+ */
 function knowsLosses(next: Topology, known: Topology): boolean {
   const listed = new Set(next.lost.map(({ identity }) => identity));
   return next.epoch <= known.epoch || known.lost.every(({ identity }) => listed.has(identity));

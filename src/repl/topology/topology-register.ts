@@ -83,14 +83,19 @@ interface Planned {
 }
 
 type Reply =
-  /** The new document is chosen. `refusals` has, for each plan, its error if it was refused and otherwise undefined. */
+  /**
+   * This node's new topology document was chosen. `refusals` has one element for each submitted change: its error if it
+   * was refused, and otherwise undefined.
+   */
   | { readonly kind: 'done'; readonly topology: Topology; readonly refusals: readonly (TopologyError | undefined)[] }
-  /** Another proposer's document is chosen. This node runs its plans again once it has adopted that document. */
+  /**
+   * Another proposer's topology document was chosen. This node must adopt it, and then propose its own changes again.
+   */
   | { readonly kind: 'again'; readonly topology: Topology };
 
 /**
- * The proposer of the topology document. Unlike the proposer of a row, it never tries to find out whether an uncertain
- * proposal was chosen, because the plans are idempotent and can simply run again.
+ * The CASPaxos proposer of the topology document. Unlike the proposer of a row, it never tries to find out whether an
+ * uncertain proposal was chosen, because topology changes are idempotent and can simply be proposed again.
  */
 class DocumentRegister extends RegisterCore<Uint8Array, readonly Planned[], Reply> {
   protected override mayAskAgain(): boolean {
@@ -117,10 +122,10 @@ export class TopologyRegister {
   private readonly hlc: Hlc;
   private readonly core: DocumentRegister;
   /**
-   * The topology document on which the current attempt builds. The attempt asks the voters that this document names.
+   * The topology document on which the current proposal builds. The voters that it names are the proposal's acceptors.
    */
   private basis: Topology | undefined = undefined;
-  /** Replaces the document's voters while `changeWith` runs. */
+  /** While `changeWith` runs, returns the acceptors to ask instead of the topology's voters. */
   private acceptorsOf: ((topology: Topology) => Owners) | undefined = undefined;
   private waiting: Planned[] = [];
   /** Whether a batch of changes is being proposed, or is chosen and waits for this node to store the new document. */
@@ -148,7 +153,8 @@ export class TopologyRegister {
           this.basis = must(keeper.topology, 'only a member changes the topology');
           return this.acceptorsOf?.(this.basis) ?? this.basis.voters;
         },
-        // No check is needed here: requests carry the epoch of `basis`, and a voter at a later epoch answers `stale`.
+        // A proposal that is built on an outdated topology needs no check here. Its requests carry that topology's
+        // epoch, and a voter with a later epoch refuses them as `stale`.
         mayAccept: () => true,
         held: () => voter.held(),
         run: (_row, batches, value) => this.run(batches, value),
@@ -173,8 +179,10 @@ export class TopologyRegister {
   }
 
   /**
-   * Like `change`, but asks other acceptors than the document's voters. So do this node's other changes meanwhile, which
-   * would otherwise hold this one up. Requires: the acceptors' quorum intersects every quorum that can still form.
+   * Like `change`, but proposes the change to the members that `acceptorsOf` returns instead of to the topology's
+   * voters. Until it ends, this node's other changes go to those acceptors too, because they would otherwise wait for
+   * the voters and hold this change up. The caller must ensure that a quorum of these acceptors intersects every quorum
+   * of voters that can still form.
    */
   async changeWith(
     acceptorsOf: (topology: Topology) => Owners,
@@ -198,7 +206,7 @@ export class TopologyRegister {
     this.waits.clear();
   }
 
-  /** Proposes all waiting plans as one batch, unless a batch is in progress. */
+  /** Proposes all waiting topology changes as one batch, unless a batch is in progress. */
   private begin(): void {
     if (this.isBusy || this.isClosed) return;
     const nowMs = this.nowMs();
@@ -284,7 +292,8 @@ export class TopologyRegister {
         case 'reply':
           if (effect.outcome.kind === 'done') this.take(effect.change, effect.outcome.reply);
           else {
-            // The outcome is unknown, or there was no quorum. The plans run again and do whatever is left.
+            // The outcome is unknown, or there was no quorum. Queue the changes again. They are idempotent, so the
+            // retry does only what is still missing.
             this.waiting = [...effect.change, ...this.waiting];
             this.goOn(RETRY_MS);
           }
@@ -345,8 +354,9 @@ export class TopologyRegister {
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
 /**
- * Applies every plan that is possible. `next` is the document of the next epoch, or `topology` itself if nothing
- * changes. `refusals` has, for each plan, its error if it was refused and otherwise undefined.
+ * Applies the changes of all `plans` to `topology`, skipping each plan that is impossible. `next` is the document of
+ * the next epoch, or `topology` itself if nothing changes. `refusals` has, for each plan, its error if it was skipped
+ * and otherwise undefined.
  */
 export function applyPlans(
   topology: Topology,

@@ -47,7 +47,7 @@ export const TOPOLOGY_ROW: RowName = Buffer.from(localKey('topology')).toString(
 
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
-/** The part of the topology keeper that a voter uses. */
+/** What a voter needs to know about this node's current topology. `TopologyKeeper` implements it. */
 export interface VoterView {
   readonly epoch: number;
   readonly clusterId: string | undefined;
@@ -62,12 +62,12 @@ export interface VoterOptions {
   readonly log: Log;
   /**
    * A version at least as high as every ballot that this voter promised before the restart. It is derived from the
-   * stored ceiling of the clock, which no earlier timestamp exceeds.
+   * upper bound on timestamps that the hybrid logical clock keeps on disk.
    */
   readonly promisedBefore: Version;
   /**
-   * Returns false after a start, until the node has made sure that its data directory is not an older copy, which could
-   * lack earlier votes (recovery/roll-call.ts).
+   * Whether this node may vote on the topology. It is false after a start, until the node has made sure that its data
+   * directory is not an older copy, which could lack earlier votes (recovery/roll-call.ts).
    */
   mayVote?(): boolean;
 }
@@ -79,9 +79,11 @@ export class TopologyVoter {
   private readonly acceptor: Acceptor;
   private readonly mayVote: () => boolean;
   private current: Held<Uint8Array> = { version: ZERO_VERSION, value: undefined };
-  /** Resolves once the accepted version is durable, and rejects if storing it failed. */
+  /** Resolves once the topology document that this voter last accepted is durable, and rejects if storing it failed. */
   private durable: Promise<void> = Promise.resolve();
-  /** Whether storing the accepted version has failed. If so, the next request tries to store it again. */
+  /**
+   * Whether storing the last accepted topology document has failed. If so, the next request tries to store it again.
+   */
   private hasFailed = false;
 
   constructor(options: VoterOptions) {
@@ -106,19 +108,22 @@ export class TopologyVoter {
     this.current = { version: readVersion(bytes, 0), value };
   }
 
-  /** Returns the accepted document, durable or not, or undefined if none has been accepted. */
+  /**
+   * Returns the topology document that this voter last accepted, even if it is not durable yet, or undefined if there
+   * is none.
+   */
   held(): Held<Uint8Array> | undefined {
     return this.current.value === undefined ? undefined : this.current;
   }
 
-  /** Discards the accepted document, because the node has joined another cluster. */
+  /** Discards the topology document that this voter last accepted, because the node has joined another cluster. */
   forget(): void {
     this.hasFailed = false;
     this.durable = Promise.resolve();
     this.current = { version: ZERO_VERSION, value: undefined };
   }
 
-  /** Handles the bus method TOPOLOGY_ASK. */
+  /** Handles another node's PREPARE, ACCEPT or read of the topology document (the bus method TOPOLOGY_ASK). */
   readonly onAsk = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
     let request: OwnerRequest<Uint8Array>;
@@ -135,7 +140,10 @@ export class TopologyVoter {
     });
   };
 
-  /** Answers a request, calling `answer` at most once. The voter keeps the request's bytes without copying them. */
+  /**
+   * Answers a PREPARE, ACCEPT or read of the topology document, calling `answer` at most once. The voter keeps the
+   * request's bytes without copying them, so the caller must not reuse them.
+   */
   ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void {
     const isTaken = this.view.reach(epoch, () => {
       if (epoch < this.view.epoch) answer({ kind: 'stale', epoch: this.view.epoch });
@@ -206,7 +214,10 @@ export class TopologyVoter {
     });
   }
 
-  /** Sends the verdict once the accepted version is durable, or a temporary refusal if storing it fails. */
+  /**
+   * Sends `verdict` once the last accepted topology document is durable. If storing it fails, sends a temporary refusal
+   * instead.
+   */
   private whenDurable(answer: (answer: OwnerAnswer<Uint8Array>) => void, verdict: OwnerAnswer<Uint8Array>): void {
     this.durable.then(
       () => answer(verdict),
