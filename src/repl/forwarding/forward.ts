@@ -49,41 +49,47 @@ export const NOT_NOW = 0;
 const MAX_FORWARDED = 100_000;
 
 /**
- * How long to wait for the answer of an unhealthy node. This is longer than LATE_MS in cluster/bus-silence.ts, so that
- * a paused node, when it resumes, does not start a request that its origin has given up.
+ * How long to wait for the answer of an unhealthy node. A node that resumes after a pause declines requests that may
+ * have waited longer than LATE_MS (cluster/bus-silence.ts). This timeout is longer, so the node never starts a request
+ * that its sender has given up.
  */
 export const FORWARD_TIMEOUT_MS = 600;
 
-/** A slow rate at which a coordinator runs the arguments of a request. It does not answer heartbeats meanwhile. */
+/**
+ * A pessimistic estimate of how many bytes of a command's arguments a coordinator processes per millisecond. The
+ * coordinator answers no heartbeats during that time, so it may look unhealthy.
+ */
 const RUN_BYTES_PER_MS = 250;
 
 /**
- * Returns how long to wait for an unhealthy node. A long command makes its coordinator look unhealthy, and would do the
- * same to the next one. So the wait grows with the size of the request, and doubles with each attempt that was given up.
+ * Returns how long to wait for the answer of an unhealthy node. A long command blocks its coordinator, which then looks
+ * unhealthy. Sending the command to another replica would block that one too. So the wait grows with the size of the
+ * request, and doubles with each attempt that was given up.
  */
 function forwardTimeoutMs(requestBytes: number, givenUp: number): number {
   return (FORWARD_TIMEOUT_MS + Math.floor(requestBytes / RUN_BYTES_PER_MS)) * 2 ** givenUp;
 }
 
-/** How often the requests in flight are checked for unhealthy targets. */
+/** How often the forwarder checks whether a request in flight was sent to a node that has become unhealthy. */
 const CHECK_INTERVAL_MS = 100;
 
 /**
- * A coordinator may reply early, on condition that this node's copy of the key gets a certain version (a learner
- * reply). This node waits this long for its copy, and then asks the coordinator whether the version was chosen.
+ * A coordinator may reply before a write is chosen (learner-reply.ts). Such a reply is valid once this node has durably
+ * accepted the write's version. This node waits this long for that, and then asks the coordinator whether the version
+ * was chosen.
  */
 const OWN_COPY_MS = 50;
 
 /**
- * How long this node stops requesting early replies (learner-reply.ts) after its copy of a key has failed to get the
- * version that such a reply depended on.
+ * How long this node stops asking for early replies (learner-reply.ts) after it could not confirm one by itself. That
+ * happens if its own copy of the key does not get the reply's version in time.
  */
 const LEARNER_COOLDOWN_MS = 1_000;
 
 /** The time that is added to a deadline to allow for the round trip. */
 const ROUND_TRIP_MS = 100;
 
-/** The pause before a read without an answer is sent again. */
+/** The pause before a forwarded read is sent again after its answer was lost. */
 const READ_AGAIN_MS = 10;
 
 /**
@@ -104,7 +110,10 @@ export interface ForwardTask {
   readonly recovery?: WriteKind | 'read' | undefined;
   /** The first key, if the request is a transaction. */
   readonly firstRow?: RowName;
-  /** The node's answer is payload[start, end), valid only during the call. Its first byte is not `NOT_NOW`. */
+  /**
+   * Called with the other node's answer in payload[start, end), which is valid only during the call. It is never called
+   * for an answer that declines the request (`NOT_NOW`).
+   */
   answered(payload: Uint8Array, start: number, end: number): void;
   /** Called if this node has to run the request itself. */
   runHere(): void;
@@ -122,10 +131,13 @@ export interface ForwarderOwner {
  * the reply names (learner-reply.ts).
  */
 interface Learned extends LearnerNotice {
-  /** A copy of the message, which includes the answer for the task. */
+  /** A copy of the coordinator's message, which contains the answer to the forwarded request. */
   readonly reply: Uint8Array;
   readonly sinceMs: number;
-  /** Whether this node has accepted the version, so that the reply only waits for that write to become durable. */
+  /**
+   * Whether this node has accepted the version that the reply names. The reply then only waits for that write to become
+   * durable.
+   */
   isHere: boolean;
   isAsked: boolean;
 }
@@ -134,10 +146,16 @@ interface Learned extends LearnerNotice {
 class Underway implements Outgoing {
   readonly method = busMethod.FORWARD;
   readonly priority = priority.CLIENT;
-  /** When the bus gives up: the client's deadline, plus the timeout of one Paxos phase, plus a round trip. */
+  /**
+   * When the bus stops waiting for the answer: the client's deadline, plus the timeout of one Paxos phase, plus a round
+   * trip.
+   */
   readonly deadlineMs: number;
   epoch = 0;
-  /** The bytes that are sent: the request, wrapped with an id and an expiry if it is tracked (tracked-request.ts). */
+  /**
+   * The bytes that are sent. If the outcome must be findable after a lost answer, the request is wrapped with an id and
+   * an expiry (tracked-request.ts).
+   */
   payload: Uint8Array;
   readonly request: Uint8Array;
   readonly clientDeadlineMs: number;
@@ -379,7 +397,10 @@ export class Forwarder implements Asker<Underway> {
 
   // --- changes without an answer -----------------------------------------------------------------------------------
 
-  /** Tries the next replica. Requires: the target has certainly not started the request. */
+  /**
+   * Sends the request to the next healthy replica, or runs it here if that is this node or none is left. Requires: the
+   * previous target has certainly not started the request.
+   */
   private declined(change: Underway): void {
     (change.declined ??= []).push(change.target);
     const slot = slotOfRow(change.row);

@@ -2,6 +2,9 @@
  * Finds out whether a write took effect, after its coordinator has died or reported an uncertain outcome
  * (docs/design/forwarding.md).
  *
+ * The search uses the recent history of each register, its lineage. Each proposed write is recorded as a *link* from
+ * its modification version to that of the state it replaces. The write's id and expiry are HLC timestamps.
+ *
  * ```
  * fence   make no-op writes of each register that may hold the write, until a version above its expiry is chosen
  * ask     collect the links of these registers from all reachable members (lineage/link-log.ts)
@@ -25,39 +28,42 @@ import type { LinkQuery } from '../lineage/link-log.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** The pause before a no-op write is repeated, and before each query for links. */
+/** The pause before the no-op write of a register is repeated, and before each query for a key's recent history. */
 const RETRY_MS = 20;
 
-/** How many queries are made before a missing link is considered lost. */
+/** How many times the members are asked for a key's recent history before a gap in it makes the outcome unknown. */
 const MAX_QUERIES = 3;
 
 /**
- * How much further back than the start of a write the query for links looks. Clocks differ, so a link whose version is
- * above the write's id may have been recorded before the write began.
+ * The query for a key's recent history reaches back this much further than the start of the write in question. Clocks
+ * differ, so a write with a higher version may have been recorded before that write began.
  */
 const CLOCK_MARGIN_MS = 2_000;
 
-/** A write whose outcome is not known. */
+/**
+ * A write whose outcome is not known. `registers` are the keys or lease journals in which it may have been committed.
+ */
 export interface Doubt<T> {
   readonly registers: readonly RowName[];
-  /** If the registers are the journals of leases, a key that those leases may cover. */
+  /** If `registers` are the journals of leases, this is a key of the write, which those leases may cover. */
   readonly coveredRow: RowName | undefined;
-  /** If the write took effect, the stamp of its modification version is above `since` and at most `expiry`. */
+  /** If the write took effect, the timestamp of its modification version is above `since` and at most `expiry`. */
   readonly since: number;
   readonly expiry: number;
-  /** On the monotonic clock: when the write began, when its expiry is reached, and when to give up. */
+  /** Three times on the monotonic clock: when the write began, when it expires, and when the search gives up. */
   readonly beganMs: number;
   readonly expiresMs: number;
   readonly deadlineMs: number;
   /**
-   * Returns the write's result if the proposal with this version and these receipts includes the write, else undefined.
+   * Tests one proposal from the register's history. Returns the write's result if the proposal includes the write, else
+   * undefined. `modified` is the proposal's modification version, and `receipts` name the forwarded requests in it.
    */
   match(modified: Version | undefined, receipts: readonly Receipt[]): T | undefined;
 }
 
 export type Outcome<T> = { readonly result: T } | 'not-applied' | 'unknown';
 
-/** A chosen state of a register. */
+/** The version and the modification version of a register's state that a no-op write has shown to be chosen. */
 export interface Fence {
   readonly version: Version;
   readonly modified: Version;
@@ -69,7 +75,10 @@ export interface OutcomeFinderDeps {
   sleep(ms: number): Promise<void>;
   /** Makes a no-op write of the register. Resolves to undefined if that fails. */
   look(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
-  /** Collects the links of this node and of all reachable members. `isComplete` is true if all have answered. */
+  /**
+   * Collects the recent history of some registers (their links) from this node and all reachable members. `isComplete`
+   * is true if all of them have answered.
+   */
   ask(query: LinkQuery): Promise<{ readonly links: readonly Link[]; readonly isComplete: boolean }>;
 }
 
@@ -81,7 +90,7 @@ interface Known {
 export class OutcomeFinder {
   private readonly deps: OutcomeFinderDeps;
   private readonly looks = new Map<RowName, Promise<Fence | undefined>>();
-  /** The query for links that is about to be sent. Searches for other writes can still join it. */
+  /** The next query for the recent history of registers. Until it is sent, searches for other writes can join it. */
   private next: { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> } | undefined = undefined;
   private isClosed = false;
 
@@ -114,8 +123,8 @@ export class OutcomeFinder {
     const { deps } = this;
     while (!this.isClosed && deps.nowMs() < deadlineMs) {
       // If the register is a lease's journal, first make a no-op write of a key under that lease. This revokes the
-      // lease if its leaseholder is gone. Until then, replicas may refuse the journal's last entry under its old
-      // version.
+      // lease if its leaseholder is gone. Before the revocation, the no-op write of the journal could fail, because
+      // replicas may refuse the journal's last entry under its old version.
       const isReady = coveredRow === undefined || (await this.look(coveredRow, deadlineMs)) !== undefined;
       const fence = isReady ? await this.look(row, deadlineMs) : undefined;
       if (fence !== undefined && fence.version.stamp > expiry) return fence;
@@ -160,8 +169,9 @@ export class OutcomeFinder {
   }
 
   private judge<T>(doubt: Doubt<T>, fences: ReadonlyMap<RowName, Fence>, { lineages, isComplete }: Known): Outcome<T> {
-    // The write can be ruled out only if every member that was asked has answered. A member that does not answer may
-    // run an earlier release, under which modification versions do not always rise, so the walk could stop too early.
+    // The write can be ruled out only if every member that was asked has answered. A silent member may run an earlier
+    // release, whose writes do not always raise the modification version. The walk back through the key's history could
+    // then stop before it reaches the write.
     let isRuledOut = isComplete;
     for (const [row, { modified }] of fences) {
       const lineage = lineages.get(row) ?? new Lineage();

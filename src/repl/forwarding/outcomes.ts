@@ -9,7 +9,8 @@
  * lock, which names that record, to the origin. The origin agrees only if it is still waiting for the transaction. If
  * the answer is then lost, the origin reads the record.
  *
- * The bus method is OUTCOME, and numbers are big-endian. A notice carries links (link-log.ts). A request is one of:
+ * The bus method is OUTCOME, and numbers are big-endian. A one-way message carries links, the records of which a
+ * lineage consists (link-log.ts). A request is one of:
  *
  * ```
  * query      u8 1 | as in link-log.ts                        answer: links
@@ -80,7 +81,7 @@ export interface Tracking extends TrackedRequest {
   announced: { readonly lock: RowLock; readonly answer: Uint8Array } | undefined;
 }
 
-/** What the search for an outcome needs from the transaction layer. */
+/** What the search for the outcome of an uncertain write needs from the transaction layer. */
 export interface OutcomeRegisters {
   writeNothing(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
   /** Returns the decision of the lock's transaction. An undecided transaction is aborted first. */
@@ -103,7 +104,10 @@ export class Outcomes {
   private readonly deps: OutcomesDeps;
   private readonly finder: OutcomeFinder;
   private readonly spans: WideSpans;
-  /** Forwarded transactions that may still commit, by id. */
+  /**
+   * The transactions that this node has forwarded and still waits for, by request id. Only these may still commit by
+   * two-phase commit.
+   */
   private readonly awaited = new Map<number, Tracking>();
   /**
    * For each member, how far its clock was ahead of this node's when it last returned a request without running it. The
@@ -163,7 +167,8 @@ export class Outcomes {
   }
 
   /**
-   * Stops waiting for the request. If its coordinator later asks to commit it by two-phase commit, this node refuses.
+   * Stops waiting for the answer to a forwarded request. If the coordinator later asks for permission to commit the
+   * request by two-phase commit, this node refuses.
    */
   release({ kind, id }: Tracking): void {
     if (kind === 'transaction') this.awaited.delete(id);
@@ -248,7 +253,9 @@ export class Outcomes {
 
   // --- as the coordinator ------------------------------------------------------------------------------------------
 
-  /** Returns the slot that holds the journal of the wide lease that may cover the key. */
+  /**
+   * Returns the home slot of the wide lease that would cover the key, or `NO_ANCHOR` if no wide lease could cover it.
+   */
   anchorOf(row: RowName): number {
     return this.spans.of([slotOfRow(row)])?.home ?? NO_ANCHOR;
   }
@@ -281,7 +288,7 @@ export class Outcomes {
     return Uint8Array.of(1);
   }
 
-  /** Stores the links that another node has sent. */
+  /** Stores records of recent writes (links, see lineage/link.ts) that another node has sent. */
   hear(links: Uint8Array): void {
     this.links.log.append(links, this.nowMs());
   }

@@ -13,7 +13,7 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 /** One execution of a write's handler that has changed the key. `earlier` links to the previous such execution. */
 export interface OwnRun<T> {
   readonly register: RowName;
-  /** If the register is the journal of a lease, a key that the run has changed. */
+  /** If `register` is the journal of a lease, this is one of the keys that the run has changed under that lease. */
   readonly coveredRow?: RowName;
   readonly modified: Version;
   /**
@@ -43,7 +43,7 @@ export function withRun<T>(
   return { register: row, modified: ballot, isTraceable, result, earlier };
 }
 
-/** The runs, the newest first. */
+/** Converts the linked list of a write's executions into an array, newest first. */
 export function listOfRuns<T>(runs: OwnRun<T> | undefined): OwnRun<T>[] {
   const list: OwnRun<T>[] = [];
   for (let run = runs; run !== undefined; run = run.earlier) list.push(run);

@@ -1,5 +1,6 @@
 /**
- * The envelope of a forwarded write whose outcome its origin can find out later (outcome-finder.ts). Big-endian:
+ * The envelope that gives a forwarded write an id and an expiry. With them, the client's node (the origin) can find out
+ * whether the write took effect if the answer is lost (outcome-finder.ts). Numbers are big-endian.
  *
  * ```
  * request     u8 format (6) | u32 origin | u64 id | u64 expiry | u16 anchor | the forwarded request
@@ -17,7 +18,7 @@ import { readU16, readU32, writeU16, writeU32 } from '../../cluster/big-endian.t
 import type { MemberId } from '../../cluster/member.ts';
 import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 
-/** First byte of the envelope. */
+/** The first byte of a forwarded request that is wrapped with an id and an expiry. */
 export const TRACKED_FORMAT = 6;
 
 export const ENVELOPE_BYTES = 23;
@@ -47,7 +48,7 @@ export function encodeTracked({ origin, id, expiry, anchor }: TrackedRequest, re
   return bytes;
 }
 
-/** Whether payload[start, end) is an envelope with a request in it. */
+/** Whether payload[start, end) is a forwarded request that is wrapped with an id and an expiry. */
 export function isTracked(payload: Uint8Array, start: number, end: number): boolean {
   return payload[start] === TRACKED_FORMAT && end - start > ENVELOPE_BYTES;
 }
@@ -62,7 +63,7 @@ export function readTracked(payload: Uint8Array, start: number): TrackedRequest 
   };
 }
 
-/** Whether the request may be proposed under a modification version with this stamp. */
+/** Whether the request may be proposed with this timestamp, which must be after its id and not after its expiry. */
 export function mayRunAt({ id, expiry }: TrackedRequest, stamp: number): boolean {
   return id < stamp && stamp <= expiry;
 }

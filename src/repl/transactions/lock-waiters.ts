@@ -7,17 +7,20 @@
 import type { Timer, Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 
-/** How long a key's coordinator waits for a lock to be released before the lock's transaction record is checked. */
+/**
+ * How long a request waits for a row's lock to be released. After that, the lock's transaction record is read to find
+ * out whether the lock can be removed.
+ */
 const LOCK_WAIT_MS = 30;
 
 /**
- * The round trips between data centres that are added to the wait. A request that left the queue too early would lose
- * its turn, and a nearer node could starve it.
+ * How many round trips between data centres are added to `LOCK_WAIT_MS`, by what the request waits for. A request that
+ * timed out too early would lose its place in the queue, and requests from a nearer node could starve it.
  */
 const ROUND_TRIPS = {
-  /** For the lock's transaction to commit and write the row. */
+  /** The request waits for the lock's transaction to commit and to write the row. */
   transaction: 6,
-  /** For a write that is removing the lock already. */
+  /** The request waits only for a write in flight that removes the lock. */
   write: 2,
 } as const;
 
@@ -36,9 +39,13 @@ export class LockWaiters {
     this.remoteRttMs = remoteRttMs;
   }
 
-  /** Resolves to true when a lock on the row is released, or to false after a timeout. `leftMs` is the request's time. */
+  /**
+   * Resolves to true when a lock on the row is released, or to false after a timeout. `leftMs` is the time left until
+   * the request's deadline.
+   */
   wait(row: RowName, awaited: keyof typeof ROUND_TRIPS, leftMs: number): Promise<boolean> {
-    // Half of the time is kept for resolving the lock, in case its node has died.
+    // The allowance for round trips uses at most half of the request's remaining time. The rest is needed to abort the
+    // lock's transaction if its node has died.
     const maxMs =
       LOCK_WAIT_MS + Math.min(ROUND_TRIPS[awaited] * this.remoteRttMs(), Math.max(0, Math.floor(leftMs / 2)));
     return new Promise((resolve) => {

@@ -28,7 +28,7 @@ export interface RecordPoolDeps {
 export interface TransactionRecord {
   readonly number: number;
   slot: number;
-  /** Whether the record is known to hold no decision from before this node's start. */
+  /** Whether a read has confirmed that the record holds no decision from before this node last started. */
   isChecked: boolean;
   isInUse: boolean;
 }

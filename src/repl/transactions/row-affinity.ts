@@ -19,7 +19,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
  */
 const REMEMBERED_MS = 10_000;
 
-/** The table is cleared when it reaches this many rows. */
+/** The most contended rows that this node remembers. At the limit, it forgets all of them. */
 const MAX_ROWS = 10_000;
 
 interface Affinity {

@@ -26,8 +26,8 @@ import type { LockingDeps, States } from './row-locking.ts';
 export type Guess = (row: RowName) => { readonly value: Uint8Array | undefined } | undefined;
 
 /**
- * The first speculative run of a transaction may guess, for this many rows without a local copy, that the row is
- * absent. Each further run may make four times as many such guesses.
+ * Limits how many rows a speculative run of a transaction may assume to be absent, because this node has no copy of
+ * them. `BLIND_GUESSES` is the limit for the first run, and each further run multiplies it by `MORE_BLIND`.
  */
 const BLIND_GUESSES = 64;
 const MORE_BLIND = 4;
@@ -74,8 +74,8 @@ export class RowGuesses {
   }
 
   /**
-   * Whether every speculative read returned the state that the row had when it was locked. `found` must contain those
-   * locked states.
+   * Whether every row that was read speculatively turned out to have the same state once it was locked. `found` must
+   * contain the states of the locked rows.
    */
   hold(found: States): boolean {
     const nowMs = this.deps.wallMs();

@@ -35,8 +35,9 @@ const CONTENDED_MS = 500;
 const MAX_CONTENDED = 10_000;
 
 /**
- * How many times a transaction checks again whether its lock on a large collection has reached this node's copy. After
- * that, it fetches the collection from the row's coordinator.
+ * A replica normally reads a locked large collection from its own copy, which must carry the lock first. This is how
+ * many times a transaction retries while its lock has not reached that copy. After that, it fetches the collection from
+ * the row's coordinator.
  */
 const MAX_WAITED = 3;
 
@@ -63,7 +64,7 @@ export async function onAll<T>(
 }
 
 export interface LockingDeps {
-  /** Sends the operation to the row's coordinator, at most once. */
+  /** Sends one step of two-phase commit, such as a lock request, to the row's coordinator, at most once. */
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>>;
   /** Whether this node is a replica of the row. A replica can lock a large collection without fetching the elements. */
   hasCopy(row: RowName): boolean;
@@ -89,8 +90,8 @@ export interface Wanted {
   /** Called with the version under which each row was locked. */
   locked(row: RowName, version: Version): void;
   /**
-   * If this callback is set, a large collection that this node lacks is not fetched. The callback is called with the
-   * row instead, and locking fails with `too-large`.
+   * If this callback is set, the transaction does not fetch a large collection of which this node has no usable copy.
+   * It calls the callback with the collection's row instead, and locking fails with `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
 }
@@ -139,13 +140,15 @@ class LockedRows {
   }
 
   /**
-   * Returns the states on which the command handlers may run in this tick. If a lock request returned a large
-   * collection without its elements, this node's copy is used in its place. If such a copy is unusable, the result is
-   * that row's name instead of the states. A copy is usable if it carries `lock` and is at least as new as the version
-   * under which the row was locked. An older copy may carry an earlier, released lock of the same transaction.
+   * Returns the states of the locked rows for the command handlers, which must run in this tick. If a lock request
+   * returned a large collection without its elements, this node's copy is used in its place. If that copy is unusable,
+   * the result is the row's name instead of the states.
    *
-   * With `fetched`, a copy that was fetched for the transaction is usable too. A row without a usable copy is then given
-   * without its cells, which the handlers may not need.
+   * A copy is usable if it carries `lock` and is at least as new as the version under which the row was locked. An
+   * older copy may carry an earlier, released lock of the same transaction.
+   *
+   * `fetched` returns copies that this node has fetched for the transaction, which are usable too. If `fetched` is set,
+   * a row without a usable copy is returned without its cells, because the handlers may not need them.
    */
   given(deps: LockingDeps, lock: RowLock, fetched?: LockingDeps['copyOf']): States | RowName {
     const { states } = this;
@@ -160,7 +163,10 @@ class LockedRows {
     return given ?? states;
   }
 
-  /** Returns the state of the copy without its lock, or undefined if the copy is unusable. */
+  /**
+   * Returns the state of a local copy of the row, with the lock removed. Returns undefined unless the copy carries
+   * `lock` and is at least as new as the version under which the row was locked.
+   */
   private usable(row: RowName, copy: Held<Uint8Array> | undefined, lock: RowLock): Uint8Array | undefined {
     if (copy === undefined || compareVersions(copy.version, this.versions.get(row) as Version) < 0) return undefined;
     if (!isLockedState(copy.value) || !isSameLock(lockOfState(copy.value), lock)) return undefined;
@@ -214,8 +220,8 @@ export class RowLocking {
   }
 
   /**
-   * Requests again the state of a large collection that this transaction has locked, because this node's copy is
-   * unusable. Resolves to undefined on success.
+   * Asks the row's coordinator again for a large collection that this transaction has locked, because this node's own
+   * copy is missing or outdated. Resolves to undefined on success.
    */
   async refetch(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
     const { lock, deadlineMs, lacked } = wanted;
@@ -294,9 +300,9 @@ export class RowLocking {
   }
 
   /**
-   * Locks a row that was found locked by another transaction, and resolves to undefined on success. `waited` is the
-   * other transaction's lock if the row's coordinator has already waited for its release. That lock is then resolved
-   * before the next request.
+   * Locks a row that another transaction holds, and resolves to undefined on success. If the row's coordinator has
+   * already waited in vain for the release, `waited` is the other transaction's lock. This node then tries to remove
+   * that lock (`resolveLock`) before it requests the row again.
    */
   private async lockBusy(
     row: RowName,

@@ -30,7 +30,7 @@ import { takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { readName } from '../register/row-writes.ts';
 import { APPLIED, decodeDecision, encodeDecision, OVER, type RowOp, type RowOpResult, STALE } from './row-op.ts';
 
-/** The first byte of a forwarded operation. It distinguishes the operation from a forwarded command. */
+/** The first byte of a forwarded step of two-phase commit. It distinguishes the step from a forwarded command. */
 export const ROW_OP_FORMAT = 2;
 
 const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookByReference: 5 } as const;
@@ -39,7 +39,7 @@ const WAITS = 1;
 const BY_REFERENCE = 2;
 const WHOLE = 4;
 
-/** The lengths of the common fields before and after the row's name. */
+/** The total length in bytes of the fixed fields that every request has before, and after, the row's name. */
 const BEFORE_NAME = 13;
 const BEHIND_NAME = 1 + LOCK_BYTES;
 const MARK_BYTES = 1 + VERSION_BYTES;

@@ -51,8 +51,10 @@ export const ABORTED: Decision = { kind: 'aborted' };
 export type RowOp =
   /**
    * Locks the row. `marks` are the versions that WATCH recorded. With `waits`, the row's coordinator may wait briefly
-   * if another transaction holds the row. With `byReference`, a large collection is returned as a reference to the
-   * coordinator's copy, without its elements. With `whole`, the elements are returned even if they exceed
+   * if another transaction holds the row.
+   *
+   * The other two flags choose how a large collection is returned. With `byReference`, the result only refers to the
+   * coordinator's copy and has no elements. With `whole`, it has the elements even if they exceed
    * `cluster-copy-threshold`.
    */
   | {

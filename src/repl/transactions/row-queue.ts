@@ -18,7 +18,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 const MAX_GATHERED = 128;
 const MAX_GATHERED_ROWS = 2048;
 
-/** A transaction's right to work on its rows. */
+/** A transaction's place at the front of this node's queues for its rows. Later transactions wait until it leaves. */
 export interface Ticket {
   /** Lets the next transactions work on the rows. */
   leave(): void;
@@ -29,7 +29,7 @@ export interface Ticket {
 class QueueEntry<T> implements Ticket {
   readonly number: number;
   readonly rows: RowName[] = [];
-  /** The entries that must finish first. */
+  /** The queue entries directly ahead of this one, which must leave their rows before this entry may run. */
   readonly before = new Set<QueueEntry<T>>();
   /**
    * The transactions that share this queue entry. It is undefined if the entry does not accept further transactions.

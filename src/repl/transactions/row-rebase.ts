@@ -1,11 +1,12 @@
 /**
- * Applies a transaction's write to a large collection that it has locked. The write is a delta against the copy on the
- * node that ran the transaction (row-delta.ts). A locked row's content does not change, even if no-op writes, repair or
- * moves give it new versions. So a delta against one locked copy applies to every copy with that lock.
+ * Applies a transaction's write to a large collection that the transaction has locked. The write is a delta against the
+ * copy on the node that ran the transaction (row-delta.ts). A locked row's content does not change, even if no-op
+ * writes, repair or slot moves give it new versions. So a delta against one locked copy applies to every copy with that
+ * lock.
  *
- * The exception is a value that the transaction has uploaded (row-upload.ts), which is applied in two writes. The first
- * *installs* it and keeps the lock, and the second removes the lock once the first is chosen. Until then the replicas
- * may need the uploaded cells again, so no other write may change them.
+ * A value that the transaction has uploaded to the replicas in advance (row-upload.ts) is the exception. It is applied
+ * in two writes. The first write *installs* the value and keeps the lock. The second removes the lock once the first is
+ * chosen. Until then the replicas may need the uploaded cells again, so the lock keeps other writes from changing them.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -27,7 +28,10 @@ import { packWhole } from '../../keyspace/state/row-whole.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { Row } from '../../keyspace/rows/row.ts';
 
-/** Returns the locked state `current` with an uploaded value, or `current` itself if it already has that value. */
+/**
+ * Returns the locked state `current` with its value replaced by the uploaded value in `write`. The row stays locked.
+ * Returns `current` itself if the value was already replaced.
+ */
 export function installedState(current: Uint8Array, write: Uint8Array, ballot: Version): Uint8Array {
   const lock = lockOfState(current);
   if (lock.deadlineMs === INSTALLED) return current;
@@ -41,8 +45,9 @@ export function installedState(current: Uint8Array, write: Uint8Array, ballot: V
  */
 export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Version, whole: Whole): Uint8Array {
   const before = modifiedOfState(current);
-  // A state that the transaction modified has the modification version zero so far. So does a row that was never
-  // written, which is why two zero versions do not mean that the version was kept.
+  // If the transaction has modified the row, `write` carries the placeholder zero as its modification version. A row
+  // that was never written also has the version zero. So equal versions show an unmodified row only if they are not
+  // zero.
   const isKept = before.stamp !== 0 && equalVersions(before, modifiedOfState(write));
   const modified = isKept ? before : ballot;
   if (!isDelta(write)) return modifiedState(write, modified);

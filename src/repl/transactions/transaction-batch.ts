@@ -62,12 +62,13 @@ export class TransactionBatch {
       rows,
       deadlineMs: (this.members[0] as TransactionRun).deadlineMs,
       body: (states, guess) => this.runAll(states, guess),
-      // The batch runs speculatively, before locking, only if no transaction in it uses WATCH. Watched versions must be
-      // compared with locked rows, because the check of a speculative read treats all deleted states as equal.
+      // The batch may run speculatively before it locks its rows (`scouts`), but only if none of its transactions uses
+      // WATCH. A speculative read counts as correct if the row was absent both then and under the lock. So it would
+      // miss that a watched key was created and deleted in between.
       scouts: members.some((member) => member.scouts === true) && !members.some(hasMarks),
       locked: (row, version) => this.versions.set(row, version),
-      // If any transaction declines to fetch large collections, the batch does too. When one is lacking, the batch
-      // fails, and each transaction then runs alone and deals with the collection itself.
+      // A transaction that sets `lacked` does not want large collections to be fetched, so its batch must not fetch
+      // them either. If this node lacks one, the batch fails. Each transaction then runs alone, with its own callback.
       lacked: members.some((member) => member.lacked !== undefined) ? () => undefined : undefined,
       mayCommit: members.some(({ mayCommit }) => mayCommit !== undefined)
         ? (lock) => this.mayAllCommit(lock)
@@ -95,8 +96,8 @@ export class TransactionBatch {
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
       if (written.has(row)) return { value: written.get(row) };
-      // If the batch runs under a lease, `states` may hold a watched row that another transaction has locked. That
-      // state is not handed out, because overwriting it would remove the other transaction's lock.
+      // Under a lease, `states` may include a watched row that a two-phase commit has locked. The batch's commands must
+      // not get that state, because overwriting it would remove the lock.
       return states.has(row) && !isLockedState(states.get(row)) ? { value: states.get(row) } : guess(row);
     };
     const untilMs = deps.nowMs() + MAX_MS;
@@ -174,8 +175,9 @@ export function hasMarks({ rows }: TransactionRun): boolean {
 }
 
 /**
- * Runs the commands of one transaction of a batch. They are given only the rows that this transaction declared, and
- * read any other row through `now`, just as they would use speculative reads if the transaction ran alone.
+ * Runs the commands of one transaction of a batch, and returns their writes, or `alone` if the transaction must run by
+ * itself. The commands are given only the rows that this transaction declared. They read any other row through `now`,
+ * which takes the place of speculative reads.
  */
 function partOf(member: TransactionRun, states: States, now: Guess): Part {
   const own = new Map<RowName, Uint8Array | undefined>();

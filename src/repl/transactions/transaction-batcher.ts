@@ -29,7 +29,7 @@ export class TransactionBatcher {
   private readonly deps: BatcherDeps;
   private readonly runOne: (transaction: TransactionRun, ticket?: Ticket) => Promise<TransactionOutcome>;
   private readonly queue = new RowQueue<Waiting>();
-  /** The transactions that have neither started nor timed out. */
+  /** The queued transactions that have neither started nor timed out. */
   private readonly waiting = new Set<Waiting>();
   private isWatching = false;
 

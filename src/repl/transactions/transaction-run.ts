@@ -12,7 +12,7 @@ import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 
 export interface TransactionRun {
-  /** The declared rows, each with the versions that WATCH recorded for it. */
+  /** The rows that the transaction names in advance, each with the versions that WATCH recorded for it. */
   readonly rows: ReadonlyMap<RowName, readonly RowMark[]>;
   /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
@@ -31,19 +31,21 @@ export interface TransactionRun {
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;
   /**
-   * If this callback is set, a large collection that this node lacks is not fetched. The callback is called with the
-   * row instead, and the transaction's outcome is `too-large`.
+   * If this callback is set, the transaction does not fetch a large collection of which this node has no usable copy.
+   * It calls the callback with the collection's row instead, and ends with the outcome `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
   /**
-   * The client's node, if it may get an early reply: one that becomes valid once that node's own replica has accepted
-   * the commit (coordinator/learner-reply.ts).
+   * The client's node, if that node has asked for an early reply. An early reply is sent before the commit is chosen,
+   * and becomes valid once the client's node has accepted the commit as a replica (coordinator/learner-reply.ts).
    */
   readonly learner?: MemberId | undefined;
   /**
-   * Asks the caller to send an early reply to the node `learner`. The transaction runs under a lease whose journal is
-   * stored in the slot `home`. Once the learner accepts `version` of that journal, the last run of `body` is committed,
-   * and the rows that it wrote have the version `written`. This may be called more than once.
+   * Asks the caller to send the transaction's reply to the client's node (`learner`) before the commit is chosen. This
+   * happens only under a lease, and may happen more than once.
+   *
+   * `home` is the slot of the lease's journal. Once the client's node has accepted `version` of that journal, the
+   * writes of the last call of `body` are committed. The written rows then have the version `written`.
    */
   tellLearner?(version: Version, home: number, written: Version): void;
   /**
@@ -69,9 +71,9 @@ export interface TransactionRun {
  * without its cells. If it reads them, it returns `Lacking`, and runs again once this node has fetched the value.
  */
 export interface InParts {
-  /** The time that completed transfers have taken, which does not count against the deadline. */
+  /** The time that completed fetches and uploads have taken. The transaction's deadline is extended by this much. */
   readonly spentMs: number;
-  /** Returns the copy of a row that was fetched for the transaction, if there is one. */
+  /** Returns the copy of a large value that this node has fetched from a replica for the transaction, if any. */
   fetched(row: RowName): Held<Uint8Array> | undefined;
   /**
    * Uploads the large values among the writes, and resolves to writes that refer to the uploads. Resolves to undefined
@@ -81,8 +83,8 @@ export interface InParts {
 }
 
 /**
- * What a transaction's commands lacked to finish: further rows (`missed`), or local data that is still on disk. `load`
- * reads that data into memory and never rejects.
+ * Why a transaction's commands could not finish. Either they need further rows (`missed`), or they need local data that
+ * is still on disk. `load` reads that data into memory and never rejects.
  */
 export type Lacking = { readonly missed: ReadonlySet<RowName> } | { readonly load: () => Promise<void> };
 

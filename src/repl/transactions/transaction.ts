@@ -64,8 +64,9 @@ import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-
 export const LOCK_MS = 500;
 
 /**
- * The round trips between data centres that one step may take: it is forwarded to the row's coordinator, which needs a
- * PREPARE and an ACCEPT. A transaction holds its locks for two steps before it is decided, and may wait for a third.
+ * `STEP_ROUND_TRIPS` is how many round trips between data centres one step of two-phase commit may take: one to forward
+ * it to the row's coordinator, one for PREPARE and one for ACCEPT. `LOCK_ROUND_TRIPS` extends the lifetime of a lock by
+ * three steps, because a transaction holds its locks for two steps before it is decided, and may wait for a third.
  */
 const STEP_ROUND_TRIPS = 3;
 const LOCK_ROUND_TRIPS = 3 * STEP_ROUND_TRIPS;
@@ -76,11 +77,17 @@ const LOCK_ROUND_TRIPS = 3 * STEP_ROUND_TRIPS;
  */
 const MAX_LOCK_MS = 32 * LOCK_MS;
 
-/** The backoff between retries of a step that must eventually succeed. It doubles up to the maximum. */
+/**
+ * The backoff between retries of a step that must eventually succeed, such as applying a committed write. It doubles up
+ * to the maximum.
+ */
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
 
-/** The pause after a failed upload. It is long because the next attempt reads and sends the whole value again. */
+/**
+ * The pause before a transaction is retried after it failed to upload a large value. The pause is long because the next
+ * attempt reads and sends the whole value again.
+ */
 const UPLOAD_RETRY_MS = 250;
 
 /** The timeout of one write that finishes a transaction in the background, such as the removal of a lock. */
@@ -131,7 +138,7 @@ export interface TransactionDeps extends LockingDeps, RecordPoolDeps {
    * cannot issue a timestamp at the moment.
    */
   newId(): Version;
-  /** Returns the round trip to the farthest data centre. The default is 0. */
+  /** Returns the round-trip time to the farthest data centre. If this method is omitted, the time is taken as 0. */
   remoteRttMs?(): number;
 }
 
@@ -324,7 +331,8 @@ export class Transactions {
         if (failure !== undefined) return giveUp(failure);
         continue;
       }
-      // Values to upload refer to memory of the tick in which the commands ran, so an earlier run is of no use.
+      // A transaction that uploads large values cannot reuse an earlier run of its commands. The values of that run
+      // point into memory that was valid only during that tick.
       if (inParts !== undefined) ran = undefined;
       // The result of a speculative run can be kept if every row that it read, now that the row is locked, has the
       // state that was guessed. Otherwise the commands run on the locked states.
@@ -486,7 +494,8 @@ export class Transactions {
       decision.kind === 'committed' && decision.writes.has(row) ? { state: decision.writes.get(row) } : undefined;
     const outcome = await this.deps.change(row, { kind: 'apply', lock, write }, deadlineMs);
     if (outcome.kind !== 'done' || !isUploaded(write?.state, lock)) return outcome.kind === 'done';
-    // The uploaded value is installed, and the row is still locked (row-rebase.ts).
+    // The first write has only installed the uploaded value, and has left the row locked (row-rebase.ts). A second
+    // write removes the lock.
     return (await this.deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs)).kind === 'done';
   }
 
@@ -572,8 +581,8 @@ export class Transactions {
   // --- helpers -------------------------------------------------------------------------------------------------------
 
   /**
-   * Lets `work` continue after the client has had its reply. Calls `leave` when `work` finishes, or after APPLY_WAIT_MS
-   * at the latest.
+   * Lets `work`, such as the removal of a transaction's locks, continue in the background. Calls `leave` when `work`
+   * finishes, or after APPLY_WAIT_MS at the latest, so that this node's next transaction on the same rows can start.
    */
   private inBackground(work: Promise<void>, leave: () => void): void {
     void this.waitBriefly(work).then(leave);

@@ -7,7 +7,7 @@
  *
  * Invariants:
  * - An upload succeeds only if a quorum of the row's replicas has all its parts durably.
- * - One tick sends one part, and about WINDOW_PARTS are unanswered at most.
+ * - An upload sends at most one part per tick, and a replica has at most about WINDOW_PARTS parts unanswered.
  */
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
@@ -22,14 +22,14 @@ import { type ElementScan, uploadedState } from '../../keyspace/state/row-upload
 import { putElement, putPart, type UploadName } from '../owner/upload-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 
-/** A part ends after so many elements or bytes, which is about a millisecond of work for each node. */
+/** The most elements and bytes in one part of an upload. Such a part is about a millisecond of work for a node. */
 const PART_ELEMENTS = 500;
 const MAX_PART_BYTES = 256 * 1024;
 
-/** A lower `cluster-copy-threshold` makes parts smaller, down to this size. */
+/** The smallest limit on the size of an upload's parts, however low `cluster-copy-threshold` is set. */
 const MIN_PART_BYTES = 512;
 
-/** So many parts may be on their way to a replica, which hides the latency of the network. */
+/** How many parts may be in flight to one replica. Sending several at once hides the latency of the network. */
 const WINDOW_PARTS = 4;
 
 /** How often a waiting upload checks whether its replicas are still healthy. */
@@ -44,17 +44,18 @@ export interface UploaderOptions {
   ask(to: MemberId, payload: Uint8Array, epoch: number, answered: (isStored: boolean) => void): void;
 }
 
-/** A replica, as one upload sees it. */
+/** A replica that receives an upload. */
 interface Target {
   readonly member: MemberId;
-  /** The bytes of the parts that it has not answered yet. */
+  /** The total size in bytes of the parts that were sent to this replica and are not answered yet. */
   unanswered: number;
   hasFailed: boolean;
 }
 
 /**
- * Uploads the elements of `scan`. `state` is the value's state from `stateToUpload`. Resolves to the state that refers
- * to the upload, or to undefined if no quorum has stored it.
+ * Sends the elements of `scan` to the row's replicas. `state` is the row's new state without those elements, as
+ * `stateToUpload` returns it. Resolves to a state that refers to the uploaded elements, or to undefined if no quorum
+ * has stored them.
  */
 export async function upload(
   options: UploaderOptions,
@@ -83,7 +84,7 @@ class UploadRun {
   private readonly tally: Tally;
   private readonly targets: readonly Target[];
   private parts = 0;
-  /** The packed size of the elements so far. */
+  /** The total encoded size in bytes of the elements that were added to parts so far. */
   private size = 0;
 
   constructor(options: UploaderOptions, name: UploadName) {
@@ -113,7 +114,8 @@ class UploadRun {
   }
 
   private newPart(state?: Uint8Array): ByteWriter {
-    // The room for a further eighth saves a copy when the last element crosses the limit.
+    // A part's last element may exceed the size limit. The buffer is an eighth larger than the limit, so that it rarely
+    // has to grow.
     const writer = new ByteWriter(state === undefined ? Math.ceil(1.125 * this.partBytes) : undefined);
     putPart(writer, this.name, this.parts++, state);
     return writer;
@@ -150,7 +152,10 @@ class UploadRun {
     }
   }
 
-  /** Waits until no replica has more unanswered bytes than `most`. Resolves to false if too many have failed. */
+  /**
+   * Waits until each replica that has not failed has at most `most` bytes unanswered. Resolves to false if so many
+   * replicas have failed that no quorum can store the upload.
+   */
   private async untilUnanswered(most: number): Promise<boolean> {
     const { tally, targets } = this;
     const { view } = this.options;
@@ -160,7 +165,8 @@ class UploadRun {
       if (tally.isHopeless(failed)) return false;
       for (const target of targets) {
         const without = failed | tally.bitOf(target.member);
-        // An unhealthy replica may only be busy, so the upload waits for it if it cannot do without.
+        // Give up on an unhealthy replica only if the others still form a quorum. Otherwise keep waiting for it,
+        // because it may only be busy.
         if (target.member === view.self || view.isHealthy(target.member) || tally.isHopeless(without)) continue;
         target.hasFailed = true;
         failed = without;

@@ -12,7 +12,7 @@ import { SessionToken } from '../../repl/eventual/session-token.ts';
 import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type Order, PipelineOrder } from './pipeline-order.ts';
 
-/** The number of recent writes that WAIT checks. */
+/** How many of the connection's most recent writes WAIT checks at the replicas. */
 const WRITES_KEPT = 16;
 
 export class ClientCluster {
@@ -24,7 +24,10 @@ export class ClientCluster {
    * The client is treated as `redis-cli --cluster` until its count of commands exceeds this number (layout/shard.ts).
    */
   toolUntil = 0;
-  /** The position of a bare INFO among the connection's commands, counted from 1. Zero if there was none. */
+  /**
+   * The position of an INFO without arguments among the connection's commands, counted from 1, or 0 if there was none.
+   * It helps to recognise kinds of client, such as `redis-cli --cluster` (layout/shard.ts).
+   */
   infoAt = 0;
   /** The number of pipelined scripts that are not answered yet (pipelined-scripts.ts). */
   scripts = 0;
@@ -33,7 +36,9 @@ export class ClientCluster {
   /** The connection's single-key commands that are not answered yet. */
   readonly pipeline = new PipelineOrder();
   private token: SessionToken | undefined = undefined;
-  /** The highest version read or written, while there is no token. */
+  /**
+   * The highest version that the connection has read or written. It is kept only until the session token is created.
+   */
   private highest: Version = ZERO_VERSION;
   private highestWeak: Version = ZERO_VERSION;
   /** Recent writes, oldest first. The list is trimmed when it reaches twice `WRITES_KEPT`. */
@@ -86,7 +91,9 @@ export class ClientCluster {
     return level.name === 'session' ? this.session : undefined;
   }
 
-  /** Creates the token from the versions seen so far. Requires: there is no token yet. */
+  /**
+   * Creates the session token from the versions that the connection has seen so far. Requires: there is no token yet.
+   */
   private startSession(): SessionToken {
     const token = new SessionToken();
     token.raiseFloor(this.highestWeak, true);
@@ -110,7 +117,10 @@ export class ClientCluster {
     }
   }
 
-  /** Records that the client has read unspecified keys at quorum, in versions up to this one. */
+  /**
+   * Records in the session that the client has read some keys at quorum. It is not known which keys, only that none had
+   * a version above this one.
+   */
   noteSeen(version: Version): void {
     if (this.token !== undefined) this.token.raiseFloor(version, false);
     else this.highest = maxVersion(this.highest, version);
@@ -128,7 +138,9 @@ export class ClientCluster {
     this.countWrites(Infinity);
   }
 
-  /** Whether `lastWrites` lacks a write that WAITAOF must cover. */
+  /**
+   * Whether WAITAOF must wait for a write that is missing from `lastWrites`, such as a transaction or an older write.
+   */
   get hasUnlistedWrites(): boolean {
     return this.unsynced > WRITES_KEPT;
   }

@@ -80,7 +80,10 @@ export interface RunDeps {
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void;
   /** Forwards the read to the key's coordinator. Resolves to undefined if this node is the coordinator. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
-  /** Runs the command as a transaction that moves large values in parts (large-values.ts). Never rejects. */
+  /**
+   * Runs the command as a transaction that can fetch and upload values which are too large for one message
+   * (large-values.ts). Never rejects.
+   */
   runInParts(run: ClientCommand): Promise<Reply>;
 }
 
@@ -116,17 +119,17 @@ export class ClientCommand
   private startUs: number | undefined = undefined;
   /** Time the handler ran here, in microseconds. */
   private workUs = 0;
-  /** Whether the caller accepts a reply that is built over several ticks (long-read.ts). */
+  /** Whether a large read may run over several ticks (long-read.ts). */
   mayBeLong = false;
   /** Whether the caller accepts a streamed reply (commands/streamed-bulk.ts) from a read. */
   mayStream = false;
   private readonly deps: RunDeps;
   /** The reply from the handler's last run. */
   private result: Reply = null;
-  /** Whether `result` has already been copied out of shared memory. */
+  /** Whether `result` has already been copied, so that it no longer points into memory that will be reused. */
   private isOwned = false;
   private modified: Version = ZERO_VERSION;
-  /** The notifications from the handler's last run. */
+  /** The keyspace notifications and other messages that the handler's last run produced, to be published on success. */
   private notes: readonly Note[] = NO_NOTES;
   /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
@@ -149,7 +152,10 @@ export class ClientCommand
     this.deadlineMs = deadlineMs;
   }
 
-  /** Starts the command as part of another command, at the level that the client or a policy asks for. */
+  /**
+   * Starts the command on behalf of another command, such as an MSET, without regard to the pipeline order. It runs at
+   * the level that the client or a policy asks for.
+   */
   start(): void {
     this.level = this.deps.levels.levelOf(this.client, this.row, this.isRead);
     this.run();
@@ -166,7 +172,9 @@ export class ClientCommand
     client.cluster.pipeline.add(this, order);
   }
 
-  /** `nowMs` is the coordinator's clock, if the caller has just read it. */
+  /**
+   * Starts the command as a read or as a write. A caller that has just read the monotonic clock passes it as `nowMs`.
+   */
   private run(nowMs?: number): void {
     const { deps, row, level } = this;
     const { levels } = deps;
@@ -237,13 +245,13 @@ export class ClientCommand
   /** Makes an eventual write: sends the new value to the replicas without reading the old one. */
   private overwrite(): void {
     const { deps } = this;
-    // This trial run finds invalid arguments before anything is sent.
+    // Run the handler once without using its result, so that invalid arguments are found before anything is sent.
     let reply: Reply;
     try {
       reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION, true);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
-      // The value needs a feature that is being switched on.
+      // The value needs a stored format that the cluster is still switching on. Try again when that is done.
       void thrown.load().then(() => this.overwrite());
       return;
     }
@@ -266,7 +274,10 @@ export class ClientCommand
     this.followRoute();
   }
 
-  /** `nowMs` is the coordinator's clock, if the caller has just read it. */
+  /**
+   * Starts the write on the path that `route` chooses. A caller that has just read the monotonic clock passes it as
+   * `nowMs`.
+   */
   private followRoute(nowMs?: number): void {
     const { coordinator, routeView } = this.deps;
     const { path, forwardTo } = (this.lastRoute = route(this, routeView));
@@ -287,7 +298,10 @@ export class ClientCommand
     }
   }
 
-  /** Requires: the write has had no effect so far. */
+  /**
+   * Runs the command as a transaction that sends large values in several messages. Requires: the write has had no
+   * effect so far.
+   */
   private async runInParts(): Promise<void> {
     const reply = await this.deps.runInParts(this);
     this.workUs = TOLD;
@@ -386,7 +400,10 @@ export class ClientCommand
     else this.finish(reply);
   }
 
-  /** Handles a read of a large collection that this node lacks, or has in another version than the quorum. */
+  /**
+   * Handles a read of a large collection of which this node has no current copy. A replica retries a few times, and
+   * then the read goes to the key's coordinator.
+   */
   private elsewhere(): void {
     const { transactions, coordinator } = this.deps;
     const mayRetry = ++this.tries <= MAX_TRIES && transactions.hasCopy(this.row);
@@ -480,8 +497,9 @@ export class ClientCommand
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
-    // The write took effect, but perhaps out of pipeline order. This node stopped hiding the key from readers when the
-    // outcome became uncertain. So a reader may have seen a later write of the pipeline without this write.
+    // The write took effect, but perhaps out of pipeline order. While a pipelined write is in flight, this node makes
+    // readers of its key wait. That ended when the outcome became uncertain, so a reader may have seen a later write of
+    // the pipeline without this one.
     else if (mayBeOvertaken(this)) this.failed('uncertain');
     else {
       this.deps.handler.publish(outcome.result.notes);
@@ -526,8 +544,9 @@ export class ClientCommand
   // --- ForwardTask -------------------------------------------------------------------------------------------------
 
   get recovery(): ForwardTask['recovery'] {
-    // A read is forwarded here only when it runs as a write. If its answer is lost, the forwarder must not resend it in
-    // that form. Without a recovery mode the forwarder calls `failed`, which restarts the command as a read.
+    // A read goes through the forwarder only if it runs as a write, for example to delete an expired key. If the answer
+    // is lost, the forwarder must not resend it as a write. Returning undefined makes the forwarder call `failed`,
+    // which restarts the command as a read.
     if (this.isRead) return undefined;
     return this.deps.onlyReads(this) ? 'read' : 'row';
   }

@@ -24,7 +24,10 @@ export interface ClusterDeps {
 export interface SeveralRowsDeps extends RunDeps {
   readonly systemRows: SystemRows;
   readonly streams: RemoteStreams;
-  /** Counts the writes in flight, and the transactions since the node started. */
+  /**
+   * `underWay` counts the writes of this node's clients that are in flight. `transactions` counts their writing
+   * transactions since the node started.
+   */
   readonly writes: { underWay: number; transactions: number };
   part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand;
   rowAt(database: number, args: Args, i: number): RowName;

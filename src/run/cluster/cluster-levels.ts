@@ -51,7 +51,7 @@ export class ClusterLevels {
   readonly runs: LevelRun;
   private readonly view: ClusterView;
   private readonly putPolicies: ChangePolicies;
-  /** The policies that were last applied to the handler. */
+  /** The policies that `applyPolicies` last configured the command handler with. */
   private followed: readonly Policy[] = NO_POLICIES;
 
   constructor(options: { view: ClusterView; runs: LevelRun; config: Config; changePolicies: ChangePolicies }) {

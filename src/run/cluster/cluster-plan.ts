@@ -15,7 +15,7 @@ export type Plan = (typeof plan)[keyof typeof plan];
 interface Shape {
   /** The index of the argument with the only key. Zero if the keys depend on the arguments. */
   readonly keyAt: number;
-  /** The plan if the arguments do not name exactly one key. */
+  /** The kind of the command (see `plan`) if its arguments do not name exactly one key. */
   readonly otherwise: Plan;
 }
 
@@ -23,7 +23,7 @@ interface Shape {
 export class Planned {
   kind: Plan = plan.LOCAL;
   keyAt = 0;
-  /** Caches the shape of the last command, since the next command is usually the same. */
+  /** Caches the result of `shapeOf` for the last command, since the next command is usually the same. */
   command: CommandRow | undefined = undefined;
   shape: Shape = { keyAt: 0, otherwise: plan.LOCAL };
 }

@@ -102,7 +102,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   private readonly several: SeveralRows;
   private readonly scripts: PipelinedScripts<Client, AnyCommand, Beyond>;
   readonly levels: ClusterLevels;
-  /** Counts the writes of this node's clients that are in flight, and the transactions since the node started. */
+  /**
+   * `underWay` counts the writes of this node's clients that are in flight. `transactions` counts their writing
+   * transactions since the node started.
+   */
   readonly writes = { underWay: 0, transactions: 0 };
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
@@ -127,7 +130,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     transfers: TransferDeps;
     streams: RemoteStreams;
     changePolicies: ChangePolicies;
-    /** How long a client waits for a quorum, in ms. */
+    /** Returns how long a client's command may wait for a quorum, in ms. */
     requestTimeoutMs(): number;
   }) {
     const { server } = options.host;
@@ -233,8 +236,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 
   /**
-   * Runs the command. Returns undefined if the dispatcher should run it locally instead. Requires: `takes` is true and
-   * `mustWait` is false.
+   * Runs a client's command through replication. Returns undefined if the dispatcher should run it locally instead.
+   * Requires: `takes` returns true and `mustWait` returns false for the command.
    */
   carryOut(
     client: Client,
@@ -397,7 +400,9 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.levelErrorFor(client, rows, command.access === 'read');
   }
 
-  /** Checks the level of a command on a node that is the only member. Returns an error text if it cannot be met. */
+  /**
+   * Returns an error text if this node is the only member and the command's consistency level asks for more replicas.
+   */
   standaloneLevelError(client: Client, command: AnyCommand, args: Args): string | undefined {
     const isChecked = this.isAlone && command.keys !== undefined && this.levels.countsOwners(client);
     return isChecked ? this.levelError(client, command, args) : undefined;
@@ -476,7 +481,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   // --- one row -----------------------------------------------------------------------------------------------------
 
-  /** Creates a single-key command that is part of another command. `key` is a row name or the index of an argument. */
+  /**
+   * Creates a single-key command that runs on behalf of another command, such as one SET of an MSET. `key` is a row
+   * name or the index of an argument.
+   */
   part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand {
     const row = typeof key === 'string' ? key : this.rowAt(client.database, args, key);
     return new ClientCommand(this, client, command, args, row, this.deadlineMs());
@@ -487,7 +495,9 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return rowNameOf(physical, args.bytes, args.starts[i] as number, args.ends[i] as number);
   }
 
-  /** Returns the row name of the only key of the command that was planned last. */
+  /**
+   * Returns the row name of a single-key command's key. Requires: `this.planned` holds the result of `planOf` for it.
+   */
   private loneRowOf({ database }: Client, { bytes, starts, ends }: Args): RowName {
     const { keyAt } = this.planned;
     return loneRowNameOf(
@@ -620,8 +630,9 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 }
 
 /**
- * Combines the replies of the SETs into which an MSET was split. An error is passed on only if every SET returned it,
- * because it may say that nothing was changed. Otherwise the client is told that the MSET was written in part.
+ * Combines the replies of the SETs into which an MSET was split. An error may claim that nothing was changed, so it is
+ * passed on only if every SET returned that same error. After any other failure, the client is told that the MSET was
+ * written in part.
  */
 function replyOfParts(replies: readonly Reply[]): Reply {
   const failed = replies.find((reply) => reply instanceof ErrorReply);

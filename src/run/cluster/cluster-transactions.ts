@@ -39,7 +39,9 @@ import { answerTo, OpTask } from './row-op-task.ts';
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
 
-/** How many slots `homeSlot` tries in order to find one that this node coordinates. */
+/**
+ * How many slots `homeSlot` tries when it looks for a slot that this node coordinates, to hold a transaction record.
+ */
 const HOME_TRIES = 512;
 
 export interface ClusterTransactionsOptions {

@@ -19,7 +19,10 @@ import { ErrorReply } from '../../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
-/** `HERE` marks a command without keys. `AFTERWARDS` marks a command on whole databases. */
+/**
+ * Special values in `ExecPart.places`. `HERE` marks a command without keys, and `AFTERWARDS` a command on whole
+ * databases, such as KEYS. Both kinds run at the client's node, after the commands that use keys.
+ */
 const HERE = -1;
 export const AFTERWARDS = -2;
 

@@ -34,7 +34,7 @@ export class ExecRun implements RowTask, ForwardTask {
   private readonly ended: (reply: Reply) => void;
   private reply: Reply = null;
   private modified: Version = ZERO_VERSION;
-  /** The notifications from the last execution of the commands. */
+  /** The keyspace notifications and other messages that the commands last produced, to be published on success. */
   private notes: readonly Note[] = NO_NOTES;
   private runs: OwnRun<RowResult> | undefined = undefined;
 

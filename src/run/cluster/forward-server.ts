@@ -105,7 +105,7 @@ export class ForwardServer implements ServedDeps {
     }
   };
 
-  /** The number of forwarded writes, own writes and transactions in flight at this node. */
+  /** The number of writes and transactions in flight at this node, including those that other nodes have forwarded. */
   get pending(): number {
     const { coordinator, transactions } = this.options;
     return this.underway + coordinator.pending + transactions.protocol.pending;
@@ -132,7 +132,7 @@ export class ForwardServer implements ServedDeps {
 
   /**
    * If this node is stopping, holds back or declines the request and returns true. Returns false if the request should
-   * be served. A question whether a version was chosen is always served.
+   * be served. A node that got an early reply may always ask whether its version was chosen (`QUESTION_FORMAT`).
    */
   private isRefusedWhileStopping(format: number, answer: Answer): boolean {
     if (this.held === undefined || format === QUESTION_FORMAT) return false;
@@ -154,7 +154,7 @@ export class ForwardServer implements ServedDeps {
     this.underway--;
   }
 
-  /** Handles the request in payload[first, end). Requires: those bytes do not change. */
+  /** Serves the forwarded request in payload[first, end). The caller must not change those bytes afterwards. */
   private serveRequest(payload: Uint8Array, first: number, end: number, answer: Answer): void {
     const { coordinator, isMember } = this.options;
     const tracked = isTracked(payload, first, end) ? readTracked(payload, first) : undefined;
@@ -176,7 +176,10 @@ export class ForwardServer implements ServedDeps {
     }
   }
 
-  /** Throws `DamagedError` if the request is malformed. Nothing has been started in that case. */
+  /**
+   * Starts a forwarded request according to its first byte. Throws `DamagedError`, without having started anything, if
+   * the request is malformed.
+   */
   private dispatch(payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
     switch (payload[0]) {
       case ROW_OP_FORMAT:

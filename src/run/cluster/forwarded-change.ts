@@ -2,9 +2,10 @@
  * Runs a write of one key that another node, the origin, has forwarded to this node.
  *
  * Invariants:
- * - The write ends exactly once, and its origin gets one answer.
- * - A request with an id and an expiry (repl/forwarding/tracked-request.ts) changes its key only under a modification
- *   version between the two. The key always gets that version, so that the origin can find the write later.
+ * - The write ends exactly once, and the origin gets one answer.
+ * - A request may have an id and an expiry, which are both HLC timestamps (repl/forwarding/tracked-request.ts). If such
+ *   a request changes its key, the key gets a new modification version between the two. The origin can then find the
+ *   write by that version if the answer is lost.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -36,7 +37,7 @@ const NO_RECEIPTS: readonly RunReceipt[] = [];
 export interface ServedDeps {
   readonly handler: RowHandler;
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
-  /** The client object that handlers see in place of the client at the other node. */
+  /** The client object that handlers are given, because the real client is connected to another node. */
   readonly standIn: Client;
   /** The versions that this node has named in early replies (learner-reply.ts), but that were then not chosen. */
   readonly notChosen: NotChosen;
@@ -74,7 +75,7 @@ export class ForwardedChange implements DirectTask {
   private locked: Uint8Array | undefined = undefined;
   private reply: Reply = null;
   private modified: Version = ZERO_VERSION;
-  /** The notifications from the handler's last run. */
+  /** The keyspace notifications and other messages that the handler's last run produced, to be published on success. */
   private notes: readonly Note[] = NO_NOTES;
   /**
    * The result of a read that takes several ticks (long-read.ts), if the last attempt started one. Resolves to
@@ -124,7 +125,8 @@ export class ForwardedChange implements DirectTask {
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
         : handler.runOnRow(single, standIn.context, row, state, ballot);
     if (isDelta(state) && replyBytes(reply) > MAX_CARRIED_BYTES && handler.large.isOn) {
-      // No message could carry the reply, so the client's node must run the command itself.
+      // The reply is too large for a message. So change nothing, and answer with an error that makes the client's node
+      // run the command itself.
       this.reply = new ErrorReply(IN_PARTS);
       this.notes = NO_NOTES;
       return state;
@@ -153,7 +155,10 @@ export class ForwardedChange implements DirectTask {
     return !this.isExpired && this.locked === undefined && this.long === undefined;
   }
 
-  /** Starts a read over several ticks. Returns undefined if the command is not such a read. Throws `Miss`. */
+  /**
+   * If the command is a read that is large enough to take several ticks, starts it. Returns undefined otherwise. Throws
+   * `Miss`.
+   */
   private readLong(state: Uint8Array | undefined): Promise<LongRead | undefined> | undefined {
     const { handler, standIn } = this.deps;
     const { single } = this;
@@ -162,13 +167,14 @@ export class ForwardedChange implements DirectTask {
     if (!handler.isLong(single, states)) return undefined;
     this.modified = modifiedOf(state);
     this.notes = NO_NOTES;
-    // If the read in slices fails, `endLong` runs the command again without slices, and that run reports the error.
+    // If this read fails, `endLong` runs the command again within a single tick, and that run reports the error.
     return readInSlices(handler.server, single, standIn.context, states).catch(() => undefined);
   }
 
   /**
    * Waits for a read that takes several ticks, and sends its reply. If the read failed or may have seen several
-   * versions, runs the command again without slices. Requires: the state that the read started from has been chosen.
+   * versions of the key, runs the command again within a single tick. Requires: the state that the read started from
+   * has been chosen.
    */
   private async endLong(long: Promise<LongRead | undefined>): Promise<void> {
     const read = await long;
@@ -194,7 +200,8 @@ export class ForwardedChange implements DirectTask {
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;
-    // If no run of the handler has changed the key, even an uncertain request is safe to send again, so decline it.
+    // If no run of the handler has changed the key, the request has had no effect even though the proposal's outcome is
+    // uncertain. So this node declines the request, and the client's node sends it elsewhere.
     if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
     else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
     else if (this.isExpired) this.end(deps.postponement());

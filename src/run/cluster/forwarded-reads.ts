@@ -46,11 +46,13 @@ const flag = { RESP3: 1, ALONE: 2, ONE: 4, STREAMS: 8 } as const;
 
 export interface ForwardedRead {
   readonly isResp3: boolean;
-  /** Whether the command reads only this key. */
+  /** Whether the command reads no key other than `row`. */
   readonly isAlone: boolean;
-  /** Whether any copy will do: the level is `one` or `available`. */
+  /** Whether any replica's copy may answer the read, because its consistency level is `one` or `available`. */
   readonly takesAnyCopy: boolean;
-  /** Whether the reply may have streamed strings. */
+  /**
+   * Whether long strings in the reply may be sent as streams, which the client's node pulls later (remote-streams.ts).
+   */
   readonly mayStream: boolean;
   /** The large collection that the client's node lacks. */
   readonly row: RowName;

@@ -19,16 +19,24 @@ import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { changeBytes } from '../../keyspace/state/row-upload.ts';
 import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 
-/** A new value is uploaded if it exceeds `cluster-copy-threshold` by this factor. Below that, one round is faster. */
+/**
+ * A new value is uploaded in parts if it is more than this many times `cluster-copy-threshold`. A smaller value is
+ * faster to send in one message.
+ */
 const VALUE_FACTOR = 4;
 
-/** The factor for a change of a large value. It is higher, because the upload rewrites the unchanged elements too. */
+/**
+ * A change to an existing large value is uploaded in parts if it is more than this many times `cluster-copy-threshold`.
+ * This is higher than `VALUE_FACTOR`, because the upload rewrites the unchanged elements too.
+ */
 const CHANGE_FACTOR = 32;
 
-/** The most bytes of elements in one message. The rest of a state is reserved for its other fields. */
+/** The most bytes of elements in one message. The remaining 64 KiB of a state are reserved for its other fields. */
 const MOST_BYTES = MAX_STATE_BYTES - 64 * 1024;
 
-/** No write of up to this many bytes is large, which spares most writes a look at the configuration. */
+/**
+ * A write of up to this many bytes is never sent in parts, so most writes need not look up the configured threshold.
+ */
 const SMALL_BYTES = 1024;
 
 const NO_ROWS: readonly Row[] = [];
@@ -38,15 +46,18 @@ interface Call {
   readonly args: Args;
 }
 
-/** What a row's new state would put into a message. */
+/** A written row, and how many bytes its new state would take in a message. */
 interface Sized {
   readonly row: Row;
   readonly bytes: number;
-  /** Whether the state is a delta against the row's own cells. */
+  /** Whether the new state is a delta against the row's stored elements, rather than a whole new value. */
   readonly isChange: boolean;
 }
 
-/** Whether this is the reply of a write that had no effect and must run again in parts. */
+/**
+ * Whether the reply says that a write was too large for one message. Such a write had no effect, and must run again as
+ * a transaction that uploads its values in parts.
+ */
 export function asksForParts(reply: Reply | undefined): boolean {
   return reply instanceof ErrorReply && reply.message === IN_PARTS;
 }
@@ -54,7 +65,7 @@ export function asksForParts(reply: Reply | undefined): boolean {
 export class LargeValues {
   private readonly features: Features;
   private readonly threshold: () => number;
-  /** Why the feature could not be switched on for the last write that needed it. */
+  /** Why the cluster could not switch on the feature `string-pieces`, which uploads need, when a write last asked. */
   private whyOff: string | undefined = undefined;
 
   /** `threshold` returns the value of `cluster-copy-threshold`. */
@@ -68,7 +79,10 @@ export class LargeValues {
     return this.features.isOn('string-pieces');
   }
 
-  /** Whether the commands should run in parts at once, because forwarding their arguments would be wasted or fail. */
+  /**
+   * Whether the commands' arguments are so large that this node should run them itself and upload the values in parts.
+   * Forwarding such arguments to another node would be wasted work, or would fail.
+   */
   isLargeRequest(calls: readonly Call[]): boolean {
     let total = 0;
     for (const { command, args } of calls) {
@@ -90,18 +104,21 @@ export class LargeValues {
   }
 
   /**
-   * Returns the rows whose staged values must be uploaded, or an error if they cannot be. `avoids` limits them to those
-   * that no message could hold. Throws `Miss` while the feature is being switched on.
+   * Returns the rows whose new values must be uploaded in parts, or an error if that is not possible. If `avoids` is
+   * set, nothing is uploaded as long as the write fits into one message. Throws `Miss` while the cluster is switching
+   * on the feature that uploads need (`string-pieces`).
    */
   toUpload(view: GivenView, given: GivenRows, avoids = false): readonly Row[] | ErrorReply {
     let total = 0;
     for (let i = 0; i < view.rowCount; i++) total += bytesOf(view, given, view.rows[i] as Row);
     if (total <= MOST_BYTES && (avoids || !this.exceeds(total, VALUE_FACTOR) || !this.isOn)) return NO_ROWS;
     if (!this.isOn) {
-      // A write that may just fit does not wait for the feature if it must avoid transactions.
+      // An upload needs a transaction, which the caller wants to avoid. So if the write may still fit into one message,
+      // do not wait for the cluster to switch uploads on.
       if (avoids && total <= MAX_STATE_BYTES) return NO_ROWS;
       this.whyOff = this.features.refusal('string-pieces');
-      // `total` is an upper bound. Unless it is far too high, the caller must build the states to know if they fit.
+      // `total` is only an upper bound. Refuse the write here only if that bound is far above the limit. Otherwise the
+      // caller builds the new states, and checks their real size.
       return total > 4 * MAX_STATE_BYTES ? this.tooLarge() : NO_ROWS;
     }
     const sized = view

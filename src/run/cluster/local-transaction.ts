@@ -42,10 +42,13 @@ export interface LocalTransactionOptions {
   readonly client: Client;
   readonly calls: readonly RowCommand[];
   readonly deadlineMs: number;
-  /** Set if another node has forwarded the transaction. If the reply is too long to send, nothing is changed. */
+  /**
+   * Set if another node has forwarded the transaction. The transaction then writes nothing if its reply is too long to
+   * send back.
+   */
   readonly told: ServedTransaction | undefined;
   readonly lacked: TransactionRun['lacked'];
-  /** Whether the transaction may move values that are too large for a message (large-values.ts). */
+  /** Whether the transaction may fetch and upload values that are too large for one message (large-values.ts). */
   readonly isInParts: boolean;
 }
 
@@ -93,8 +96,8 @@ export class LocalTransaction {
     for (;;) {
       const outcome = await this.attempt(rows);
       if (outcome !== 'uncertain') return outcome;
-      // A transaction of reads may have written too, by deleting an expired key. That deletion is safe to repeat, so it
-      // does not count as a write.
+      // A transaction that has only read commands may still have written, by deleting an expired key. That deletion is
+      // safe to repeat, so it does not count as a write.
       const isWrite = this.hasWritten && !calls.every((call) => deps.onlyReads(call));
       // In two cases this node does not search for the outcome. A two-phase commit has already polled its transaction
       // record until the deadline. For a forwarded transaction, the client's node does the search.

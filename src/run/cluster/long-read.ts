@@ -22,13 +22,16 @@ export interface LongRead {
   readonly reply: Reply;
   /** The read's view, which lists the keys that were looked up, for the hit and miss statistics. */
   readonly view: View;
-  /** Whether all cells were read as they were in the first slice. */
+  /**
+   * Whether the whole read saw the store as it was in the read's first tick. If not, the key may have changed
+   * meanwhile.
+   */
   readonly isOfOneMoment: boolean;
 }
 
 /**
- * Runs a read for which `RowHandler.isLong` is true. The first slice runs during the call. Rejects with whatever the
- * handler throws. After a `Miss`, the caller must start the read again.
+ * Runs a large read over several ticks, starting during this call. Requires: `RowHandler.isLong` is true for the read.
+ * Rejects with whatever the handler throws. After a `Miss`, the caller must start the read again.
  */
 export async function readInSlices(
   { keyspace, env }: HandlingServer,

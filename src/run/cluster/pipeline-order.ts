@@ -1,10 +1,11 @@
 /**
  * Makes the commands of one connection take effect in the order in which they were sent (docs/design/routing.md).
  *
- * A single-key command joins a *line* behind the connection's previous unanswered command. In the order `all` there is
- * one line, and in the order `slot` one for each slot. The command starts when its predecessor has ended, or at once if
- * it can join the predecessor's *series*. A series is a run of requests in one message to the same replicas, which keep
- * their order (repl/coordinator/fast-path.ts, read-groups.ts).
+ * A single-key command joins a queue, called a *line*, behind the connection's previous unanswered command. With the
+ * order `all` the connection has one line, and with the order `slot` it has one for each slot. The command starts when
+ * its predecessor has ended, or at once if it can join the predecessor's *series*. A series is a sequence of requests
+ * that travel in one message to the same replicas, and so keep their order (repl/coordinator/fast-path.ts,
+ * read-groups.ts).
  *
  * ```
  * add ─▶ waiting ── is first, or joins a series ──▶ running ──▶ ended
@@ -107,8 +108,8 @@ export class PipelineOrder {
   }
 
   /**
-   * Handles a command that was sent together with others, but has had no effect. The command starts again when all
-   * commands before it have ended.
+   * Handles a pipelined command that was sent to the replicas in one message with others, but has had no effect. The
+   * command starts again when all commands before it have ended.
    */
   dropped(command: OrderedCommand): void {
     command.isRunning = false;
@@ -177,8 +178,9 @@ export function mayBeOvertaken(command: OrderedCommand): boolean {
 }
 
 /**
- * Whether a later command in the same line of the pipeline is running. The search stops at a command whose `place` is
- * 0. That command has not joined a series, so neither it nor any command behind it has started.
+ * Whether a command that is ordered after this one in the pipeline is running. Such a command can run only if it was
+ * sent in the same message as its predecessor, which gives it a `place` above 0. So the search stops at the first
+ * command whose `place` is 0.
  */
 function hasRunningBehind({ after }: OrderedCommand): boolean {
   for (let each = after; each !== undefined && each.place > 0; each = each.after) if (each.isRunning) return true;

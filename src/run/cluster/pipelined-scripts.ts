@@ -35,7 +35,7 @@ const ASKS_WHOLE = /["'](?:keys|scan|dbsize|randomkey|kv\.range)["']/i;
 const WHOLE: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey', 'kv.range']);
 const MAX_WHOLE = 9;
 
-/** The size limit of the `asksWhole` cache. */
+/** The most entries in `asksWhole`, which caches whether a script may call a command such as KEYS. */
 const MAX_KNOWN = 1_000;
 
 /** The parts of a client that this file uses. */
@@ -87,7 +87,7 @@ export function isPipelined({ runs, access }: CommandRow): boolean {
 
 export class PipelinedScripts<C extends Sender, K extends CommandRow, B extends Beyond> {
   private readonly deps: PipelinedScriptsDeps<C, K, B>;
-  /** The waiting scripts of each client that has a script in flight. */
+  /** The queued scripts of each client. A client has an entry only while one of its scripts is in flight. */
   private readonly lines = new Map<C, SentScript<C, K, B>[]>();
   /**
    * Caches, by SHA1, whether a script's source contains the quoted name of a command on whole databases, such as KEYS.

@@ -1,6 +1,7 @@
 /**
- * Carries the streamed strings (commands/streamed-bulk.ts) in the reply to a forwarded read. The node that ran the read
- * keeps the streams, and the client's node pulls them part by part, as fast as its client receives them. Big-endian:
+ * Transfers the long strings in the reply to a forwarded read as streams (commands/streamed-bulk.ts). The node that ran
+ * the read keeps the streams open. The client's node pulls them part by part, as fast as its client receives them.
+ * Numbers are big-endian.
  *
  * ```
  * reply            array: the reply with null for each stream | the keeping member | for each stream an array of
@@ -10,7 +11,7 @@
  * ```
  *
  * Invariants:
- * - The number of kept streams is bounded, and a stream that is not asked for is closed.
+ * - A node keeps a bounded number of streams open, and closes a stream that gets no requests.
  * - A part is requested at most once. If its answer is lost, the stream fails.
  */
 
@@ -24,15 +25,18 @@ import { type Env, messageOf, type Timer } from '../../env/env.ts';
 
 const PART_BYTES = 256 * 1024;
 
-/** The most streams that a node keeps for other nodes. */
+/** The most streams of long strings that this node keeps open for other nodes to pull. */
 const MAX_KEPT = 10_000;
 
 const SWEEP_MS = 1_000;
 
-/** A stream is closed after so many sweeps without a request. */
+/** A stream is closed after this many periods of `SWEEP_MS` without a request from the client's node. */
 const IDLE_SWEEPS = 30;
 
-/** The client's node renews the streams that wait for their turn, or for a slow client, at this interval. */
+/**
+ * How often the client's node sends a keep-alive for a stream. Without it, the other node would close a stream that
+ * waits behind earlier replies, or for a slow client.
+ */
 const KEEP_MS = 10_000;
 
 const request = { NEXT: 1, KEEP: 2, CLOSE: 3 } as const;
@@ -40,7 +44,9 @@ const request = { NEXT: 1, KEEP: 2, CLOSE: 3 } as const;
 export interface RemoteStreamsOptions {
   readonly timers: Env['timers'];
   self(): MemberId;
-  /** Above all numbers that earlier runs of this node gave their streams. */
+  /**
+   * Where the numbering of streams starts. It must be above all stream numbers that this node used before it restarted.
+   */
   readonly firstNumber: number;
   /** Sends a STREAM request. `answered` gets undefined on failure; its payload is valid only during the call. */
   ask(to: MemberId, payload: Uint8Array, answered: (payload: Uint8Array | undefined) => void): void;
@@ -62,7 +68,10 @@ export class RemoteStreams {
     this.last = options.firstNumber;
   }
 
-  /** Keeps the streams of a reply, and returns the reply to send instead. */
+  /**
+   * Keeps the streamed strings of a reply open at this node, for the client's node to pull. Returns the reply to send
+   * instead, in which each stream is replaced by a reference.
+   */
   keep(reply: Reply): Reply {
     const isArray = Array.isArray(reply);
     const items = isArray ? (reply as readonly Reply[]) : [reply];
@@ -81,7 +90,10 @@ export class RemoteStreams {
     return [isArray ? rest : (rest[0] as Reply), this.options.self(), streams];
   }
 
-  /** Restores a reply that another node's `keep` has returned. */
+  /**
+   * Rebuilds a reply that another node has prepared with `keep`. Each reference becomes a stream that pulls its string
+   * from that node.
+   */
   restore(sent: Reply): Reply {
     if (!Array.isArray(sent)) return sent;
     const [reply, member, streams] = sent as [Reply, MemberId, (readonly [number, number, number])[]];
@@ -146,7 +158,10 @@ export class RemoteStreams {
   }
 }
 
-/** Pulls a stream from the node that keeps it. Once it has begun, it asks for one part ahead. */
+/**
+ * Pulls a long string, part by part, from the node that ran the read. After the first part, it prefetches one part
+ * ahead.
+ */
 class RemoteSource implements ByteSource {
   private readonly options: RemoteStreamsOptions;
   private readonly member: MemberId;
@@ -170,7 +185,7 @@ class RemoteSource implements ByteSource {
     if (arrived === undefined) return (this.asked ??= this.askForPart());
     this.arrived = undefined;
     this.asked = this.left > 0 ? this.askForPart() : undefined;
-    // A failure is reported by the next call.
+    // Avoid an unhandled rejection. If the prefetch fails, the next call returns the rejected promise.
     this.asked?.catch(() => undefined);
     return arrived;
   }

@@ -1,4 +1,6 @@
-/** Answers the questions of `route` from the state of this node. */
+/**
+ * Implements `RouteView`, through which `route` (route.ts) reads this node's knowledge of replicas, leases and health.
+ */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';

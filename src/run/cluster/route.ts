@@ -54,7 +54,7 @@ export interface TransactionWrite {
   readonly rows: readonly RowName[];
   /** False if the transaction needs this node's function libraries or ACL user, or does not fit into a message. */
   readonly isForwardable: boolean;
-  /** Set if an earlier attempt stopped because its node had no copy of a large collection. Names that collection. */
+  /** The key of a large collection, if an earlier attempt stopped because its node had no copy of that collection. */
   readonly missingRow: RowName | undefined;
 }
 
@@ -75,7 +75,10 @@ export interface RouteView {
    */
   affinityOf(rows: readonly RowName[]): MemberId | undefined;
   keepsSiblings(row: RowName): boolean;
-  /** Whether the command's arguments are so large that it must run in parts (large-values.ts). */
+  /**
+   * Whether the command's arguments are so large that its value must be sent to the replicas in several messages
+   * (large-values.ts).
+   */
   isLarge(write: CommandWrite): boolean;
   /** Whether a write of the key could publish a keyspace notification. */
   mayNotify(row: RowName): boolean;
@@ -87,7 +90,7 @@ export interface Route {
   readonly path: Path;
   /** The node to forward the write to. Undefined if it runs at this node. */
   readonly forwardTo: MemberId | undefined;
-  /** The rule that matched, as KV.EXPLAIN shows it. */
+  /** A description of the routing rule that chose this route, as KV.EXPLAIN shows it. */
   readonly reason: string;
 }
 

@@ -60,19 +60,25 @@ export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 export interface RanRows {
   readonly replies: readonly Reply[];
   readonly writes: Writes;
-  /** The values among the writes that must be uploaded (large-values.ts). */
+  /** The new values that are too large for one message, and must be uploaded to their replicas (large-values.ts). */
   readonly uploads: ReadonlyMap<RowName, Upload>;
 }
 
 /** How the commands of a transaction run. */
 export interface RowsOptions {
-  /** Supplies the presumed states of keys that are not given. */
+  /** Returns a speculative state for a key that the transaction has not locked (repl/transactions/row-guesses.ts). */
   readonly guess?: Guess | undefined;
-  /** Set if the transaction runs in parts. Fetches the cells of a large value that was given without them. */
+  /**
+   * Fetches the elements of a large value whose state was passed in without them. It is set only for a transaction that
+   * can move values which are too large for one message (large-values.ts).
+   */
   readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
 }
 
-/** The smallest state of a collection that may be read in slices. A smaller state has too few elements to need that. */
+/**
+ * The smallest state of a collection whose read may be spread over several ticks. A smaller state has too few elements
+ * to need that.
+ */
 const MIN_LARGE_BYTES = 8192;
 
 function hasLarge(states: States): boolean {
@@ -98,7 +104,7 @@ export function errorOf(thrown: unknown): ErrorReply | undefined {
   return thrown instanceof DamagedError ? new ErrorReply(DAMAGED_ROW) : undefined;
 }
 
-/** Returns the state that a plain SET produces (see `RowHandler.isPlainSet`). */
+/** Returns the state that `SET key value` produces, without options or policies (see `RowHandler.isPlainSet`). */
 export function plainState({ bytes, starts, ends }: Args, modified: Version): Uint8Array {
   const start = starts[2] as number;
   const end = ends[2] as number;
@@ -131,7 +137,10 @@ export class RowHandler {
    * written: its "dot" in a dotted version vector. Returns undefined for other keys.
    */
   dotOf: ((row: RowName) => Version | undefined) | undefined = undefined;
-  /** The notifications since `begin`. They are published when the command has taken effect. */
+  /**
+   * The keyspace notifications and other messages that commands have produced since `begin`. They are published once
+   * the commands have taken effect.
+   */
   notes: readonly Note[] = NO_NOTES;
   /**
    * Whether the last command threw an exception, in which case its changes are discarded. It stays false for a script
@@ -201,7 +210,7 @@ export class RowHandler {
     return reply;
   }
 
-  /** Whether the read visits so many elements that it should run in slices (long-read.ts). Throws `Miss`. */
+  /** Whether the read visits so many elements that it should run over several ticks (long-read.ts). Throws `Miss`. */
   isLong({ command, args, database }: RowCommand, states: States): boolean {
     if (command.run === undefined) return true;
     if (command.isLong === undefined || !hasLarge(states)) return false;
@@ -211,7 +220,7 @@ export class RowHandler {
       return command.isLong(this.view, args);
     } catch (thrown) {
       if (thrown instanceof Miss && this.given.missed === undefined) throw thrown;
-      // The command then runs without slices, hits the same problem, and reports it.
+      // The error can be ignored here. The command then runs in a single tick, hits the same error, and reports it.
       return false;
     }
   }
@@ -264,10 +273,11 @@ export class RowHandler {
   }
 
   /**
-   * Runs one command on one row. The state of a large collection may be a delta against this node's copy
-   * (keyspace/state/row-delta.ts). The call may then throw `Miss`, and the caller must repeat it once the data is
-   * loaded. If `ballot` is given, the row's new state is left in `this.state`. `isEventual` says that the write must
-   * do without a transaction if it can.
+   * Runs one command on one row. If `ballot` is given, the row's new state is left in `this.state`. `isEventual` marks
+   * an eventual write, which is not turned into an upload as long as it fits into one message.
+   *
+   * The state of a large collection may be a delta against this node's copy (keyspace/state/row-delta.ts). The call may
+   * then throw `Miss`, and the caller must repeat it once the data is loaded.
    */
   runOnRow(
     call: RowCommand,
@@ -503,10 +513,13 @@ export class RowHandler {
   }
 }
 
-/** Values that are shorter are copied without asking whether they are part of an argument. */
+/** An upload refers to a command's argument instead of copying it only if the value has at least this many bytes. */
 const MIN_SHARED_BYTES = 64;
 
-/** Returns the uploads of these rows. They refer to the commands' arguments instead of copying them. */
+/**
+ * Returns a function for each row that opens a scan over the elements to upload. The elements point into the commands'
+ * arguments where possible, instead of being copied.
+ */
 function uploadsOf(rows: readonly Row[], calls: readonly RowCommand[]): ReadonlyMap<RowName, Upload> {
   const buffers = new Set(calls.map(({ args }) => args.bytes.buffer));
   const isArgument = (bytes: Uint8Array): boolean => bytes.length >= MIN_SHARED_BYTES && buffers.has(bytes.buffer);

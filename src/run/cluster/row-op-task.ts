@@ -73,7 +73,8 @@ export class OpTask implements RowTask, ForwardTask {
     this.asked?.noteRun();
     const after = applyRowOp(op, state, ballot, this.clock.wallMs(), whole);
     const { result } = after;
-    // A lock changes only the head of a large collection. The elements are returned only if they were requested.
+    // Locking a large collection changes only its head, so `result.state` has no elements. They are added below only if
+    // the step asked for them.
     const isTold = result.kind === 'locked' && isDelta(result.state) && this.elements !== 'none';
     const mayBeLarge = op.kind !== 'lock' || op.whole === true;
     // If a collection does not fit into a message, a reference to the replica's copy is returned instead of the
@@ -89,8 +90,8 @@ export class OpTask implements RowTask, ForwardTask {
 
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
     const { op, result } = this;
-    // Under a lease (`home` is set), `version` is that of the lease's journal. The answer must contain the key's own
-    // version, so no early reply is sent.
+    // Under a lease (`home` is set), `version` is the version of the lease's journal. The answer to a step must contain
+    // the key's own version, so this node sends no early reply.
     if (home !== undefined) return;
     if (result === undefined || (op.kind === 'lock' && op.waits && this.mayWait())) return;
     this.asked?.tellLearner(version, () => answerTo(op, { kind: 'done', version, reply: result }));
@@ -112,7 +113,8 @@ export class OpTask implements RowTask, ForwardTask {
    * Waits for another transaction's lock, then tries again. After a wait that timed out, the step does not wait again.
    */
   private async wait(): Promise<void> {
-    // A request that may not wait is out of row order, so a long wait could be a deadlock.
+    // A lock request without `waits` may come from a transaction that is not locking in row order. A long wait could
+    // then deadlock, so such a request waits only as long as the removal of a lock takes.
     const awaited = this.op.kind === 'lock' && this.op.waits ? 'transaction' : 'write';
     this.hasWaited = !(await this.waiters.wait(this.row, awaited, this.deadlineMs - this.coordinator.nowMs()));
     this.runHere();
@@ -147,7 +149,7 @@ export class OpTask implements RowTask, ForwardTask {
   }
 
   failed(reason: ForwardFailure): void {
-    // A step contains no command, so `unknown-command` is not expected here.
+    // A step of two-phase commit contains no Redis command, so `unknown-command` is not expected here.
     this.ended({ kind: reason === 'unknown-command' ? 'uncertain' : reason });
   }
 }

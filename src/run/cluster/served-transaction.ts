@@ -87,7 +87,10 @@ export class ServedTransaction {
     return { origin: tracked.origin, id: tracked.id, answer: encodeTransactionReply(done()), publishes: false };
   }
 
-  /** Asks the client's node whether the transaction may commit under this lock, with the reply `done`. */
+  /**
+   * Asks the client's node whether the transaction may commit under this lock. That node also gets the reply `done`, in
+   * case the final answer is lost.
+   */
   async mayCommit(lock: RowLock, done: TransactionReply): Promise<boolean> {
     const { tracked, outcomes } = this.options;
     if (tracked === undefined || outcomes === undefined || !this.hasRun) return true;

@@ -1,5 +1,6 @@
 /**
- * Runs a read of several keys. Each key is read separately at its level, and then the handler runs on the results.
+ * Runs a command that reads several keys. Each key is read separately at its consistency level, and then the handler
+ * runs on the results.
  *
  * The elements of a large collection are read from this node's copy. In the tick in which the handler starts, that copy
  * must still have the version that the replicas reported. Otherwise the key is read again. After a few tries another
@@ -41,7 +42,10 @@ export interface Fetch {
 
 type RowOptions = Omit<ReadOptions, 'elements'>;
 
-/** The result of an attempt: a reply, or else the large collection, keys or database query that it still needs. */
+/**
+ * The result of one attempt at a read. It is the reply, or else what the command still needs: a large collection that
+ * this node lacks, further keys, or the answer to a query on a whole database, such as KEYS in a script.
+ */
 type Ran =
   | { readonly reply: Reply }
   | { readonly lacked: RowName }
@@ -117,14 +121,14 @@ export class SeveralReads {
     }
   }
 
-  /** Returns the collections whose local copy no longer has the version that was read. */
+  /** Returns the large collections whose local copy no longer has the version that the replicas reported. */
   private changed(states: States): RowName[] {
     const changed: RowName[] = [];
     for (const [row, state] of states) if (!this.runs.reader.isHere(row, state)) changed.push(row);
     return changed;
   }
 
-  /** Runs the handler on the states. Throws `Miss`. */
+  /** Runs the command's handler on the states that were read from the replicas. Throws `Miss`. */
   private run(client: Client, call: RowCommand, states: States): Ran | Promise<LongRead> {
     const { handler } = this.runs;
     if (handler.isLong(call, states)) return readInSlices(handler.server, call, client.context, states);
@@ -172,8 +176,8 @@ export class SeveralReads {
   }
 
   /**
-   * Reads a key whose elements should come from this node's copy. If that copy is outdated, retries a few times,
-   * because the copy usually gets the newest version just after a majority has.
+   * Reads a key from the replicas, but takes the elements of a large collection from this node's copy. If that copy is
+   * outdated, retries a few times, because the copy usually gets the newest version just after a majority has.
    */
   private async awaitCopy(row: RowName, options: RowOptions): Promise<RowRead> {
     const { reader, transactions } = this.runs;
@@ -184,7 +188,8 @@ export class SeveralReads {
   }
 
   /**
-   * Deletes an expired key by running EXISTS on the write path, where any command deletes a key that it finds expired.
+   * Deletes an expired key by running EXISTS as a write. Any command that runs as a write deletes its key if the key
+   * has expired.
    */
   private deleteExpired(client: Client, row: RowName): Promise<Reply> {
     const exists = this.host.table.get('exists') as AnyCommand;

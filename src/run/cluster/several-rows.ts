@@ -79,7 +79,7 @@ export class SeveralRows {
   private readonly reader: SeveralReads;
   private readonly roaming: RoamingScripts;
   private readonly sent: SentScripts;
-  /** Forwards reads of large collections, and serves those of other nodes. */
+  /** Forwards reads of large collections that this node lacks, and serves such reads for other nodes. */
   readonly forwardedReads: ForwardedReads;
   readonly runner: TransactionRunner;
 
@@ -282,7 +282,10 @@ export class SeveralRows {
     return isRefused ? null : reply;
   }
 
-  /** Runs the commands on keys in one part of an EXEC. Returns their replies, a null array or an error. */
+  /**
+   * Runs the commands that use keys in one atomic part of a MULTI queue (exec-plan.ts). Returns their replies, a null
+   * array if a watched key has changed, or an error.
+   */
   private execRows(client: Client, planned: ExecPart, beyond: Beyond): Promise<Reply> {
     const { rows, calls } = planned;
     if (rows.size === 0) return Promise.resolve([]);
@@ -312,7 +315,10 @@ export class SeveralRows {
     });
   }
 
-  /** Runs the parts of EXEC one after another; returns the replies of all its commands, a null array or an error. */
+  /**
+   * Runs an EXEC, whose queue was split into atomic parts (exec-plan.ts), one part after another. Returns the replies
+   * of all commands, a null array if a watched key has changed, or an error.
+   */
   async exec(
     client: Client,
     queue: readonly QueuedCommand[],

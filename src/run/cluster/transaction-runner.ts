@@ -120,8 +120,9 @@ export class TransactionRunner {
       const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
       const routed = isLarge ? undefined : await this.runRouted(request);
       const done = routed === undefined || needsParts(routed) ? await this.runInParts(request) : routed;
-      // Record the writes, so that the client's session reads its own writes. The version under which each key was
-      // locked is enough for that, because any state that replaces the locked one is newer.
+      // Record the writes in the client's session token, so that its later reads see them. The token gets the version
+      // under which each key was locked, rather than the version of the write. That is enough, because any state that
+      // replaces the locked one is newer.
       for (const [row, version] of done.written) client.cluster.noteRead(row, version, false);
       return done;
     } finally {
@@ -141,7 +142,10 @@ export class TransactionRunner {
     return missingRow === undefined ? done : await this.followRoute({ ...write, missingRow }, request);
   }
 
-  /** Runs the transaction at this node, with a new deadline, because finding out that it is large may have been slow. */
+  /**
+   * Runs the transaction at this node, and lets it fetch and upload values that are too large for one message. It gets
+   * a new deadline, because the attempt that found those values may have been slow.
+   */
   private async runInParts({ client, rows, calls }: Request): Promise<TransactionReply & { wasInParts: true }> {
     const done = await this.transactHere(client, rows, calls, this.runs.deadlineMs(), { isInParts: true });
     return { ...done, wasInParts: true };
@@ -164,8 +168,8 @@ export class TransactionRunner {
   }
 
   /**
-   * Waits until as many replicas have the written keys as their levels require, then returns the reply. On timeout,
-   * returns an error which says that the keys were written.
+   * Waits until each written key is on as many replicas as its consistency level requires, then returns the reply. On
+   * timeout, returns an error which says that the keys were written, but not to enough replicas.
    */
   async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
     const { levelRun, transactions } = this.runs;

@@ -1,6 +1,6 @@
 /**
- * Moves the large values of one transaction that runs in parts (large-values.ts): it fetches those that the commands
- * read and this node lacks, and uploads those that they write.
+ * Fetches and uploads the values of one transaction that are too large for one message (large-values.ts). It fetches
+ * the values that the commands read and this node lacks, and uploads the values that they write.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -12,7 +12,7 @@ import type { Writes } from '../../repl/transactions/row-op.ts';
 import type { InParts } from '../../repl/transactions/transaction-run.ts';
 import { upload, type UploaderOptions } from '../../repl/transactions/uploader.ts';
 
-/** What transfers need from the node. */
+/** What fetching and uploading large values needs from the node. */
 export interface TransferDeps extends UploaderOptions {
   nowMs(): number;
   /**
@@ -20,7 +20,7 @@ export interface TransferDeps extends UploaderOptions {
    * and otherwise to false after a short wait. Never rejects.
    */
   fetch(row: RowName, version: Version): Promise<boolean>;
-  /** Returns the copy that `fetch` has made, as long as it is kept. */
+  /** Returns the copy of the row that `fetch` has made, or undefined if there is none or it has been discarded. */
   fetched(row: RowName): Held<Uint8Array> | undefined;
 }
 
@@ -28,7 +28,7 @@ export const NO_UPLOADS: ReadonlyMap<RowName, Upload> = new Map();
 
 export class ValueTransfers implements InParts {
   spentMs = 0;
-  /** The large values of the last run of the commands. */
+  /** The large values that the last run of the transaction's commands has written, and that must be uploaded. */
   uploads = NO_UPLOADS;
   private readonly deps: TransferDeps;
   private readonly lockedAt: ReadonlyMap<RowName, Version>;

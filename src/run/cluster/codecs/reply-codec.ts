@@ -109,7 +109,7 @@ export function replyBytes(reply: Reply): number {
   return SMALL_BYTES;
 }
 
-/** Upper bound of the encoded length of a number. */
+/** An upper bound on the encoded length of a number, null or other reply of fixed size. */
 const SMALL_BYTES = 64;
 
 function manyBytes(replies: readonly Reply[]): number {

@@ -103,7 +103,10 @@ export class ClusterFacade {
     return this.keeper.isHealthy(id);
   }
 
-  /** Whether clients are sent to the member: it is reachable, or was until a moment ago. */
+  /**
+   * Whether the slot map for Redis Cluster clients may name this member. It may if the member is reachable, or was
+   * until less than `SHOWN_GRACE_MS` ago.
+   */
   isShown(id: MemberId): boolean {
     if (this.keeper.isHealthy(id)) return true;
     const name = this.keeper.nameOf(id);

@@ -37,10 +37,10 @@ import { rangesOf, type SlotRange } from './cluster-layout.ts';
  */
 const MOVED_DELAY_MS = 4_000;
 
-/** How long commands on keys reuse the layout without checking whether it has changed. */
+/** How long the check for a MOVED redirect reuses the cached slot map before it looks for changes. */
 const LAYOUT_CACHE_MS = 50;
 
-/** The master that clients are shown for each slot. */
+/** The slot map that Redis Cluster clients see, which names one node as the master of each slot. */
 export interface Layout {
   readonly topology: Topology;
   /** One digit for each member: 1 if the member is shown to clients, else 0. */
@@ -71,7 +71,10 @@ interface Seen {
 
 const seen = new WeakMap<ClusterFacade, Seen>();
 
-/** Returns the current layout. Clients ask for the layout every few seconds, so it is cached until it changes. */
+/**
+ * Returns the current slot map for Redis Cluster clients. They ask for it every few seconds, so it is cached until it
+ * changes.
+ */
 export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   const before = seen.get(cluster);
   const atMs = cluster.nowMs();
@@ -104,12 +107,12 @@ export function followLayouts(cluster: ClusterFacade): void {
   cluster.onTopology((topology) => layoutOf(cluster, topology));
 }
 
-/** Whether a command at this node covers the slot. */
+/** Whether a command on whole databases, such as DBSIZE, includes this slot when it runs at this node. */
 export type CoversSlot = (slot: number) => boolean;
 
 /** Called on CLUSTER NODES. Recognizes `redis-cli --cluster`, which is about to query each node. */
 export function noteNodesAsked({ cluster, commandsRun, libraryName }: Client): void {
-  // AUTH may come before INFO.
+  // `redis-cli --cluster` begins with INFO and CLUSTER NODES. INFO may be its second command, if AUTH comes first.
   const isOpening = cluster.infoAt > 0 && cluster.infoAt <= 2 && commandsRun === cluster.infoAt + 1;
   if (isOpening && libraryName === '') cluster.toolUntil = commandsRun + TOOL_COMMANDS;
 }

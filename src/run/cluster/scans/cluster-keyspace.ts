@@ -40,7 +40,7 @@ import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts
 /** How many queries on whole databases, such as KEYS, one script may make. The script restarts after each query. */
 const MAX_DATABASE_QUERIES = 1_000;
 
-/** The shortest pause before a failed flush marker is retried. */
+/** The shortest pause before a failed write of a flush marker is retried. */
 const MARK_RETRY_MS = 10;
 
 const ALL_SLOTS = { from: 0, end: SLOT_COUNT } as const;
@@ -87,8 +87,9 @@ export class ClusterKeyspace {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster, search } = this.server;
     const { lists, reader } = this;
-    // At a shard port, a command covers only this node's slots if it names a slot, or if Redis Cluster clients send it
-    // to every node. They do so if COMMAND lists a `request_policy` tip for it.
+    // At a shard port, two kinds of command cover only the slots of which this node is shown as master: those that name
+    // a slot, and those that Redis Cluster clients send to every node. Clients do that if COMMAND lists a
+    // `request_policy` tip for the command.
     const isOfShard =
       command.slotAt !== undefined || command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
     const covers = (): CoversSlot | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
@@ -146,7 +147,10 @@ export class ClusterKeyspace {
     }
   }
 
-  /** Answers a script's query on a whole database. Returns the keys that the script is likely to read next. */
+  /**
+   * Runs a command on a whole database, such as KEYS, that a script has called, and passes the reply to `wanted`.
+   * Returns the keys in that reply, because the script is likely to read them next.
+   */
   async tell(client: Client, wanted: WholeWanted): Promise<RowName[]> {
     const { command, args, database } = wanted;
     const reply = ownBytes(await this.run(client, command, args, database));

@@ -16,7 +16,7 @@ import type { ScanTokens } from '../../../commands/keys/scan-tokens.ts';
 
 const CURSOR_BYTES = 8;
 
-/** Returns the key of the cursor, or undefined if no node that answers in time knows it. */
+/** Asks the other nodes which key a SCAN cursor stands for. Returns undefined if no node that answers in time knows. */
 export async function askForCursor(
   cursor: number,
   askOthers: (question: Uint8Array) => Promise<readonly Uint8Array[]>,

@@ -107,7 +107,7 @@ class ListedRows implements RowScan {
   private at = 0;
   private row: RowName = '';
   type: RowType = rowType.DELETED;
-  /** The next page begins after the key `after`, or else at the slot `from`. */
+  /** The next page of the scan begins after the key `after`. If `after` is undefined, it begins at the slot `from`. */
   private after: RowName | undefined;
   private from: number;
   private window = FIRST_WINDOW_SLOTS;
@@ -122,7 +122,8 @@ class ListedRows implements RowScan {
     this.endSlot = endSlot;
     this.covers = source.covers();
     this.from = slot;
-    // A position of three bytes is the start of a database within a slot, not a key.
+    // A scan position of up to three bytes holds only a slot and a database number. It marks the start of that database
+    // within the slot, so there is no key to continue after.
     this.after = after === undefined || after.length <= 3 ? undefined : latin1(after);
     this.limit = wanted === undefined ? MAX_LISTED : Math.min(MAX_LISTED, Math.max(FIRST_ROWS, wanted * 2));
   }

@@ -1,10 +1,11 @@
 /**
- * Divides the slots of a topology into buckets, each of which has one set of replicas. A query names buckets instead of
- * slots, and replicas count their matches by bucket. So its cost does not depend on the number of slots.
+ * Divides the slots of a topology into buckets. All slots of a bucket have the same replicas. A search query names
+ * buckets instead of slots, and replicas count their matches by bucket. So the cost of a query does not depend on the
+ * number of slots.
  *
- * Every node derives the same layout from the same topology document. The rule is a part of the SEARCH message: the
- * distinct replica sets (*groups*) are numbered in the order of their first slots, each gets the same number of
- * consecutive buckets, and a slot's remainder chooses among those.
+ * Every node must derive the same buckets from the same topology, so the following rule is part of the SEARCH protocol.
+ * The distinct replica sets (*groups*) are numbered in the order of their first slots. Each group gets the same number
+ * of consecutive buckets. The slot number modulo that number selects one of the group's buckets.
  */
 
 import type { MemberId } from '../../../cluster/member.ts';
@@ -14,16 +15,21 @@ import type { Topology } from '../../../cluster/topology.ts';
 import { type Buckets, NOT_ASKED } from '../../../keyspace/indexes/local-search.ts';
 import { type SlotRange, slotRanges } from '../../../repl/owner/slot-list.ts';
 
-/** More buckets make answers longer. Fewer make the lists longer that are needed when replicas differ. */
+/**
+ * The approximate number of buckets. An answer has a match count for each bucket, so more buckets make it longer. If
+ * replicas disagree about a bucket, they must list its matching keys, so fewer buckets make those lists longer.
+ */
 const TARGET_BUCKETS = 256;
 
-/** Each selection takes 32 KiB. There is about one in use for each node that sends queries. */
+/**
+ * The most `Selection`s that are cached. Each takes 32 KiB, and about one is in use for each node that sends queries.
+ */
 const MAX_SELECTIONS = 64;
 
 /** The buckets from `from` up to, but not including, `end`. */
 export type BucketRange = SlotRange;
 
-/** The slots of some buckets. */
+/** The buckets that a query asks a replica about, together with the slots in those buckets. */
 export interface Selection extends Buckets {
   readonly slots: readonly SlotRange[];
 }
@@ -33,7 +39,7 @@ export class BucketLayout {
   readonly groups: readonly Owners[];
   readonly bucketsPerGroup: number;
   readonly ofSlot = new Uint16Array(SLOT_COUNT);
-  /** The most recently used selections, last. */
+  /** A cache of the results of `select`, with the most recently used one last. */
   private readonly selections = new Map<string, Selection>();
 
   constructor({ epoch, slots }: Topology) {
@@ -64,7 +70,7 @@ export class BucketLayout {
     return Math.floor(bucket / this.bucketsPerGroup);
   }
 
-  /** Returns the same object for the same buckets, as long as they are asked for often. */
+  /** Returns the slots in these buckets. Results are cached, so repeated calls usually return the same object. */
   select(buckets: readonly BucketRange[]): Selection {
     const { selections } = this;
     const name = buckets.map(({ from, end }) => `${from}-${end}`).join();

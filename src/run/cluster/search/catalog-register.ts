@@ -1,4 +1,4 @@
-/** The catalog of indexes (search/catalog.ts) as a register of the cluster. */
+/** Stores the definitions of all search indexes (the catalog, search/catalog.ts) in one replicated register. */
 
 import { failureText, UNCERTAIN, UNREAD_INDEXES } from '../../../commands/errors-cluster.ts';
 import { CommandError } from '../../../commands/errors.ts';
@@ -20,10 +20,15 @@ import type { ClusterRun } from '../cluster-run.ts';
 
 const ROW = rowNameOf(SYSTEM_DATABASE, CATALOG_KEY, 0, CATALOG_KEY.length);
 
-/** The shortest pause before a change is repeated. It is drawn at random, so that competing nodes do not collide again. */
+/**
+ * The shortest pause before a failed change of the catalog is retried. The actual pause is random, up to twice this
+ * long, so that competing nodes do not collide again.
+ */
 const RETRY_MS = 10;
 
-/** Whether the catalog was changed, or what the change has thrown. */
+/**
+ * The result of applying a change to the catalog: whether the catalog was changed, or the exception that was thrown.
+ */
 type Verdict = boolean | { readonly thrown: unknown };
 
 export class CatalogRegister implements SharedCatalog {
@@ -45,7 +50,8 @@ export class CatalogRegister implements SharedCatalog {
   async read({ mayBeStale }: { readonly mayBeStale: boolean }): Promise<StoredCatalog> {
     const { run } = this;
     if (run.server.cluster?.topology === undefined) throw new CommandError(UNREAD_INDEXES);
-    // A stale read is the last resort, because it could miss an index that the client has just created.
+    // Read the catalog at level `one` only if no majority is reachable, because such a read could miss an index that
+    // the client has just created.
     const level = mayBeStale && !run.hasMajority(ROW) ? ONE : QUORUM;
     const read = await run.reader.readLater(ROW, { level, elements: 'whole', deadlineMs: run.deadlineMs() });
     if (read.kind !== 'done') throw new CommandError(UNREAD_INDEXES);
@@ -72,7 +78,10 @@ export class CatalogRegister implements SharedCatalog {
   }
 }
 
-/** The change runs inside the coordinator, so what it throws is passed on as its reply. */
+/**
+ * Turns a change of the catalog into a write of its register. The write runs inside the proposer, which must not see
+ * exceptions. So an exception from `change` is caught and returned as the write's reply.
+ */
 function proposalOf(change: CatalogChange, isRepeated: boolean): RowChange<Verdict> {
   return (state, modified) => {
     try {

@@ -1,4 +1,7 @@
-/** A query in a cluster: asks as many replicas of each slot as the client's level requires, and reads keys at that level. */
+/**
+ * Supplies a search query with its data in a cluster. It asks as many replicas of each slot for their matches as the
+ * client's consistency level requires, and reads the matching keys at that level.
+ */
 
 import type { MemberId } from '../../../cluster/member.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
@@ -40,14 +43,20 @@ export class ClusterSource implements QuerySource {
     this.reads = new KeyReads(deps, { client, level, nowMs: query.nowMs });
   }
 
-  /** Adds up one replica of each slot. The sum need not be exact, since it only weighs words. */
+  /**
+   * Returns the index's word statistics, summed over one replica of each slot. One replica is enough, because the
+   * statistics only weight words in scores and need not be exact.
+   */
   *statistics(): Sliced<Statistics> {
     const { asks } = this;
     const answers = yield* asks.withChoice(this.demandOf(ONE), (choice) => asks.ask(choice, { kind: 'statistics' }));
     return answers.map(({ statistics }) => statistics).reduce(addStatistics);
   }
 
-  /** Adds up one replica of each slot, except that the progress of the backfill is that of all reachable replicas. */
+  /**
+   * Returns the index's figures for FT.INFO, summed over one replica of each slot. Only the progress of building the
+   * index is taken from all reachable replicas.
+   */
   *figures(): Sliced<IndexFigures> {
     const once = yield* this.figuresOf(this.demandOf(ONE));
     const { slots, builtSlots } = yield* this.figuresOf(allOf(this.demandOf(ONE)));
@@ -55,7 +64,8 @@ export class ClusterSource implements QuerySource {
   }
 
   withReplicas<T>(work: (replicas: Replicas) => Sliced<T>): Sliced<T> {
-    // A write of the session may have reached only one replica, and it is not known which.
+    // At level `session`, ask every reachable replica. A write of the session may have reached only one replica, and
+    // this node does not know which.
     const demand = this.level.name === 'session' ? allOf(this.demandOf(ONE)) : this.demandOf(this.level);
     return this.asks.withChoice(demand, (choice) => work(replicasOf(this.asks, choice)));
   }
@@ -79,7 +89,10 @@ export class ClusterSource implements QuerySource {
   }
 }
 
-/** Demands every replica that can be asked, and at least those that `least` demands. */
+/**
+ * Returns a rule for choosing replicas that requires every available replica of a slot. The rule also requires that
+ * those replicas satisfy `least`.
+ */
 function allOf(least: Demand): Demand {
   return (members) => {
     const isEnough = least(members);

@@ -1,6 +1,6 @@
 /**
- * Reads the candidates of a query through the ordinary read path (repl/reads/row-reader.ts), which also looks up the
- * transactions of locked keys and repairs outdated replicas.
+ * Reads the keys that may match a search query. It uses the ordinary read path (repl/reads/row-reader.ts), which also
+ * checks whether the transaction that has locked a key has committed, and repairs outdated replicas.
  *
  * The fields of a large hash are read from this node's copy if that has the right version. Otherwise the whole hash is
  * fetched from a replica.
@@ -26,10 +26,16 @@ import type { Client } from '../../client.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import type { Inspect } from '../../search/query-run.ts';
 
-/** How many keys are read at the same time. Their answers may be large, and are inspected in the tick of their arrival. */
+/**
+ * How many keys are read at the same time. The number is limited because the values may be large, and each is examined
+ * in the tick in which it arrives.
+ */
 const READS_AT_ONCE = 128;
 
-/** After so many blocks of one hash had to be loaded, it is fetched whole. */
+/**
+ * How many times the read of one hash may restart to load a block from the local disk. After that, the whole hash is
+ * fetched from a replica.
+ */
 const MAX_LOADS = 64;
 
 export interface KeyReadsDeps {
@@ -43,7 +49,7 @@ export interface KeyReadsDeps {
 export interface KeyReadsOptions {
   readonly client: Client;
   readonly level: Level;
-  /** Deadlines up to this time have passed. */
+  /** The query's wall-clock time. Keys and fields whose expiry time is not later than this count as expired. */
   readonly nowMs: number;
 }
 
@@ -59,7 +65,10 @@ export class KeyReads {
     this.view = new View(deps.keyspace, deps.keyspace.store, this.given);
   }
 
-  /** Rejects with a `CommandError` if any key cannot be read. */
+  /**
+   * Reads the keys, and returns the result of `inspect` for each. Rejects with a `CommandError` if any key cannot be
+   * read.
+   */
   async read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Promise<readonly R[]> {
     const results: R[] = [];
     for (let at = 0; at < keys.length; at += READS_AT_ONCE) {
@@ -100,7 +109,7 @@ export class KeyReads {
     }
   }
 
-  /** Throws `Miss`. */
+  /** Calls `inspect` with a view that holds the given state of the key. Throws `Miss`. */
   private inspectState<R>(row: RowName, state: Uint8Array | undefined, key: ByteText, inspect: Inspect<R>): R {
     const { given, view } = this;
     given.clear();

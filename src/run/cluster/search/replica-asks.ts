@@ -1,6 +1,7 @@
 /**
- * Sends the questions of one query to the chosen replicas. If a replica does not answer, the work starts over with other
- * replicas, since answers from different choices cannot be compared. A query therefore has all its answers, or fails.
+ * Sends the SEARCH requests of one query to the replicas that were chosen for it. If a replica does not answer, the
+ * query starts over with another choice of replicas, because answers from different choices cannot be compared. So a
+ * query either has the answers of all chosen replicas, or fails.
  */
 
 import { DamagedError } from '../../../cluster/byte-cursor.ts';
@@ -20,17 +21,23 @@ import { type IsEnough, ReplicaChoice } from './replica-choice.ts';
 import type { ReplicaSearch } from './replica-search.ts';
 import { decodeAnswer, encodeRequest, type Question, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
 
-/** How long a healthy replica may work on one question. It may have to scan all keys of an index that is not built yet. */
+/**
+ * How long a healthy replica may take to answer one SEARCH request. The timeout is long because the replica has to scan
+ * its keys if the index is not built yet.
+ */
 const ANSWER_TIMEOUT_MS = 300_000;
 
 /** How often a query that waits for a replica checks whether that replica is still healthy. */
 const HEALTH_CHECK_MS = 50;
 
-/** The pause before replicas that have failed are asked again. It doubles up to the second value. */
+/** The pause before replicas that have failed are asked again. It doubles with each retry, up to `MAX_RETRY_MS`. */
 const FIRST_RETRY_MS = 5;
 const MAX_RETRY_MS = 200;
 
-/** A query tries this many topologies before further changes count as failures. */
+/**
+ * A query starts over without blaming a replica if the topology changes while it runs. It does so for at most this many
+ * topologies. After that, a missing answer counts as a failure of the replica.
+ */
 const MAX_TOPOLOGIES = 16;
 
 export interface AskDeps {
@@ -39,16 +46,16 @@ export interface AskDeps {
   readonly own: ReplicaSearch;
   /** Sends a request to another member. */
   readonly ask: AskMember;
-  /** How long a client waits for a quorum, in ms. */
+  /** Returns how long a client's command may wait for a quorum, in ms. */
   requestTimeoutMs(): number;
 }
 
-/** Returns the rule by which replicas are chosen from these members. */
+/** Given the members that a query can ask, returns the test of whether a set of a slot's replicas is enough to ask. */
 export type Demand = (members: readonly MemberId[]) => IsEnough;
 
 type AnswerTo<Q extends Question> = Extract<ReplicaAnswer, { kind: Q['kind'] }>;
 
-/** Thrown when these members have not answered. */
+/** Thrown if some members have not answered a SEARCH request, or have refused it. */
 class Unanswered {
   readonly members: readonly MemberId[];
   constructor(members: readonly MemberId[]) {
@@ -65,7 +72,10 @@ export class ReplicaAsks {
     this.query = query;
   }
 
-  /** Runs `work` with one choice of replicas after another until all its questions are answered. Throws `CommandError`. */
+  /**
+   * Chooses replicas that satisfy `demand`, and runs `work` with that choice. If one of them does not answer, runs
+   * `work` again with another choice. Throws `CommandError` if no choice succeeds in time.
+   */
   *withChoice<T>(demand: Demand, work: (choice: ReplicaChoice) => Sliced<T>): Sliced<T> {
     const { env, view } = this.deps;
     const failed = new Set<MemberId>();
@@ -80,21 +90,26 @@ export class ReplicaAsks {
         if (choice !== undefined) return yield* work(choice);
       } catch (thrown) {
         if (!(thrown instanceof Unanswered)) throw thrown;
-        // A new topology is no fault of the replicas, and a long query may meet several while slots move.
+        // Replicas refuse a request from another topology epoch. So if the topology has changed, retry without counting
+        // them as failed. A long query may see several changes while slots move.
         if (view.topology !== topology && ++topologies <= MAX_TOPOLOGIES) continue;
         for (const member of thrown.members) failed.add(member);
       }
       untilMs ??= monotonicMs(env.clock) + this.deps.requestTimeoutMs();
       if (monotonicMs(env.clock) >= untilMs) throw new CommandError(UNSEARCHED);
       if (choice !== undefined) continue;
-      // Those that have failed may only have lacked the newest topology, or may have come back by now.
+      // Too few replicas are left, so try the failed ones again after a pause. They may only have lacked the newest
+      // topology, or may have come back by now.
       failed.clear();
       yield sleep(env.timers, pauseMs);
       pauseMs = Math.min(2 * pauseMs, MAX_RETRY_MS);
     }
   }
 
-  /** Asks each chosen replica about its buckets, or only about those among `some`. Requires: it runs in `withChoice`. */
+  /**
+   * Sends the question to each chosen replica, for the buckets that it was chosen for. If `some` is given, asks only
+   * about those buckets. Must be called from the `work` of `withChoice`, which retries if a replica does not answer.
+   */
   *ask<Q extends Question>(choice: ReplicaChoice, question: Q, some?: readonly number[]): Sliced<AnswerTo<Q>[]> {
     const { id, search, nowMs } = this.query;
     const asked = [...choice.bucketsByMember(some)];
@@ -115,7 +130,8 @@ export class ReplicaAsks {
 
   private async askSelf(request: ReplicaRequest, epoch: number, asksOthers: boolean): Promise<ReplicaAnswer> {
     const { env, own } = this.deps;
-    // The requests to the others leave at the end of the tick, and then all replicas work at the same time.
+    // Requests to other replicas are sent at the end of the tick. Start the local search only after that, so that all
+    // replicas work at the same time.
     if (asksOthers) await turnEnd(env.timers);
     const deadlineMs = monotonicMs(env.clock) + ANSWER_TIMEOUT_MS;
     const answer = await own.answer(request, { epoch, deadlineMs }, this.query.search);
@@ -155,8 +171,8 @@ export class ReplicaAsks {
   }
 
   /**
-   * Returns the members that can be asked: this node, those of its data centre, and the rest. Each node begins with its
-   * own successor, so that the load is spread.
+   * Returns the members that a query can ask, in order of preference: this node, the others in its data centre, and the
+   * rest. The order starts from this node's position in the member list, so different nodes prefer different members.
    */
   private ranking(): MemberId[] {
     const { view } = this.deps;

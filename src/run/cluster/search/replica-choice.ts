@@ -1,4 +1,4 @@
-/** Chooses the replicas that a query asks for each bucket. */
+/** Chooses the replicas that a search query asks about each bucket, that is, each group of slots (bucket-layout.ts). */
 
 import type { MemberId } from '../../../cluster/member.ts';
 import { slotOf } from '../../../cluster/slot.ts';
@@ -9,14 +9,19 @@ import { writeLatin1 } from '../../../util/bytes.ts';
 import type { Buckets } from '../../search/replica-lists.ts';
 import type { BucketLayout, BucketRange } from './bucket-layout.ts';
 
-/** Whether the replicas in the mask may answer for their slots. */
+/**
+ * Whether it is enough to ask the replicas in `mask`. The mask has one bit for each replica of a slot (see `Tally`).
+ */
 export type IsEnough = (tally: Tally, mask: number) => boolean;
 
 export class ReplicaChoice implements Buckets {
   readonly layout: BucketLayout;
-  /** The buckets in which the index can have keys, in ascending order, or undefined for all. */
+  /** The buckets that can contain keys of the index, in ascending order. Undefined if any bucket can. */
   private readonly wanted: readonly number[] | undefined;
-  /** The chosen replicas of each group that has a wanted bucket. */
+  /**
+   * The replicas to ask, by the number of their replica set in `layout.groups`. Sets without a wanted bucket are
+   * omitted.
+   */
   private readonly byGroup: ReadonlyMap<number, readonly MemberId[]>;
 
   private constructor(layout: BucketLayout, wanted: ReplicaChoice['wanted'], byGroup: ReplicaChoice['byGroup']) {
@@ -25,7 +30,10 @@ export class ReplicaChoice implements Buckets {
     this.byGroup = byGroup;
   }
 
-  /** Takes the replicas from `ranking`, best first. Returns undefined if they are not enough for some bucket. */
+  /**
+   * Chooses replicas for every bucket that can contain keys of the index. `ranking` lists the available members, most
+   * preferred first. Returns undefined if some bucket has too few available replicas.
+   */
   static of(
     layout: BucketLayout,
     definition: IndexDefinition,
@@ -50,7 +58,9 @@ export class ReplicaChoice implements Buckets {
     return this.byGroup.get(this.layout.groupOf(bucket))?.length ?? 0;
   }
 
-  /** Returns what to ask each member for: all its buckets, or only those among `some`. */
+  /**
+   * Returns the buckets that each chosen member is asked about. If `some` is given, only those buckets are included.
+   */
   bucketsByMember(some?: readonly number[]): ReadonlyMap<MemberId, readonly BucketRange[]> {
     const { layout } = this;
     const single = some?.toSorted((a, b) => a - b) ?? this.wanted;
@@ -69,7 +79,10 @@ export class ReplicaChoice implements Buckets {
   }
 }
 
-/** Starts with all ranked replicas, and leaves out each one that is not needed, worst first. */
+/**
+ * Returns a minimal set of replicas that satisfies `isEnough`, or undefined if there is none. It starts with all
+ * replicas in `ranking`, and drops each one that is not needed, beginning with the least preferred.
+ */
 function fewestOf(tally: Tally, ranking: readonly MemberId[], isEnough: IsEnough): MemberId[] | undefined {
   const replicas = ranking.filter((member) => tally.bitOf(member) !== 0);
   let mask = replicas.reduce((sum, member) => sum | tally.bitOf(member), 0);
@@ -82,7 +95,10 @@ function fewestOf(tally: Tally, ranking: readonly MemberId[], isEnough: IsEnough
 
 const HASH_TAG = /^[^{]*\{[^}]+\}/;
 
-/** If every prefix contains a whole hash tag, returns the buckets of those tags' slots. */
+/**
+ * If every key prefix of the index contains a complete hash tag, the index has keys only in the slots of those tags.
+ * Returns the buckets of those slots in that case, and undefined otherwise.
+ */
 function taggedBuckets(layout: BucketLayout, { prefixes }: IndexDefinition): number[] | undefined {
   if (!prefixes.every((prefix) => HASH_TAG.test(prefix))) return undefined;
   const buckets = new Set(prefixes.map((prefix) => layout.ofSlot[slotOfKey(prefix)] as number));

@@ -1,9 +1,10 @@
 /**
- * A replica's side of a query: answers SEARCH (search-codec.ts) from its local indexes.
+ * Answers the SEARCH requests (search-codec.ts) of a query at one replica, from that replica's local indexes.
  *
- * Invariant: a list has every write that this replica had accepted when the request arrived, or names the key as locked.
- * So the replica first waits for pending journal entries and for its own undecided pipelined writes, as it does for a
- * READ. It then checks that it serves the slots, notes the locks and takes its snapshot, all in one tick.
+ * Invariant: a list of matches reflects every write that this replica had accepted when the request arrived, or else
+ * reports the written key as locked. To ensure that, the replica first waits as it does for a READ: for journal entries
+ * that it has not yet applied, and for its own pipelined writes whose outcome is still open. Then, within one tick, it
+ * checks that it serves the slots, lists the locked keys and takes its snapshot.
  */
 
 import type { Answer, Arrival } from '../../../cluster/bus.ts';
@@ -32,7 +33,10 @@ import type { Server } from '../../server-state.ts';
 import { layoutOf, type Selection } from './bucket-layout.ts';
 import { decodeRequest, encodeAnswer, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
 
-/** Each search holds a snapshot and its matches. A further one is refused, so its node asks another replica or waits. */
+/**
+ * The most searches that run at this replica at once, since each holds a snapshot and its matches. Further requests are
+ * refused, and their senders ask another replica or retry later.
+ */
 const MAX_SEARCHES = 1_024;
 
 const TOO_LONG = 'ERR the keys and sort values up to the end of the page exceed 31 MiB; use a lower LIMIT';
@@ -44,7 +48,7 @@ export interface ReplicaSearchOptions {
   readonly locked: LockedRows;
 }
 
-/** When a request was made, and until when its answer is awaited, on this node's monotonic clock. */
+/** The topology epoch in which a SEARCH request was made, and the request's deadline on this node's monotonic clock. */
 export interface Occasion {
   readonly epoch: number;
   readonly deadlineMs: number;
@@ -58,7 +62,7 @@ export class ReplicaSearch {
     this.options = options;
   }
 
-  /** Answers the request of another node. Throws `DamagedError`. */
+  /** Answers a SEARCH request from another node. Throws `DamagedError`. */
   readonly serve = ({ message }: Arrival, answer: Answer): void => {
     const { search, env } = this.options.server;
     const request = decodeRequest(message.payload, (id) => search.catalog.definitionOf(id));
@@ -69,7 +73,10 @@ export class ReplicaSearch {
     });
   };
 
-  /** `search` saves compiling the request again on the node that sends it. */
+  /**
+   * Answers a SEARCH request from the local indexes. If the request comes from this node, the caller passes the
+   * compiled query as `search`, so that it is not compiled again.
+   */
   async answer(request: ReplicaRequest, occasion: Occasion, search?: Search): Promise<ReplicaAnswer> {
     if (this.running >= MAX_SEARCHES) return this.refusal();
     const { log, timers } = this.options.server.env;
@@ -94,7 +101,7 @@ export class ReplicaSearch {
     const { server, view, owner } = this.options;
     const { id, nowMs, question } = request;
     const { topology } = view;
-    // Buckets have a meaning only in one topology.
+    // Bucket numbers are derived from the topology, so the sender and this node must have the same epoch.
     if (topology?.epoch !== epoch) return this.refusal();
     const buckets = layoutOf(topology).select(request.buckets);
     if (question.kind === 'list') {
@@ -116,7 +123,10 @@ export class ReplicaSearch {
     return { kind: 'list', list };
   }
 
-  /** Abandons the work when nobody waits for it any more, or this node stops. */
+  /**
+   * Runs a search step by step. Abandons it with a refusal once the request's deadline has passed or this node is
+   * stopping.
+   */
   private *whileAwaited(slices: Sliced<ReplicaAnswer>, deadlineMs: number): Sliced<ReplicaAnswer> {
     const { server } = this.options;
     try {

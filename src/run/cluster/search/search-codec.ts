@@ -1,6 +1,6 @@
 /**
- * The SEARCH message, in which a replica answers a query for some buckets (bucket-layout.ts). Numbers are big-endian, and
- * a text is a u32 length and its bytes.
+ * The wire format of the SEARCH message, which asks a replica to answer a search query for some buckets, that is,
+ * groups of slots (bucket-layout.ts). Numbers are big-endian, and a text is a u32 length followed by its bytes.
  *
  * ```
  * request   buckets, as the slots of slot-list.ts | f64 the asking node's time, ms | text id of the index
@@ -15,7 +15,8 @@
  * sort value   u8 0: none | u8 1, f64 | u8 2, text
  * ```
  *
- * The request carries the definition, so a replica that has not heard of the index yet answers by scanning.
+ * The request carries the index's definition, so a replica that has not heard of the index yet can answer by scanning
+ * its keys.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
@@ -64,7 +65,10 @@ export function encodeRequest({ buckets, nowMs, id, definition, search, question
   return writer.raw(utf8(JSON.stringify({ search, question }))).written();
 }
 
-/** `known` saves parsing the definition of an index that this node has. Throws `DamagedError`. */
+/**
+ * Decodes a SEARCH request. `known` returns the definition of an index if this node already has it, which saves parsing
+ * the definition in the request. Throws `DamagedError`.
+ */
 export function decodeRequest(payload: Uint8Array, known: (id: string) => IndexDefinition | undefined): ReplicaRequest {
   const reader = new ByteReader(payload);
   const buckets = readSlots(reader);
@@ -94,7 +98,7 @@ export function encodeAnswer(answer: ReplicaAnswer): Uint8Array {
   }
 }
 
-/** The result does not point into the payload. Throws `DamagedError`. */
+/** Decodes a replica's answer to SEARCH. The result shares no memory with `payload`. Throws `DamagedError`. */
 export function decodeAnswer(payload: Uint8Array): ReplicaAnswer {
   const reader = new ByteReader(payload);
   switch (reader.u8()) {

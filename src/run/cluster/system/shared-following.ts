@@ -39,10 +39,13 @@ const ROW = rowNameOf(SYSTEM_DATABASE, KEY, 0, KEY.length);
 
 const POLL_MS = 1_000;
 
-/** How long a member may take to read the register and store it. */
+/** How long another member may take to read and store which node follows the Redis server. */
 const ANSWER_MS = 5_000;
 
-/** Payloads of the bus method REREAD: a ping, a request to read the register, and the answer to both. */
+/**
+ * Payloads of the bus method REREAD. `PING` only asks for an answer. `READ` asks a member to read again which node
+ * follows the Redis server. `DONE` is the answer to both.
+ */
 const PING = Uint8Array.of(0);
 const READ = Uint8Array.of(1);
 const DONE = Uint8Array.of(1);
@@ -123,7 +126,7 @@ export class SharedFollowing implements FollowClaims {
     await Promise.all([this.read(), this.askOthers(READ)]);
   }
 
-  /** Answers the request of another member. */
+  /** Answers another member's ping, or its request to read again which node follows the Redis server. */
   serve(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
     if (payload[0] === PING[0]) answer(DONE);
     else {
@@ -186,7 +189,10 @@ export class SharedFollowing implements FollowClaims {
     });
   }
 
-  /** Reads the register, applies its value and stores it durably. Rejects if there is no quorum. */
+  /**
+   * Reads at quorum which member follows the Redis server, and stores the result durably on this node. Rejects if there
+   * is no quorum.
+   */
   private async read(): Promise<FollowingMember | undefined> {
     const { run, values } = this.options;
     const number = ++this.reads;
@@ -213,7 +219,10 @@ export class SharedFollowing implements FollowClaims {
     this.timer = member && env.timers.every(POLL_MS, () => void this.read().catch(() => undefined));
   }
 
-  /** Changes the register, and returns what it held before. Rejects if the outcome is not known. */
+  /**
+   * Changes the register that names the member which follows the Redis server, and returns its previous value. Rejects
+   * if the write is not confirmed.
+   */
   private change(
     next: (member: FollowingMember | undefined) => FollowingMember | undefined,
   ): Promise<FollowingMember | undefined> {

@@ -26,10 +26,10 @@ import { libraryName } from '../../scripts/function-libraries.ts';
 /** How long a Redis Cluster client may take to send the same FUNCTION command to all nodes, one after the other. */
 const SWEEP_MS = 5_000;
 
-/** Pause before an uncertain change is made again. */
+/** The pause before a change of functions or users is retried after an uncertain outcome or a lack of quorum. */
 const RETRY_MS = 50;
 
-/** How many of its own recent changes this node remembers. */
+/** How many successful changes of functions or users this node remembers, to recognise a client that repeats one. */
 const MAX_MADE = 64;
 
 /** A placeholder that differs from the timestamp of every real change of the function libraries. */
@@ -38,7 +38,7 @@ const UNKNOWN = -1;
 /** The function libraries, as a quorum read has returned them. */
 export interface Libraries {
   readonly codes: readonly Uint8Array[];
-  /** The stamp of the last change, or 0 if there was none. */
+  /** The HLC timestamp of the last change of the libraries, or 0 if there was none. */
   readonly stamp: number;
 }
 
@@ -53,7 +53,7 @@ export interface Known {
 
 export interface SystemChangesDeps {
   nowMs(): number;
-  /** The wall clock, on which stamps are based. */
+  /** Returns the wall-clock time, on which HLC timestamps are based. */
   wallMs(): number;
   sleep(ms: number): Promise<void>;
   /** Reads the libraries at quorum. Resolves to undefined if that fails. */
@@ -66,7 +66,7 @@ export class SystemChanges {
   private readonly deps: SystemChangesDeps;
   /** When each recent change succeeded through this node, keyed by its arguments. */
   private readonly made = new Map<string, number>();
-  /** The subcommand of all changes in `made`. */
+  /** The name of the subcommand, such as `load`, that all changes in `made` have in common. */
   private madeKind = '';
 
   constructor(deps: SystemChangesDeps) {
@@ -106,9 +106,9 @@ export class SystemChanges {
   }
 
   /**
-   * For a node that has not read the libraries yet, estimates what it would have known when the request arrived. A read
-   * now may already show a concurrent change. So the timestamp of the last change is compared with the request's
-   * arrival.
+   * Estimates which change of the function libraries was the newest when a request arrived, for a node that has not
+   * read the libraries yet. The read that this method makes may already show a concurrent change. If the last change is
+   * newer than the request, the result has the timestamp `UNKNOWN`.
    */
   private async lookFirst(askedMs: number): Promise<Known> {
     const askedWallMs = this.deps.wallMs();
@@ -118,8 +118,8 @@ export class SystemChanges {
   }
 
   /**
-   * Returns a success reply if the libraries already include the change, else undefined. If `before` is given, also
-   * returns undefined if the libraries have not changed since that stamp.
+   * Returns a success reply if the function libraries are already as the command would leave them, else undefined. If
+   * `before` is given, also returns undefined if the libraries' last change still has that timestamp.
    */
   private async replyIfMade(command: CommandRow, args: Args, before: number | undefined): Promise<Reply | undefined> {
     if (!REPEATED.has(command.name)) return undefined;
@@ -154,7 +154,10 @@ function isPassing(reply: Reply): boolean {
 /** The subcommands of FUNCTION that fail if they are repeated with the same arguments. */
 const REPEATED: ReadonlySet<string> = new Set(['load', 'delete', 'restore']);
 
-/** Returns the success reply if these libraries already include the change, else undefined. */
+/**
+ * Returns the success reply of a FUNCTION command if the libraries in `codes` are already as the command would leave
+ * them. Returns undefined otherwise.
+ */
 function replyFor({ name }: CommandRow, args: Args, codes: readonly Uint8Array[]): Reply | undefined {
   const has = (code: Uint8Array): boolean => codes.some((each) => equalBytes(each, code));
   switch (name) {

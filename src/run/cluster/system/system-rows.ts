@@ -103,7 +103,10 @@ export class SystemRows {
     if (found !== undefined && follower.readAtMs <= nowMs) follow(found.value, found.stamp);
   }
 
-  /** Reads a system key's value and the stamp of its last change. Resolves to undefined if the read fails. */
+  /**
+   * Reads a key of the system database at quorum. Resolves to its value and the HLC timestamp of its last change, or to
+   * undefined if the read fails.
+   */
   private async valueOf(key: Uint8Array): Promise<{ value: Uint8Array; stamp: number } | undefined> {
     const row = rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
     const read = await this.reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: this.deadlineMs() });
