@@ -10,7 +10,7 @@ cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migrati
 cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
 hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
 script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
-ft.dictadd ft.dictdel ft.dictdump ft.hybrid ft.profile ft.spellcheck
+ft.hybrid
 @bloom @cms @cuckoo @tdigest @timeseries @topk
 `;
 

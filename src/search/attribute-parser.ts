@@ -24,7 +24,18 @@ const METRICS: readonly DistanceMetric[] = ['L2', 'IP', 'COSINE'];
 const TUNING = {
   FLAT: ['INITIAL_CAP', 'BLOCK_SIZE'],
   HNSW: ['INITIAL_CAP', 'BLOCK_SIZE', 'M', 'EF_CONSTRUCTION', 'EF_RUNTIME', 'EPSILON'],
+  'SVS-VAMANA': [
+    'GRAPH_MAX_DEGREE',
+    'CONSTRUCTION_WINDOW_SIZE',
+    'SEARCH_WINDOW_SIZE',
+    'EPSILON',
+    'TRAINING_THRESHOLD',
+    'REDUCE',
+  ],
 };
+
+/** The ways in which SVS-VAMANA compresses vectors in memory. They are not needed for an exact answer from disk. */
+const COMPRESSIONS = ['LVQ4', 'LVQ8', 'LVQ4X4', 'LVQ4X8', 'LEANVEC4X8', 'LEANVEC8X8'];
 
 interface Options {
   readonly flags: Set<string>;
@@ -110,8 +121,7 @@ function parseOptions(reader: ArgumentReader, type: Attribute['type']): Options 
 type VectorPart = Pick<VectorAttribute, 'algorithm' | 'element' | 'dimensions' | 'metric' | 'tuning'>;
 
 function parseVector(outer: ArgumentReader): VectorPart {
-  if (outer.take('SVS-VAMANA')) throw notSupported('SVS-VAMANA');
-  const algorithm = oneOf(outer, 'vector similarity algorithm', ['FLAT', 'HNSW'] as const);
+  const algorithm = oneOf(outer, 'vector similarity algorithm', ['FLAT', 'HNSW', 'SVS-VAMANA'] as const);
   const reader = new ArgumentReader(outer.list('vector similarity number of parameters'));
   let element: VectorElement | undefined;
   let dimensions: number | undefined;
@@ -123,6 +133,7 @@ function parseVector(outer: ArgumentReader): VectorPart {
     if (parameter === 'TYPE') element = oneOf(reader, option, ELEMENTS);
     else if (parameter === 'DIM') dimensions = reader.integer(option, 1);
     else if (parameter === 'DISTANCE_METRIC') metric = oneOf(reader, option, METRICS);
+    else if (parameter === 'COMPRESSION' && algorithm === 'SVS-VAMANA') oneOf(reader, option, COMPRESSIONS);
     else if (!TUNING[algorithm].includes(parameter)) throw badArguments(`algorithm ${algorithm}`, parameter);
     else tuning[parameter] = parameter === 'EPSILON' ? reader.number(option) : reader.integer(option);
   }

@@ -4,7 +4,7 @@ import type { ByteText } from './byte-text.ts';
 import { attributeNamed, type IndexDefinition } from './definition.ts';
 import { parseQuery } from './query-parser.ts';
 import type { Query, QueryNode } from './query.ts';
-import { scorerOf } from './scorers.ts';
+import { ranksEverything, scorerOf } from './scorers.ts';
 import { SearchError } from './search-error.ts';
 import type { Order, Search, SearchRequest } from './search.ts';
 
@@ -21,7 +21,9 @@ export function compileSearch(definition: IndexDefinition, request: SearchReques
   if (clash !== undefined) throw new SearchError(`Property \`${clash}\` already exists in schema`);
 
   // Without these clauses all matches are equally relevant.
-  const scoresDiffer = scored.some(({ kind }) => kind === 'text' || kind === 'optional' || kind === 'weight');
+  const scoresDiffer =
+    ranksEverything({ request, root }) ||
+    scored.some(({ kind }) => kind === 'text' || kind === 'optional' || kind === 'weight');
   const isByScore = (scoresDiffer || definition.scoreField !== undefined) && request.isUnordered !== true;
   const requested = requestedOrder(definition, request, query) ?? (isByScore ? BY_SCORE : BY_KEY);
   const order: Order =

@@ -35,7 +35,7 @@ export interface SynonymGroup {
   readonly words: readonly ByteText[];
 }
 
-/** Options with which Redis saves memory. FT.INFO reports them, and they change nothing else. */
+/** Options with which Redis saves memory. FT.INFO reports them, and the first two forbid excerpts. */
 export type IndexOption = 'NOOFFSETS' | 'NOHL' | 'NOFIELDS' | 'NOFREQS' | 'MAXTEXTFIELDS';
 
 export type Attribute = TagAttribute | NumericAttribute | GeoAttribute | TextAttribute | VectorAttribute;
@@ -84,8 +84,8 @@ export type DistanceMetric = 'L2' | 'IP' | 'COSINE';
 
 export interface VectorAttribute extends AttributeBase {
   readonly type: 'VECTOR';
-  /** Both are answered exactly. */
-  readonly algorithm: 'FLAT' | 'HNSW';
+  /** All are answered exactly. */
+  readonly algorithm: 'FLAT' | 'HNSW' | 'SVS-VAMANA';
   readonly element: VectorElement;
   readonly dimensions: number;
   readonly metric: DistanceMetric;

@@ -10,7 +10,18 @@ import { SearchError } from './search-error.ts';
 export type QueryAttribute = readonly [name: string, value: ByteText];
 
 /** These tune an approximate search. An exact search has no use for them. */
-const VECTOR_TUNING = ['ef_runtime', 'epsilon', 'batch_size', 'shard_k_ratio'];
+const VECTOR_TUNING = [
+  'ef_runtime',
+  'epsilon',
+  'batch_size',
+  'shard_k_ratio',
+  'search_window_size',
+  'search_buffer_capacity',
+];
+const VECTOR_MODES: ReadonlyMap<string, RegExp> = new Map([
+  ['hybrid_policy', /^(?:batches|adhoc_bf)$/i],
+  ['use_search_history', /^(?:on|off|auto)$/i],
+]);
 
 /** Reads the attributes, if some follow. */
 export function parseAttributes(scanner: QueryScanner): QueryAttribute[] {
@@ -46,9 +57,10 @@ function booleanOf(attribute: QueryAttribute): boolean {
 export function withVectorAttribute<Query extends VectorQuery>(query: Query, attribute: QueryAttribute): Query {
   const [name, value] = attribute;
   if (name === 'yield_distance_as') return { ...query, distanceName: value };
+  const modes = VECTOR_MODES.get(name);
   if (VECTOR_TUNING.includes(name)) numberOf(attribute, 0);
-  else if (name !== 'hybrid_policy') throw new SearchError(`Invalid attribute ${name}`);
-  else if (!/^(?:batches|adhoc_bf)$/i.test(value)) throw invalidValue(attribute);
+  else if (modes === undefined) throw new SearchError(`Invalid attribute ${name}`);
+  else if (!modes.test(value)) throw invalidValue(attribute);
   return query;
 }
 

@@ -18,7 +18,7 @@
  */
 
 import { type ByteText, foldCase } from './byte-text.ts';
-import type { IndexDefinition } from './definition.ts';
+import { attributeNamed, type IndexDefinition } from './definition.ts';
 import { soundOf, stemOf } from './languages.ts';
 import { MAX_QUERY_DEPTH, MAX_QUERY_WORDS } from './limits.ts';
 import { parseAttributes, slopOf, withAttributes, withProximity } from './query-attributes.ts';
@@ -188,11 +188,13 @@ class QueryParser {
     if (fields.length === 1 && scanner.match(/\(\s*\{/y) !== undefined) return filters.tagAlternatives(field);
     if (fields.length === 1 && scanner.take('[')) return filters.brackets(field);
 
-    const named = new Set(fields.map((each) => filters.resolve(each, 'TEXT')));
+    const named = new Set(fields.map(({ name }) => attributeNamed(this.definition, name)));
     const outer = this.scope;
     this.scope = this.allTexts.filter((i) => named.has(i));
     const node = this.isDialect1 ? this.union(() => this.clause()) : this.clause();
     this.scope = outer;
+    // As in Redis, a syntax error in the clause is reported before a field of the wrong type.
+    for (const each of fields) filters.resolve(each, 'TEXT');
     return node;
   }
 

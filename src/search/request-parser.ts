@@ -119,9 +119,12 @@ export function parseQueryOption(reader: ArgumentReader, options: QueryOptions):
     case 'WITHOUTCOUNT':
       // The second allows an inexact total. The total is always exact.
       return true;
+    case 'PAYLOAD':
+      // It is an input for the scorer, and only HAMMING would use it.
+      reader.text(option);
+      return true;
     case 'EXPANDER':
     case 'EXPLAINSCORE':
-    case 'PAYLOAD':
       throw notSupported(option);
     default:
       reader.position--;

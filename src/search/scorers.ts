@@ -27,6 +27,11 @@ export function scorerOf({ request }: Pick<Search, 'request'>): Scorer {
   return request.scorer ?? 'BM25STD';
 }
 
+/** TFIDF treats the query `*` as a word that occurs once in each document, so the scores of its matches differ. */
+export function ranksEverything(search: Pick<Search, 'request' | 'root'>): boolean {
+  return search.root.kind === 'all' && scorerOf(search) === 'TFIDF';
+}
+
 /** The score of one word of the query, which occurs `frequency` times in this document, and in `holders` documents. */
 export function wordScore(
   search: Search,
@@ -41,7 +46,7 @@ export function wordScore(
   const documents = Math.max(statistics.documents, holders);
   const length = lengthOf(search.definition, document);
   const averageLength = statistics.totalLength > 0 ? statistics.totalLength / documents : length;
-  const coarseIdf = Math.floor(Math.log2(1 + documents / holders));
+  const coarseIdf = Math.floor(Math.log2(1 + (documents + 1) / holders));
   const scorer = scorerOf(search);
   switch (scorer) {
     case 'BM25STD':
@@ -81,6 +86,7 @@ function highestFrequency({ definition }: Search, document: Document): number {
 export function documentScore(search: Search, document: Document, sum: number): number {
   const scorer = scorerOf(search);
   if (scorer === 'DOCSCORE') return document.score;
+  if (ranksEverything(search)) return document.score / (highestFrequency(search, document) || 1);
   const score = scorer === 'DISMAX' ? sum : sum * document.score;
   // Extreme weights can overflow.
   if (Number.isNaN(score)) return 0;

@@ -31,6 +31,7 @@ import { repairCommands } from './repair.ts';
 import { scriptCommands } from './script.ts';
 import { searchCommands } from './search/search-commands.ts';
 import { serverCommands } from './server.ts';
+import { dictionaryCommands } from '../commands/collections/set-dictionaries.ts';
 import { setCommands } from '../commands/collections/set.ts';
 import { siblingCommands } from './sibling-commands.ts';
 import { slowlogCommands } from './slowlog.ts';
@@ -53,6 +54,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...hyperloglogCommands,
     ...geoCommands,
     ...suggestionCommands,
+    ...dictionaryCommands,
     ...jsonCommands,
     ...sortCommands,
     ...about(searchCommands),

@@ -108,9 +108,21 @@ void test('what must hold all rows fails at the memory limit, and what need not 
   assert.ok(Math.abs(Number(estimate) / rows.length - 1) < 0.06);
 });
 
+void test('SORTBY keeps ten rows unless MAX or a LIMIT on the same side of GROUPBY says otherwise', () => {
+  for (const [words, count] of [
+    ['SORTBY 1 @n', 10],
+    ['SORTBY 1 @n MAX 30', 30],
+    ['SORTBY 1 @n FILTER @n>=5 LIMIT 0 20', 20],
+    ['LIMIT 0 20 APPLY 1 AS one SORTBY 1 @n', 20],
+    ['LIMIT 0 20 GROUPBY 1 @n SORTBY 1 @n', 10],
+  ] as const) {
+    assert.equal(run(words, numbered(50)).rows.length, count, words);
+  }
+});
+
 void test('reading, sorting and returning rows all pause', () => {
   const count = 10 * SLICE_ROWS;
-  assert.equal(run('SORTBY 1 @n', numbered(count), { pageRows: count }).pauses, 30);
+  assert.equal(run(`SORTBY 1 @n MAX ${count}`, numbered(count), { pageRows: count }).pauses, 30);
 });
 
 void test('mistakes are refused before any row is read', () => {

@@ -164,6 +164,9 @@ const search = [
   ...each('FT.CREATE FT._CREATEIFNX', '! $ wide PREFIX 1 wide: SCHEMA {f# TAG}'),
   ...each('FT.ALTER FT._ALTERIFNX', '! $ wide SCHEMA ADD {g# TAG}'),
   '! FT.SYNUPDATE numbers group {w#}',
+  '! FT.MGET numbers {k#}',
+  '! FT.SPELLCHECK numbers * {TERMS EXCLUDE d#}/3',
+  ...each('FT.DICTADD FT.DICTDEL', '$ dictionary {w#}'),
 ];
 
 const geo = [

@@ -83,4 +83,6 @@ export interface SearchService {
   search<T>(caller: Caller, index: Index, search: Search, page: PageRequest<T>): Sliced<Page<T>>;
   /** Requires: the search is ordered by key (`isUnordered`, and no KNN). */
   matches<T>(index: Index, search: Search, load: Load<T>): Matches<T>;
+  /** Reads any keys of the indexed database as a search reads its matches. `load` must show nothing that the user may not read. */
+  read<T>(caller: Caller, index: Index, keys: readonly ByteText[], load: Load<T>): Sliced<readonly T[]>;
 }

@@ -136,6 +136,10 @@ export class Searches implements SearchService {
     return new MatchWalk(sourceFor, search, load);
   }
 
+  read<T>(caller: Caller, index: Index, keys: readonly ByteText[], load: Load<T>): Sliced<readonly T[]> {
+    return this.sourceFor(caller, index, everything(index)).read(keys, load);
+  }
+
   /** Drops all indexes of a cluster whose indexed database has been flushed. Rejects with a `CommandError`. */
   async dropAllShared(): Promise<void> {
     if (this.server.keyspace.features.agreement?.has('search') === true) await this.catalog.changeShared(DROP_ALL);

@@ -15,6 +15,9 @@ import { REDUCERS } from './reducers.ts';
 /** From this dialect on, a JSON path yields an array of all its matches. */
 const ARRAY_DIALECT = 3;
 
+/** The rows that a SORTBY keeps if neither MAX nor LIMIT says how many, as in Redis. */
+const DEFAULT_SORTED_ROWS = 10;
+
 /** Parses the arguments after the query, which `defaults` contains. Throws `SearchError` and `JsonError`. */
 export function parseAggregation(
   definition: IndexDefinition,
@@ -176,7 +179,7 @@ class AggregateParser {
       keys.push({ property: withoutSigil(list.text('SORTBY')), isDescending: !list.take('ASC') && list.take('DESC') });
       this.countPart();
     }
-    // As in Redis, MAX 0 sets no maximum.
+    // As in Redis, MAX 0 is the same as no MAX.
     const max = (this.reader.take('MAX') ? this.reader.integer('MAX') : 0) || Infinity;
     return () => {
       for (const { property } of keys) this.use(property);
@@ -257,7 +260,14 @@ function arranged(given: readonly Step[]): Step[] {
   }
   return steps.map((step, i) => {
     const next = steps.slice(i + 1).find(({ kind }) => kind !== 'apply');
-    if (step.kind !== 'sort' || next?.kind !== 'limit') return step;
-    return { ...step, max: Math.min(step.max, next.offset + next.count) };
+    if (step.kind !== 'sort') return step;
+    if (next?.kind === 'limit') return { ...step, max: Math.min(step.max, next.offset + next.count) };
+    return step.max < Infinity || hasLimitNear(steps, i) ? step : { ...step, max: DEFAULT_SORTED_ROWS };
   });
+}
+
+/** Whether there is a LIMIT before or after this step, with no GROUPBY between them. */
+function hasLimitNear(steps: readonly Step[], i: number): boolean {
+  const isBound = ({ kind }: Step): boolean => kind === 'limit' || kind === 'group';
+  return [steps.slice(0, i).findLast(isBound), steps.slice(i).find(isBound)].some((step) => step?.kind === 'limit');
 }

@@ -16,7 +16,17 @@ import type { ByteText } from '../../search/byte-text.ts';
 import type { DocumentSource } from '../../search/read-document.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { ContentReader } from './contents.ts';
-import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
+import {
+  bulk,
+  type Call,
+  defaultOptions,
+  ftRow,
+  indexNamed,
+  labeled,
+  type PreparedQuery,
+  textsOf,
+  withTimeout,
+} from './ft-row.ts';
 import { resultsMap } from './search-reply.ts';
 
 /** Rows in each reply of a cursor without COUNT, as in Redis. */
@@ -35,7 +45,9 @@ export const ftAggregateCommands: readonly ServerCommand[] = [
     summary: 'Groups, sorts and transforms the keys that match a query.',
     since: '1.1.0',
     complexity: 'O(N) for N matches',
-    run: aggregate,
+    *run(call) {
+      return yield* prepareAggregation(call, yield* indexNamed(call)).run();
+    },
   }),
   {
     ...ftRow({
@@ -51,10 +63,14 @@ export const ftAggregateCommands: readonly ServerCommand[] = [
   },
 ];
 
-function* aggregate(call: Call): Sliced<Reply> {
-  const { server } = call;
-  const index = yield* indexNamed(call);
+export function prepareAggregation(call: Call, index: Index): PreparedQuery {
   const aggregation = parseAggregation(index.definition, defaultOptions(call), textsOf(call.args, 3));
+  const { search, cursor } = aggregation;
+  return { search, hasCursor: cursor !== undefined, run: () => aggregate(call, index, aggregation) };
+}
+
+function* aggregate(call: Call, index: Index, aggregation: Aggregation): Sliced<Reply> {
+  const { server } = call;
   const options = aggregation.cursor;
   const cursor: Cursor = {
     indexId: index.id,

@@ -149,7 +149,9 @@ const rows: readonly FtRow[] = [
     summary: 'Returns the aliases of an index.',
     since: '8.10.0',
     *run(call) {
-      return new SetReply((yield* indexNamed(call, UNKNOWN_INDEX)).aliases.map(bulk));
+      const { aliases } = yield* indexNamed(call, UNKNOWN_INDEX);
+      if (aliases.includes(call.args.text(1))) throw new CommandError(UNKNOWN_INDEX);
+      return new SetReply(aliases.map(bulk));
     },
   },
   {

@@ -12,11 +12,19 @@ import type { Server } from '../../run/server-state.ts';
 import { type ByteText, encodeText } from '../../search/byte-text.ts';
 import type { QueryOptions } from '../../search/request-parser.ts';
 import { SearchError } from '../../search/search-error.ts';
+import type { Search } from '../../search/search.ts';
 import type { ServerCommand } from '../server-command.ts';
 
 /** One call of an FT.* command. */
 export interface Call extends Caller {
   readonly server: Server;
+}
+
+/** A call of FT.SEARCH or FT.AGGREGATE whose arguments have been parsed. */
+export interface PreparedQuery {
+  readonly search: Search;
+  readonly hasCursor: boolean;
+  run(): Sliced<Reply>;
 }
 
 export interface FtRow {

@@ -1,19 +1,30 @@
-/** FT.SEARCH, and the commands that explain its queries. */
+/** FT.SEARCH, the commands that explain its queries, and FT.MGET. */
 
 import { CommandError } from '../../commands/errors.ts';
 import { SimpleString, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import type { Index, Load, Page } from '../../run/search/search-service.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch, requestedOrder } from '../../search/compile.ts';
 import { explain } from '../../search/explain.ts';
+import { MAX_LISTED } from '../../search/limits.ts';
 import { attributeSortValue, distanceIn } from '../../search/match.ts';
 import { parseSearchOptions, type SearchOptions } from '../../search/request-parser.ts';
 import { compareRanked, type Order, type Search } from '../../search/search.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { ContentReader } from './contents.ts';
-import { bulk, type Call, defaultOptions, ftRow, indexNamed, textsOf, withTimeout } from './ft-row.ts';
+import {
+  bulk,
+  type Call,
+  defaultOptions,
+  ftRow,
+  indexNamed,
+  type PreparedQuery,
+  textsOf,
+  withTimeout,
+} from './ft-row.ts';
 import { type Loaded, searchReply } from './search-reply.ts';
 
 interface Prepared {
@@ -22,14 +33,21 @@ interface Prepared {
   readonly search: Search;
 }
 
-function* prepare(call: Call, words: readonly ByteText[]): Sliced<Prepared> {
-  const index = yield* indexNamed(call);
+function prepare(call: Call, index: Index, words: readonly ByteText[]): Prepared {
   const options = parseSearchOptions(defaultOptions(call), words);
+  const lacking = index.definition.options.find((option) => option === 'NOOFFSETS' || option === 'NOHL');
+  if (lacking !== undefined && (options.highlight ?? options.summary) !== undefined) {
+    throw new CommandError(`Cannot use highlight/summarize because ${lacking} was specified at index level`);
+  }
   return { index, options, search: compileSearch(index.definition, options.request) };
 }
 
-function* search(call: Call): Sliced<Reply> {
-  const prepared = yield* prepare(call, textsOf(call.args, 3));
+export function prepareSearch(call: Call, index: Index): PreparedQuery {
+  const prepared = prepare(call, index, textsOf(call.args, 3));
+  return { search: prepared.search, hasCursor: false, run: () => search(call, prepared) };
+}
+
+function* search(call: Call, prepared: Prepared): Sliced<Reply> {
   const { options, search: compiled } = prepared;
   const maximum = call.server.config.get('search-max-search-results');
   if (options.limit > maximum) throw new CommandError(`LIMIT exceeds maximum of ${maximum}`);
@@ -91,10 +109,22 @@ function loaderOf(compiled: Search, options: SearchOptions, order: Order | undef
   };
 }
 
+function* contentsOfKeys(call: Call): Sliced<Reply> {
+  const index = yield* indexNamed(call, UNKNOWN_INDEX);
+  const keys = textsOf(call.args, 2);
+  if (keys.length > MAX_LISTED) throw new CommandError(`FT.MGET is limited to ${MAX_LISTED} keys`);
+  const reader = new ContentReader(index.definition, 1);
+  return yield* call.server.search.read(call, index, keys, (view, row) => {
+    if (documentOf(view, row, index.definition) === undefined) return null;
+    return reader.whole(view, row).flatMap(({ name, value }) => [bulk(name), bulk(value ?? '')]);
+  });
+}
+
 /** Clients compare the tree with that of Redis, so the way in which this node would read the index is an option. */
 function* explanation(call: Call): Sliced<ByteText[]> {
   const showsAccess = call.args.count > 3 && call.args.upper(3) === 'WITHACCESS';
-  const { index, search: compiled } = yield* prepare(call, textsOf(call.args, showsAccess ? 4 : 3));
+  const index = yield* indexNamed(call);
+  const { search: compiled } = prepare(call, index, textsOf(call.args, showsAccess ? 4 : 3));
   const access = showsAccess ? call.server.keyspace.indexes.explain(index.id, compiled) : [];
   return [...explain(compiled), ...access, ''];
 }
@@ -111,12 +141,23 @@ export const ftSearchCommands: readonly ServerCommand[] = [
       '[INKEYS count:i name...] [INFIELDS count:i attribute...] [RETURN count:i identifier...] ' +
       '[SUMMARIZE [FIELDS count:i attribute...] [FRAGS fragments:i] [LEN words:i] [SEPARATOR separator]] ' +
       '[HIGHLIGHT [FIELDS count:i attribute...] [TAGS open close]] [SLOP slop:i] [TIMEOUT milliseconds:i] [INORDER] ' +
-      '[LANGUAGE language] [SCORER scorer] [SORTBY attribute [ASC|DESC]] [LIMIT offset:i count:i] ' +
+      '[LANGUAGE language] [SCORER scorer] [PAYLOAD payload] [SORTBY attribute [ASC|DESC]] [LIMIT offset:i count:i] ' +
       '[PARAMS count:i (name value)...] [DIALECT dialect:i]',
     summary: 'Returns the keys that match a query, with their contents.',
     since: '1.0.0',
     complexity: 'O(N) for N index entries that the query reads',
-    run: search,
+    *run(call) {
+      return yield* prepareSearch(call, yield* indexNamed(call)).run();
+    },
+  }),
+  ftRow({
+    name: 'ft.mget',
+    arity: -3,
+    syntax: 'index name...',
+    summary: 'Returns the contents of keys, or null for those that are not in the index. Older clients use it.',
+    since: '1.0.0',
+    complexity: 'O(N) for N keys',
+    run: contentsOfKeys,
   }),
   ftRow({
     name: 'ft.explain',

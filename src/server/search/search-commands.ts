@@ -3,7 +3,9 @@ import { ftAggregateCommands } from './ft-aggregate.ts';
 import { ftConfigCommand } from './ft-config.ts';
 import { ftIndexCommands } from './ft-indexes.ts';
 import { ftInfoCommands } from './ft-info.ts';
+import { ftProfileCommand } from './ft-profile.ts';
 import { ftSearchCommands } from './ft-search.ts';
+import { ftSpellcheckCommand } from './ft-spellcheck.ts';
 
 /** The table entries of all FT.* commands. */
 export const searchCommands: readonly ServerCommand[] = [
@@ -11,5 +13,7 @@ export const searchCommands: readonly ServerCommand[] = [
   ...ftInfoCommands,
   ...ftSearchCommands,
   ...ftAggregateCommands,
+  ftProfileCommand,
+  ftSpellcheckCommand,
   ftConfigCommand,
 ];

@@ -1,0 +1,110 @@
+/** FT.SPELLCHECK. Like FT.TAGVALS it reads every document, since replicas cannot confirm each other's entries. */
+
+import { Args } from '../../commands/args.ts';
+import { dictionaryWords, dumpDictionaryCommand } from '../../commands/collections/set-dictionaries.ts';
+import { CommandError } from '../../commands/errors.ts';
+import { DecimalReply, MapReply, type Reply } from '../../commands/reply.ts';
+import type { Sliced } from '../../commands/sliced.ts';
+import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import type { Index } from '../../run/search/search-service.ts';
+import { ArgumentReader } from '../../search/argument-reader.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { compileSearch } from '../../search/compile.ts';
+import { parseQueryOption, type QueryOptions } from '../../search/request-parser.ts';
+import { type Correction, SpellingCheck } from '../../search/spelling.ts';
+import type { ServerCommand } from '../server-command.ts';
+import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
+
+const MAX_DISTANCE = 4;
+
+/** Words of a dictionary that are compared with the query before other commands may run. */
+const SLICE_WORDS = 256;
+
+interface SpellingOptions extends QueryOptions {
+  distance: number;
+  readonly dictionaries: { readonly name: ByteText; readonly isIncluded: boolean }[];
+}
+
+function parseOptions(call: Call): SpellingOptions {
+  const options: SpellingOptions = { ...defaultOptions(call), distance: 1, dictionaries: [] };
+  const reader = new ArgumentReader(textsOf(call.args, 3));
+  while (!reader.isAtEnd) {
+    if (reader.take('DISTANCE')) {
+      options.distance = reader.integer('DISTANCE');
+      if (options.distance < 1 || options.distance > MAX_DISTANCE) {
+        throw new CommandError(`bad distance given, distance must be a natural number between 1 to ${MAX_DISTANCE}`);
+      }
+    } else if (reader.take('TERMS')) {
+      const isIncluded = reader.take('INCLUDE');
+      if (!isIncluded && !reader.take('EXCLUDE')) {
+        throw new CommandError('bad format, exclude/include operation was not given');
+      }
+      options.dictionaries.push({ name: reader.text('TERMS'), isIncluded });
+    } else if (!parseQueryOption(reader, options)) throw new CommandError(`Unknown argument \`${reader.peek()}\``);
+  }
+  return options;
+}
+
+/** A dictionary is a key, so the user needs the right to read it. */
+function* readDictionary(call: Call, index: Index, name: ByteText): Sliced<readonly ByteText[]> {
+  const dump = Args.ofList([dumpDictionaryCommand.name, bulk(name)]);
+  if (call.client.permissions?.denial('ft.spellcheck', dumpDictionaryCommand, dump) !== undefined) {
+    throw new CommandError('NOPERM User does not have the required permissions to read the dictionary');
+  }
+  const [words = []] = yield* call.server.search.read(call, index, [name], dictionaryWords);
+  if (words.length === 0) throw new CommandError(`Dict does not exist: ${name}`);
+  return words;
+}
+
+function* correct(call: Call, index: Index, options: SpellingOptions): Sliced<Correction[]> {
+  const { definition } = index;
+  const check = new SpellingCheck(
+    compileSearch(definition, { ...options.request, isVerbatim: true }),
+    options.distance,
+  );
+  for (const { name, isIncluded } of options.dictionaries) {
+    for (const [i, word] of (yield* readDictionary(call, index, name)).entries()) {
+      if (isIncluded) check.include(word);
+      else check.exclude(word);
+      if ((i + 1) % SLICE_WORDS === 0) yield undefined;
+    }
+  }
+  const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
+  const matches = call.server.search.matches(index, everything, (view, row) => {
+    const document = documentOf(view, row, definition);
+    return document === undefined ? [] : check.similarIn(document);
+  });
+  for (let hits = yield* matches.next(call); hits !== undefined; hits = yield* matches.next(call)) {
+    for (const { contents } of hits) check.addDocument(contents);
+  }
+  return check.corrections();
+}
+
+function* spellcheck(call: Call): Sliced<Reply> {
+  const index = yield* indexNamed(call);
+  const options = parseOptions(call);
+  const corrections = yield* withTimeout(call, options.timeoutMs, correct(call, index, options));
+  const decimal = (score: number): Reply => new DecimalReply(String(score));
+  if (call.client.protocol === 2) {
+    return corrections.map(({ word, suggestions }) => [
+      'TERM',
+      bulk(word),
+      suggestions.map(([text, score]) => [decimal(score), bulk(text)]),
+    ]);
+  }
+  const results = corrections.map(({ word, suggestions }): [Reply, Reply] => [
+    bulk(word),
+    suggestions.map(([text, score]) => new MapReply([[bulk(text), decimal(score)]])),
+  ]);
+  return labeled([['results', new MapReply(results)]]);
+}
+
+export const ftSpellcheckCommand: ServerCommand = ftRow({
+  name: 'ft.spellcheck',
+  arity: -3,
+  syntax: 'index query [DISTANCE distance:i] [(TERMS (INCLUDE|EXCLUDE) dictionary)].. [DIALECT dialect:i]',
+  summary: 'Suggests corrections for the words of a query that no document has.',
+  since: '1.4.0',
+  complexity: 'O(N) for N documents',
+  run: spellcheck,
+});
