@@ -17,7 +17,7 @@ export const UNHEALTHY_MS = 400;
 const MIN_DISTANT_RTT_MS = 20;
 
 /** Longer round trips extend timeouts only by this much, so that a congested link cannot delay failover without limit. */
-const MAX_DISTANT_RTT_MS = 300;
+export const MAX_DISTANT_RTT_MS = 300;
 
 /** Returns the time that timeouts allow for each round trip to a peer. `rttMs` is Infinity until it is measured. */
 export function allowanceMs(rttMs: number): number {

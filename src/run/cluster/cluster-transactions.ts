@@ -73,7 +73,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.view = options.view;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
-    this.waiters = new LockWaiters(options.env.timers, () => this.remoteRttMs());
+    this.waiters = new LockWaiters(options.env.timers, options.view);
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
     options.coordinator.lookElsewhere = this.look;

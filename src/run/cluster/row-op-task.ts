@@ -125,6 +125,7 @@ export class OpTask implements RowTask, ForwardTask {
    * them.
    */
   runInLine(): void {
+    if (this.op.kind === 'apply') this.waiters.noteRelease(this.row);
     if (this.op.kind === 'lock' && this.waiters.has(this.row)) void this.wait();
     else this.runHere();
   }
