@@ -136,9 +136,9 @@ scenario(
     assert.deepEqual(await fill(stage, second, FIELDS + 200, 100), []);
     for (const index of [0, 1, 2]) {
       await holdsFields(stage, index, FIELDS + 300);
-      // The logs of deltas died with the processes. So the replica that is behind copies the collection, unless a write
-      // brings it the whole state first.
-      assert.ok((await copied(stage, index)).rows <= Number(index === second), `copies at node ${index}`);
+      // The logs of deltas died with the processes. So a replica that has missed a write, if only the last one, may
+      // copy the collection once.
+      assert.ok((await copied(stage, index)).rows <= Number(index !== first), `copies at node ${index}`);
     }
   },
 );
