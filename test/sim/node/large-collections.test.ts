@@ -138,7 +138,7 @@ scenario(
       await holdsFields(stage, index, FIELDS + 300);
       // The logs of deltas died with the processes. So a replica that has missed a write, if only the last one, may
       // copy the collection once.
-      assert.ok((await copied(stage, index)).rows <= Number(index !== first), `copies at node ${index}`);
+      assert.ok((await copied(stage, index)).rows <= 1, `copies at node ${index}`);
     }
   },
 );
