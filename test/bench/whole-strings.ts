@@ -29,6 +29,9 @@ export const WHOLE_HEADER = [
 /** The other client sends a command at this interval whether or not it has been answered, so a stall counts in full. */
 const PROBE_MS = 2;
 
+/** It takes turns on this many connections. The commands of one would run in order, and so wait for one another. */
+const PROBE_CONNECTIONS = 25;
+
 /** Lets the compilers warm up, and later lets a memtable flush finish. */
 const SETTLE_MS = 1_000;
 
@@ -53,11 +56,17 @@ async function exchange(port: number, request: readonly (string | Uint8Array)[],
 }
 
 /** Runs `work` while another client alternates SET and GET of a short string. Returns that client's waits in ms. */
-async function waitsDuring(client: RawClient, work: Promise<unknown>, sample: () => void): Promise<number[]> {
+async function waitsDuring(
+  clients: readonly RawClient[],
+  work: Promise<unknown>,
+  sample: () => void,
+): Promise<number[]> {
   const waits: Promise<number>[] = [];
   const ask = async (i: number): Promise<number> => {
     const sentMs = performance.now();
-    const reply = await (i % 2 === 0 ? client.call('SET', 'other', i) : client.call('GET', 'other'));
+    const client = clients[i % clients.length] as RawClient;
+    const key = `other:${i % clients.length}`;
+    const reply = await (i % 2 === 0 ? client.call('SET', key, i) : client.call('GET', key));
     if (reply instanceof RespError) throw new Error(reply.message);
     return performance.now() - sentMs;
   };
@@ -91,7 +100,7 @@ export async function wholeRows(
     set: () => exchange(port, [`*3\r\n$3\r\nSET\r\n${key}${bulk}`, value, '\r\n'], Buffer.alloc('+OK\r\n'.length)),
     get: () => exchange(port, [`*2\r\n$3\r\nGET\r\n${key}`], got),
   };
-  const other = await RawClient.connect({ port });
+  const other = await Promise.all(Array.from({ length: PROBE_CONNECTIONS }, () => RawClient.connect({ port })));
   await waitsDuring(other, sleep(SETTLE_MS), () => {});
   const before = nodes.map(({ pid }) => residentBytes(pid));
   const results = WHOLE_COMMANDS.map((name) => ({ name, ms: [] as number[], waits: [] as number[], grown: 0 }));
@@ -109,7 +118,7 @@ export async function wholeRows(
     if (digestOf(got.subarray(bulk.length, -2)) !== digestOf(value)) throw new Error('GET has returned another value');
     got.fill(1);
   }
-  await other.close();
+  await Promise.all(other.map((client) => client.close()));
   return results.map(({ name, ms, waits, grown }) => {
     const sorted = waits.toSorted((a, b) => a - b);
     const figures = [fixed(median(ms), 0), fixed(quantile(sorted, 0.99), 1), fixed(sorted.at(-1) ?? 0, 0)];
