@@ -38,7 +38,7 @@ export class HiddenRows {
    * Makes the row visible again, and runs the reads that waited for it. Must be called once for each result of `hide`.
    */
   show(hidden: HiddenRow): void {
-    assert(this.hasAnyIn(slotOfRow(hidden.row)), 'a hidden row must be shown only once');
+    assert(this.bySlot[slotOfRow(hidden.row)] !== 0, 'a hidden row must be shown only once');
     this.rows.delete(hidden);
     this.countIn(slotOfRow(hidden.row), -1);
     if (hidden.waiting !== undefined) for (const run of hidden.waiting) run();
