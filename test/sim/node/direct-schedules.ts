@@ -146,3 +146,15 @@ export async function journalAmongDirect(seed: number): Promise<string | undefin
   const isOpened = machines.some((machine) => clusterOf(machine).coordinator.leases?.metrics['journalsOpened'] === 1);
   return stage.violations[0] ?? wrong[0] ?? (isOpened ? undefined : 'no journal was opened');
 }
+
+/** A coordinator that writes under a cached ballot is cut off. Its own vote must not be enough to answer the client. */
+export async function loneCoordinator(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const [coordinator] = stage.ownersOf('n') as [number];
+  // A write that may publish a notification does not take the fast path.
+  await stage.ask(coordinator, 'CONFIG', 'SET', 'notify-keyspace-events', 'KEA');
+  for (let i = 0; i < 3; i++) await stage.ask(coordinator, 'INCR', 'n');
+  stage.isolate(coordinator, 'both');
+  const reply = (await stage.ask(coordinator, 'INCR', 'n')) ?? 'no answer';
+  return stage.violations[0] ?? (/^-(?:UNCERTAIN|NOQUORUM)/.test(reply) ? undefined : `INCR was answered ${reply}`);
+}

@@ -359,8 +359,9 @@ export const mutants = {
     find: 'if (tally.isQuorum(proposal.yes))',
     replace: 'if (proposal.yes !== 0)',
     nodes: 3,
-    swarm: { ...busy, ...cutting, kills: true },
-    seed: 27,
+    swarm: {},
+    schedule: 'loneCoordinator',
+    seed: 1,
   },
   buildsOnOlderCopies: {
     why: 'an owner takes a direct change that is built on an older version than its own',

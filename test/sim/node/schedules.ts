@@ -11,6 +11,7 @@ import {
   forgottenOwnPromise,
   journalAmongDirect,
   lostDirectAnswers,
+  loneCoordinator,
   staleProposer,
 } from './direct-schedules.ts';
 import { clusterOf } from './inside-repair.ts';
@@ -586,6 +587,7 @@ export const schedules = {
   slowDisks,
   readerWithSlowDisk,
   collidingChanges,
+  loneCoordinator,
   staleProposer,
   lostDirectAnswers,
   forgottenOwnPromise,

@@ -55,7 +55,7 @@ export const transactionMutants = {
     file: 'repl/reads/row-reader.js',
     find: 'isLockedState(outcome.state) && level.takesAnyCopy !== true',
     replace: 'false',
-    seed: 23,
+    seed: 10,
   },
   absentIsAborted: {
     why: 'whoever meets a lock takes an undecided transaction for aborted',
@@ -77,7 +77,7 @@ export const transactionMutants = {
     file: 'repl/transactions/transaction.js',
     find: '? await this.decidedBy(lock, deadlineMs) : proposed;',
     replace: "? { kind: 'no-quorum' } : proposed;",
-    seed: 472,
+    seed: 12,
   },
   freesLaneEarly: {
     why: 'a lane goes to the next transaction before every row of the last one is written',
