@@ -226,7 +226,7 @@ export const mutants = {
   },
   locksAnyway: ofTransactions('locksAnyway', 1),
   changesUnderLock: ofTransactions('changesUnderLock', 8),
-  absentIsAborted: ofTransactions('absentIsAborted', 7),
+  absentIsAborted: ofTransactions('absentIsAborted', 64),
   appliesAnyway: ofTransactions('appliesAnyway', 4),
   ignoresMarks: ofTransactions('ignoresMarks', 4),
   movesOnToTheFirst: {
