@@ -10,13 +10,20 @@ function featuresOf(stage: Stage, index: number): Features {
   return must(stage.machines[index]?.node, 'the node is running').server.keyspace.features;
 }
 
+/** Three nodes that have all announced their capabilities to one another. */
+async function open(seed: number): Promise<Stage> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  await stage.loop.advance(1_000);
+  return stage;
+}
+
 async function start(stage: Stage, index: number): Promise<void> {
   stage.machines[index]?.start();
   await stage.until(() => stage.machines[index]?.node !== undefined, 'the node serves again', 1);
 }
 
 scenario('a feature is switched on while a member is down, which learns of it later', async (seed) => {
-  const stage = await Stage.open({ nodes: 3, seed });
+  const stage = await open(seed);
   stage.machines[2]?.end('killed');
   await stage.loop.advance(1_000);
   const enabled = [featuresOf(stage, 0).enable('json'), featuresOf(stage, 1).enable('search')];
@@ -29,7 +36,7 @@ scenario('a feature is switched on while a member is down, which learns of it la
 });
 
 scenario('a feature stays off without a majority of the voters, and then makes no writer wait', async (seed) => {
-  const stage = await Stage.open({ nodes: 3, seed });
+  const stage = await open(seed);
   const features = featuresOf(stage, 0);
   stage.isolate(0, 'both');
   assert.match((await stage.loop.settle(features.enable('json'))) ?? 'it is on', /too few voters/);
