@@ -28,6 +28,8 @@ function isInPieces(stage: Stage, index: number, key: string): boolean {
 /** A cluster in which FILLER is long enough for pieces. */
 async function open(nodes: number, seed: number): Promise<Stage> {
   const stage = await Stage.open({ nodes, seed });
+  // A feature can be switched on only after all members have announced their capabilities.
+  await stage.loop.advance(1_000);
   for (const index of stage.machines.keys())
     keyspaceOf(stage, index).pieceSizes = { pieceBytes: 256, wholeBytes: 2_000 };
   return stage;
