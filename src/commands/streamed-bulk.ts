@@ -2,7 +2,7 @@
  * A long bulk string whose bytes are produced while it is sent, so that neither memory nor the length of a tick grows
  * with the value. A handler may return one, alone or in a flat array, only if `view.mayStream` is set.
  *
- * Invariant: a streamed reply holds a snapshot of the store, so whoever drops one must call `discardStreams`.
+ * Invariant: a streamed reply holds a snapshot of the store, so code that drops one must call `discardStreams`.
  */
 
 import { assert } from '../util/assert.ts';
