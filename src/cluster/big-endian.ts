@@ -4,9 +4,11 @@ export function readU16(bytes: Uint8Array, at: number): number {
   return ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
 }
 
-export function writeU16(bytes: Uint8Array, at: number, value: number): void {
+/** Returns the position after the number. */
+export function writeU16(bytes: Uint8Array, at: number, value: number): number {
   bytes[at] = value >>> 8;
   bytes[at + 1] = value;
+  return at + 2;
 }
 
 export function readU32(bytes: Uint8Array, at: number): number {

@@ -19,6 +19,7 @@
  */
 
 import { type Bytes, concatBytes, latin1, writeLatin1 } from '../../util/bytes.ts';
+import { readU16, writeU16 } from '../../cluster/big-endian.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { FIRST_INDEX_PREFIX, localKey } from '../rows/row-key.ts';
 
@@ -128,16 +129,6 @@ export function kindOfRecord(key: Bytes): number {
 
 export function slotOfRecord(key: Bytes): number {
   return readU16(key, 3);
-}
-
-export function readU16(bytes: Bytes, at: number): number {
-  return ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
-}
-
-function writeU16(target: Uint8Array, at: number, value: number): number {
-  target[at] = value >>> 8;
-  target[at + 1] = value;
-  return at + 2;
 }
 
 /** The value of a term under DUE: the time in ms as 6 bytes. They last beyond the year 10,000; later times are cut. */

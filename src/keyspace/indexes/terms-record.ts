@@ -19,7 +19,7 @@
  */
 
 import { type Bytes, compareRanges, copyInto, Viewer, writeLatin1 } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU16, readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { Batch } from '../../engine/store.ts';
 import { writeVarint } from '../../engine/varint.ts';
 import { type ByteText, compareText } from '../../search/byte-text.ts';
@@ -33,7 +33,6 @@ import {
   dueValue,
   EVERY_DOCUMENT,
   maxTermLength,
-  readU16,
   TERM_AT,
   termEnd,
   timeOfDueValue,

@@ -5,3 +5,11 @@ export class Miss {
     this.load = load;
   }
 }
+
+/** Loads what was missed, and resolves to false if that fails. */
+export function isLoaded(miss: Miss): Promise<boolean> {
+  return miss.load().then(
+    () => true,
+    () => false,
+  );
+}

@@ -15,7 +15,7 @@ import { endsExpired, type Level, QUORUM } from '../../repl/coordinator/level.ts
 import type { ReadOptions, RowRead } from '../../repl/reads/row-reader.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { Miss } from '../../keyspace/rows/miss.ts';
+import { isLoaded, Miss } from '../../keyspace/rows/miss.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import { Args } from '../../commands/args.ts';
 import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
@@ -198,11 +198,4 @@ export class SeveralReads {
     run.change();
     return whenSettled(run);
   }
-}
-
-function isLoaded(miss: Miss): Promise<boolean> {
-  return miss.load().then(
-    () => true,
-    () => false,
-  );
 }

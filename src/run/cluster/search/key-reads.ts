@@ -12,7 +12,7 @@ import { CommandError } from '../../../commands/errors.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
 import { DiskError } from '../../../env/env.ts';
 import type { Keyspace } from '../../../keyspace/rows/keyspace.ts';
-import { Miss } from '../../../keyspace/rows/miss.ts';
+import { isLoaded, Miss } from '../../../keyspace/rows/miss.ts';
 import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
 import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
 import { View } from '../../../keyspace/rows/view.ts';
@@ -117,11 +117,4 @@ export class KeyReads {
     view.begin(INDEXED_DATABASE, this.options.nowMs);
     return inspect(view, view.row(bytesOf(key)), key);
   }
-}
-
-function isLoaded(miss: Miss): Promise<boolean> {
-  return miss.load().then(
-    () => true,
-    () => false,
-  );
 }

@@ -1,11 +1,10 @@
 /** Chooses the replicas that a search query asks about each bucket, that is, each group of slots (bucket-layout.ts). */
 
 import type { MemberId } from '../../../cluster/member.ts';
-import { slotOf } from '../../../cluster/slot.ts';
+import { slotOfKey } from '../../../keyspace/indexes/coverage.ts';
 import { type Tally, tallyOf } from '../../../repl/register/quorum.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
 import type { IndexDefinition } from '../../../search/definition.ts';
-import { writeLatin1 } from '../../../util/bytes.ts';
 import type { Buckets } from '../../search/replica-lists.ts';
 import type { BucketLayout, BucketRange } from './bucket-layout.ts';
 
@@ -103,11 +102,4 @@ function taggedBuckets(layout: BucketLayout, { prefixes }: IndexDefinition): num
   if (!prefixes.every((prefix) => HASH_TAG.test(prefix))) return undefined;
   const buckets = new Set(prefixes.map((prefix) => layout.ofSlot[slotOfKey(prefix)] as number));
   return [...buckets].sort((a, b) => a - b);
-}
-
-const scratch = new Uint8Array(256);
-
-function slotOfKey(key: ByteText): number {
-  const bytes = key.length <= scratch.length ? scratch : new Uint8Array(key.length);
-  return slotOf(bytes, 0, writeLatin1(bytes, 0, key));
 }
