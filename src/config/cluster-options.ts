@@ -129,6 +129,11 @@ export const clusterOptions = {
     format: (seeds) => seeds.map(formatSeed).join(','),
     lines: (seeds) => [[seeds.map(formatSeed).join(',')]],
   }),
+  'cluster-bootstrap': yesNo({
+    initial: false,
+    change: 'start',
+    summary: 'the first node in join founds the cluster, once all others in join say that they belong to none',
+  }),
   'cluster-port': integer({
     initial: 0,
     min: 0,

@@ -28,7 +28,7 @@ export const serviceOptions = {
     min: 0,
     max: 65_535,
     change: 'start',
-    summary: 'HTTP port that serves /metrics for Prometheus; 0: none',
+    summary: 'HTTP port that serves /metrics for Prometheus, and the health checks /live and /ready; 0: none',
   }),
   'metrics-bind': text({
     initial: '127.0.0.1',

@@ -1,28 +1,35 @@
-/** Serves one page by HTTP, and how late the event loop runs, which such a page shows. */
+/** Serves a few text pages over HTTP, and measures how late the event loop runs, which the metrics page shows. */
 
 import { createServer } from 'node:http';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { LoopDelay } from './env.ts';
 
 export interface HttpPage {
-  /** `/metrics`. */
-  readonly path: string;
+  readonly status: number;
   readonly contentType: string;
-  text(): string;
+  readonly text: string;
 }
+
+/** The function that renders each page, by path. */
+export type HttpPages = ReadonlyMap<string, () => HttpPage>;
 
 /** A client that needs longer for its request is disconnected. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** Serves the page as long as the process lives. Rejects if the address cannot be bound. */
-export function servePage(host: string, port: number, page: HttpPage): Promise<void> {
+/** Serves the pages as long as the process lives. Rejects if the address cannot be bound. */
+export function servePages(host: string, port: number, pages: HttpPages): Promise<void> {
   const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
-    const [path] = (request.url ?? '').split('?');
-    if (path !== page.path) {
-      response.writeHead(404, { 'content-type': 'text/plain' }).end(`not found; the only page is ${page.path}\n`);
+    const [path = ''] = (request.url ?? '').split('?');
+    const render = pages.get(path);
+    if (render === undefined) {
+      const paths = [...pages.keys()].join(', ');
+      response.writeHead(404, { 'content-type': 'text/plain' }).end(`not found; the pages are ${paths}\n`);
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
       response.writeHead(405, { allow: 'GET, HEAD' }).end();
-    } else response.writeHead(200, { 'content-type': page.contentType }).end(page.text());
+    } else {
+      const { status, contentType, text } = render();
+      response.writeHead(status, { 'content-type': contentType }).end(text);
+    }
   });
   // It must not keep the process alive.
   server.unref();

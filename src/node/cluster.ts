@@ -281,7 +281,9 @@ export class NodeCluster {
       if (tracking.isActive) void this.news.follower.start();
       blocked.shared?.joined();
     });
-    const entered = this.topology.joining.enter(this.seeds).then(() => this.membership.start(this.addresses()));
+    const entered = this.topology.joining
+      .enter(this.seeds, config.get('cluster-bootstrap'))
+      .then(() => this.membership.start(this.addresses()));
     if (this.keeper.topology !== undefined || this.seeds.length === 0) await entered;
     else entered.catch(failed);
   }

@@ -241,6 +241,16 @@ export class Node {
     return metricsPage(this.server, loopDelay);
   }
 
+  /**
+   * Returns why clients should use another node for now, or undefined if this one is ready. The state of the other
+   * nodes does not count: a load balancer must not take every node out of service because some slots lack a majority.
+   */
+  whyNotReady(): string | undefined {
+    if (this.closing !== undefined) return 'the node is shutting down';
+    if (this.cluster?.keeper.self === 0) return 'the node is not a member of a cluster';
+    return this.cluster?.isRecovering === true ? 'the node is recovering its keys from other replicas' : undefined;
+  }
+
   /** Sends finished replies, makes the data durable and closes the files. */
   close(graceMs = SHUTDOWN_GRACE_MS): Promise<void> {
     this.closing ??= this.closeInOrder(graceMs);

@@ -8,7 +8,7 @@ import { messageOf } from '../env/env.ts';
 import { isatty } from 'node:tty';
 import { Config, ConfigError } from '../config/config.ts';
 import { LmdbManifest } from '../engine/manifest/lmdb.ts';
-import { followLoopDelay, servePage } from '../env/http-page.ts';
+import { followLoopDelay, type HttpPage, servePages } from '../env/http-page.ts';
 import { createNodeEnv } from '../env/node-env.ts';
 import { readFileLimit } from '../env/boot.ts';
 import { type DirectoryLock, lockDirectory } from '../env/lock.ts';
@@ -177,10 +177,14 @@ class Service {
     const host = config.get('metrics-bind');
     if (port === 0) return;
     const loopDelay = followLoopDelay();
-    const page = { path: '/metrics', contentType: CONTENT_TYPE, text: () => node.metrics(loopDelay()) };
+    const pages = new Map([
+      ['/metrics', () => ({ status: 200, contentType: CONTENT_TYPE, text: node.metrics(loopDelay()) })],
+      ['/live', () => probePage(undefined)],
+      ['/ready', () => probePage(node.whyNotReady())],
+    ]);
     try {
-      await servePage(host, port, page);
-      log.info('serving metrics for Prometheus', { page: `http://${host}:${port}${page.path}` });
+      await servePages(host, port, pages);
+      log.info('serving metrics for Prometheus', { page: `http://${host}:${port}/metrics` });
     } catch (error) {
       log.warn('failed to serve metrics for Prometheus: check metrics-port and metrics-bind', {
         reason: messageOf(error),
@@ -221,6 +225,11 @@ class Service {
     this.log.info('bye');
     process.exit(code);
   }
+}
+
+/** The answer to a health check of a load balancer or container runtime. */
+function probePage(problem: string | undefined): HttpPage {
+  return { status: problem === undefined ? 200 : 503, contentType: 'text/plain', text: `${problem ?? 'ok'}\n` };
 }
 
 function refuse(reason: string): number {

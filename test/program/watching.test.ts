@@ -55,6 +55,7 @@ void test('the page has the names of redis_exporter, and every line is well form
     assert.ok(text.includes(`\n${expected}\n`) || text.startsWith(expected), expected);
   }
   assert.equal((await page('/')).status, 404);
+  assert.deepEqual([(await page('/live')).status, (await page('/ready')).status], [200, 200]);
   assert.equal((await page('/metrics', 'POST')).status, 405);
 });
 

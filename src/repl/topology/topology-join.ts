@@ -41,6 +41,9 @@ const JOIN_TIMEOUT_MS = 10_000;
 /** The delay between two rounds of asking the seeds. */
 const JOIN_RETRY_MS = 250;
 
+/** The refusal of a node that belongs to no cluster. The node that bootstraps a cluster recognises this text. */
+const NOT_A_MEMBER = 'the contacted node is not a member of a cluster';
+
 const VERSION = 1;
 const KINDS = ['join', 'invite'] as const;
 const IDENTITY_BYTES = 20;
@@ -179,6 +182,8 @@ export class TopologyJoin {
   private isJoining = false;
   private isClosed = false;
   private lastReason = '';
+  /** The last failure of each seed, so that it is logged once and not at every retry. */
+  private readonly seedFailures = new Map<string, string>();
   /** The running or cached scan for data that cannot be replicated; undefined if there is none or it has expired. */
   private scan: Promise<string | undefined> | undefined = undefined;
 
@@ -192,10 +197,13 @@ export class TopologyJoin {
    * Makes this node a member of a cluster. A node that already belongs to a cluster stays in it. Any other node asks
    * the seeds (`host:busPort`) until one admits it, or founds a cluster if there are no seeds. Resolves once the node
    * is a member. Rejects, with a message for the operator, if the node can never become one.
+   *
+   * With `bootstrap`, the first of the seeds founds a cluster once all the others have answered that they belong to
+   * none. Silence is not enough: after the loss of its disk, that node must not found a second, empty cluster.
    */
-  async enter(seeds: readonly string[]): Promise<void> {
+  async enter(seeds: readonly string[], bootstrap = false): Promise<void> {
     if (this.keeper.topology !== undefined) {
-      if (this.keeper.topology.members.length === 1 && seeds.length > 0) {
+      if (this.keeper.topology.members.length === 1 && seeds.length > 0 && !bootstrap) {
         this.env.log.warn('ignoring the join option because this node has founded its own cluster; use CLUSTER MEET');
       }
       this.warnOfNoWeight(this.keeper.topology);
@@ -212,11 +220,13 @@ export class TopologyJoin {
           'join it, or give it an empty dir',
       );
     }
+    const mayFound = bootstrap && seeds[0] === busAddress(this.options.entry);
     let isClear = false;
     while (!this.isClosed && this.keeper.topology === undefined) {
       isClear ||= await this.tryToClear();
-      const joined = isClear && (await this.tryAll(seeds));
-      if (!joined) await this.pause();
+      const outcome = isClear ? await this.tryAll(seeds) : 'failed';
+      if (outcome === 'no-cluster' && mayFound) await this.foundUnlessInvited();
+      else if (outcome !== 'joined') await this.pause();
     }
   }
 
@@ -291,7 +301,7 @@ export class TopologyJoin {
 
   private async admit(request: Extract<JoinRequest, { kind: 'join' }>): Promise<Uint8Array> {
     const { keeper } = this;
-    if (keeper.self === 0) throw new TopologyError('refused', 'the contacted node is not a member of a cluster');
+    if (keeper.self === 0) throw new TopologyError('refused', NOT_A_MEMBER);
     const { entry, holdsKeys } = request;
     const isMember = keeper.topology?.members.some((member) => member.identity === entry.identity) === true;
     if (holdsKeys && !isMember) throw new TopologyError('refused', 'a node that has keys of its own cannot join');
@@ -347,6 +357,12 @@ export class TopologyJoin {
     this.env.log.info('founded a cluster', { cluster: clusterId });
   }
 
+  /** CLUSTER MEET may have invited this node into a cluster while it was asking the seeds. */
+  private async foundUnlessInvited(): Promise<void> {
+    if (this.isJoining) await this.pause();
+    else if (this.keeper.topology === undefined) await this.found();
+  }
+
   /** Returns the reason why this node cannot leave its cluster, or undefined if it can. */
   private cannotLeave(): string | undefined {
     const { topology } = this.keeper;
@@ -374,17 +390,19 @@ export class TopologyJoin {
     }
   }
 
-  private async tryAll(seeds: readonly string[]): Promise<boolean> {
+  /** Asks the seeds in turn. Resolves to `no-cluster` if each of them answered that it belongs to no cluster. */
+  private async tryAll(seeds: readonly string[]): Promise<'joined' | 'no-cluster' | 'failed'> {
+    let mayHaveCluster = false;
     for (const seed of seeds) {
       if (this.isClosed || seed === busAddress(this.options.entry)) continue;
       const attempt = await this.joinAt(seed);
-      if (attempt.kind === 'joined') return true;
-      const reason = `${seed}: ${attempt.reason}`;
-      if (reason !== this.lastReason)
+      if (attempt.kind === 'joined') return 'joined';
+      mayHaveCluster ||= attempt.reason !== NOT_A_MEMBER;
+      if (attempt.reason !== this.seedFailures.get(seed))
         this.env.log.warn('failed to join the cluster through a seed; retrying', { at: seed, reason: attempt.reason });
-      this.lastReason = reason;
+      this.seedFailures.set(seed, attempt.reason);
     }
-    return false;
+    return mayHaveCluster || this.isClosed ? 'failed' : 'no-cluster';
   }
 
   private async joinAt(address: string): Promise<Attempt> {

@@ -57,6 +57,29 @@ void test('a node founds a cluster, others join at any member, and all serve wit
   assert.equal(net.documents.size, 3);
 });
 
+void test('with bootstrap, the first seed founds a cluster only when all others say that they have none', async () => {
+  const net = new TopologyNet(4);
+  const [first, second, third] = [net.add(), net.add(), net.add()];
+  const seeds = net.nodes.map(({ address }) => address);
+  third.crash();
+  const early = [first, second].map((node) => node.joining.enter(seeds, true));
+  await net.loop.advance(30_000);
+  assert.deepEqual([first.keeper.topology, second.keeper.topology], [undefined, undefined]);
+  third.start();
+  await net.loop.settle(Promise.all([...early, third.joining.enter(seeds, true)]));
+  assert.equal(first.keeper.self, 1);
+  assert.equal(new Set(net.nodes.map((node) => node.topology.clusterId)).size, 1);
+});
+
+void test('with bootstrap, a first seed that has lost its disk joins the cluster of the others', async () => {
+  const net = new TopologyNet(5);
+  const members = await cluster(net, 2);
+  const [empty, waiting] = [net.add(), net.add()];
+  const seeds = [empty, waiting, ...members].map(({ address }) => address);
+  await net.loop.settle(empty.joining.enter(seeds, true));
+  assert.equal(empty.topology.clusterId, members[0]?.topology.clusterId);
+});
+
 void test('a member that has given its slots away is told that it stays without any', async () => {
   const net = new TopologyNet(3);
   const [, second] = (await cluster(net, 2)) as [TopologyNode, TopologyNode];
