@@ -86,6 +86,10 @@ export const busMethod = {
   STREAM: 71,
   /** Asks a survivor whether it reaches the members of a lost data centre, or to fence them. */
   LOST_CENTRE: 80,
+  /** The progress of rebalancing, which the rebalancer announces, and tells a member that asks. */
+  REBALANCE: 104,
+  /** Asks a replica how many bytes some slots hold. */
+  SLOT_SIZES: 105,
 } as const;
 
 /** The method of a successful answer. */

@@ -38,12 +38,20 @@ const FIRST_RELEASE = {
   search: 'next',
   /** Answers LOST_CENTRE, and refuses the members that the topology lists as lost: repl/topology/centre-forget.ts. */
   'lost-centres': 'next',
+  /** Obeys the operator's settings for rebalancing, and answers REBALANCE and SLOT_SIZES: repl/topology/. */
+  steering: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
 
 /** The capabilities that change what is stored, and so have a one-way switch (keyspace/rows/features.ts). */
-export const FEATURES = ['string-pieces', 'json', 'search', 'lost-centres'] as const satisfies readonly Capability[];
+export const FEATURES = [
+  'string-pieces',
+  'json',
+  'search',
+  'lost-centres',
+  'steering',
+] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 
 export function isFeature(name: string): name is Feature {

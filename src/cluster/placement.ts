@@ -89,11 +89,14 @@ class Plan {
   }
 
   private keep(slot: number, owners: readonly MemberId[]): void {
-    for (const id of owners) {
-      const place = this.places.get(id);
-      const row = this.table[slot] as MemberId[];
-      if (place === undefined || row.length === this.shares.n || !this.fits(slot, place)) continue;
-      row.push(id);
+    const row = this.table[slot] as MemberId[];
+    const places = owners.flatMap((id) => this.places.get(id) ?? []);
+    // When the replication factor falls, keep the coordinator and the least loaded of the other replicas, so that
+    // little or nothing has to be copied.
+    if (places.length > this.shares.n) places.push(...places.splice(1).sort((a, b) => fullness(a) - fullness(b)));
+    for (const place of places) {
+      if (row.length === this.shares.n || !this.fits(slot, place)) continue;
+      row.push(place.member.id);
       place.load++;
     }
   }
@@ -259,7 +262,9 @@ class Plan {
         for (const id of row) if (this.leadership(this.placeOf(id)) < this.leadership(next)) next = this.placeOf(id);
         const goesOn = last !== undefined && row.includes(last.member.id) && this.leadership(last) < PULL_BELOW;
         if (goesOn && round === 0) next = last as Place;
-        if (this.leadership(next) >= 1) continue;
+        // With few slots, one more could put `next` as far above its share as `first` is now. The next plan would then
+        // swap the two back, and so on for ever.
+        if (this.leadership(next) >= 1 || this.leadership(next, 1) >= this.leadership(first)) continue;
         last = next;
         row[row.indexOf(next.member.id)] = first.member.id;
         row[0] = next.member.id;
@@ -269,8 +274,9 @@ class Plan {
     }
   }
 
-  private leadership(place: Place): number {
-    return (place.firsts * this.shares.n) / place.share;
+  /** Returns the slots that the member coordinates, with `more` added, as a fraction of those that it should. */
+  private leadership(place: Place, more = 0): number {
+    return ((place.firsts + more) * this.shares.n) / place.share;
   }
 }
 

@@ -13,6 +13,7 @@
  * 16,384 × { u16 index of the set of owners, u32 epoch − since }
  * version 2 only: u8 features, each: text
  * with the feature lost-centres only: u16 lost members, each: 20 bytes identity, text data centre
+ * with the feature steering only: see steering.ts
  *
  * owners = u8 current, u8 incoming, then u16 index of the member for each        text = u8 length, UTF-8
  * ```
@@ -33,6 +34,7 @@ import type { Member, MemberId } from './member.ts';
 import type { Owners } from './owners.ts';
 import type { Policy } from './policy.ts';
 import { SLOT_COUNT } from './slot.ts';
+import { NOT_STEERED, readSteering, readWeight, writeSteering } from './steering.ts';
 import { checkTopology, type LostMember, MAX_MEMBERS, type SlotEntry, type Topology } from './topology.ts';
 
 const MAGIC = 0x4b_76_54_70;
@@ -67,6 +69,7 @@ export function encodeTopology(topology: Topology): Uint8Array {
   for (const feature of features) body.text(feature);
   if (features.includes('lost-centres')) body.u16(topology.lost.length);
   for (const { identity, dataCentre } of topology.lost) body.raw(Buffer.from(identity, 'hex')).text(dataCentre);
+  if (features.includes('steering')) writeSteering(body, topology.steering);
   const bytes = body.written();
   return new ByteWriter().u32(MAGIC).u16(version).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
 }
@@ -126,8 +129,9 @@ function readBody(body: ByteReader, version: number): Topology {
   const slots = readSlots(body.raw(SLOT_BYTES * SLOT_COUNT), sets, epoch);
   const features = version === FEATURES_VERSION ? Array.from({ length: body.u8() }, () => readFeature(body)) : [];
   const lost = features.includes('lost-centres') ? Array.from({ length: body.u16() }, () => readLost(body)) : [];
+  const steering = features.includes('steering') ? readSteering(body) : NOT_STEERED;
   body.finish();
-  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, slots };
+  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, steering, slots };
 }
 
 function readLost(body: ByteReader): LostMember {
@@ -175,8 +179,7 @@ function readMember(body: ByteReader): Member {
   const identity = Buffer.from(body.raw(IDENTITY_BYTES)).toString('hex');
   const port = body.u16();
   const busPort = body.u16();
-  const weight = body.f64();
-  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('invalid member weight');
+  const weight = readWeight(body);
   return { id, identity, port, busPort, weight, host: body.text(), rack: body.text(), dataCentre: body.text() };
 }
 

@@ -22,6 +22,7 @@ import { planTable, type SlotTable } from './placement.ts';
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
+import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 
 /** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
 export const MAX_MEMBERS = 1_024;
@@ -56,6 +57,8 @@ export interface Topology {
   readonly features: readonly Feature[];
   /** The nodes that were declared lost with their data centre, and may never return. Needs `lost-centres`. */
   readonly lost: readonly LostMember[];
+  /** An operator's settings for rebalancing. Needs `steering`. */
+  readonly steering: Steering;
   /** One entry for each of the 16,384 slots. */
   readonly slots: readonly SlotEntry[];
 }
@@ -80,6 +83,10 @@ export type TopologyChange =
   /** Requires: one voter is added or removed. */
   | { readonly kind: 'start-voters'; readonly to: readonly MemberId[] }
   | { readonly kind: 'finish-voters' }
+  /** Changes only the goal. The slots reach their new number of replicas by ordinary moves. */
+  | { readonly kind: 'set-replicas'; readonly replicas: number }
+  /** Requires: the feature `steering` is on. */
+  | { readonly kind: 'steer'; readonly settings: Partial<Steering> }
   | { readonly kind: 'set-policies'; readonly policies: readonly Policy[] }
   | { readonly kind: 'add-feature'; readonly feature: Feature };
 
@@ -97,6 +104,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
     policies: [],
     features: [],
     lost: [],
+    steering: NOT_STEERED,
     slots: Array.from({ length: SLOT_COUNT }, () => entry),
   };
 }
@@ -104,9 +112,18 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
 /** Returns the document of the next epoch. */
 export function applyChanges(topology: Topology, changes: readonly TopologyChange[]): Topology {
   let next: Topology = { ...topology, epoch: topology.epoch + 1 };
-  for (const change of changes) next = apply(next, change);
+  for (const change of changes) next = rememberLayout(next, apply(next, change));
   checkTopology(next);
   return next;
+}
+
+/** Records the layout that a steered cluster leaves, unless it is still on its way from an earlier one. */
+function rememberLayout(before: Topology, after: Topology): Topology {
+  const { features, steering } = after;
+  if (!features.includes('steering') || steering.earlier !== undefined) return after;
+  if (layoutText(before) === layoutText(after)) return after;
+  const earlier = { replicas: before.replicas, members: before.members.map(positionOf) };
+  return { ...after, steering: { ...steering, earlier } };
 }
 
 function apply(topology: Topology, change: TopologyChange): Topology {
@@ -144,6 +161,11 @@ function apply(topology: Topology, change: TopologyChange): Topology {
     case 'finish-voters':
       assert(topology.voters.incoming.length > 0, 'a voter change is in progress');
       return { ...topology, voters: { current: topology.voters.incoming, incoming: [] } };
+    case 'set-replicas':
+      return { ...topology, replicas: change.replicas };
+    case 'steer':
+      assert(topology.features.includes('steering'), 'steering needs its feature');
+      return { ...topology, steering: { ...topology.steering, ...change.settings } };
     case 'set-policies':
       return { ...topology, policies: change.policies };
     case 'add-feature':
