@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process';
 
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { type ServerProcess, type StartOptions, startServer } from '../support/server-process.ts';
 
 const PROGRAM = process.env['KVROCKS'] ?? 'kvrocks';
 
@@ -14,6 +14,6 @@ export function hasKvrocks(): boolean {
 }
 
 /** With its default settings it logs every write and does not wait for an fsync, like `appendfsync everysec`. */
-export function startKvrocks(): Promise<ServerProcess> {
-  return startServer(PROGRAM, [], {});
+export function startKvrocks(options: StartOptions = {}): Promise<ServerProcess> {
+  return startServer(PROGRAM, [], options);
 }

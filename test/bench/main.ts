@@ -19,6 +19,7 @@
  *     order              what the order of pipelined commands costs at three and five nodes
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
+ *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
  *     trees              what keeping the hash trees costs a SET
  *     bus                what a request between two nodes costs
@@ -43,6 +44,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   order: () => import('./order.ts'),
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
+  mixed: () => import('./mixed.ts'),
   engine: () => import('./engine.ts'),
   stalls: () => import('./stalls.ts'),
   amplification: () => import('./amplification.ts'),
@@ -67,6 +69,7 @@ const HELP = `npm run bench -- [MODE] [options]
   order              what the order of pipelined commands costs at three and five nodes
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile
+  mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb
   stalls             how long the engine holds the event loop
   amplification      bytes written for each byte put

@@ -10,7 +10,7 @@ export function median(values: readonly number[]): number {
 }
 
 /** The value that this share of them, which must ascend, is below; at 1 the largest. NaN of nothing. */
-export function quantile(sorted: readonly number[], share: number): number {
+export function quantile(sorted: ArrayLike<number>, share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
 }
 

@@ -1,0 +1,155 @@
+/** The servers of `bench mixed`: how each is started on a new or a filled directory, and what is done to its files. */
+
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { ClusterProcess } from '../support/cluster-process.ts';
+import { RawClient } from '../support/raw-client.ts';
+import { startRedis } from '../support/redis-process.ts';
+import { RespError } from '../support/resp-decoder.ts';
+import { type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
+import type { DataSet } from './fixed-rate-load.ts';
+import { startKvrocks } from './kvrocks.ts';
+import { cpuUs, residentBytes } from './process-cpu.ts';
+
+/** A server has finished its flushes and compactions once each of its processes uses less than this share of a core. */
+const IDLE_CORE_SHARE = 0.1;
+const IDLE_CHECK_MS = 500;
+const IDLE_WITHIN_MS = 60_000;
+
+export type KvorumOptions = Pick<StartOptions, 'flags' | 'nodeFlags' | 'main'>;
+
+interface Kind {
+  readonly title: string;
+  readonly processes: number;
+  /** The command that compacts all data. A server without one keeps its data in memory. */
+  readonly compact?: readonly string[];
+  start(place: StartOptions, kvorum: KvorumOptions, first: ServerProcess | undefined): Promise<ServerProcess>;
+}
+
+function startNode(place: StartOptions, kvorum: KvorumOptions, flags: readonly string[]): Promise<ServerProcess> {
+  const all = ['--enable-debug-command', 'local', ...flags, ...(kvorum.flags ?? [])];
+  return startKvorum({ ...place, ...kvorum, flags: all });
+}
+
+export const SERVER_KINDS: Readonly<Record<string, Kind>> = {
+  node: {
+    title: 'one node',
+    processes: 1,
+    compact: ['DEBUG', 'COMPACT'],
+    start: (place, kvorum) => startNode(place, kvorum, []),
+  },
+  kvrocks: { title: 'Kvrocks', processes: 1, compact: ['COMPACT'], start: (place) => startKvrocks(place) },
+  redis: {
+    title: 'redis-server',
+    processes: 1,
+    start: (place) => startRedis({ ...place, flags: ['--appendonly', 'yes', '--auto-aof-rewrite-percentage', '0'] }),
+  },
+  cluster: {
+    title: 'three nodes',
+    processes: 3,
+    compact: ['DEBUG', 'COMPACT'],
+    start: (place, kvorum, first) => {
+      const seed = first === undefined ? [] : ['--join', `127.0.0.1:${first.port}`];
+      return startNode(place, kvorum, ['--cluster-enabled', 'yes', ...seed]);
+    },
+  },
+};
+
+/** What a filled directory holds. The nodes of a cluster must come back on the same ports. */
+interface Contents extends DataSet {
+  readonly ports: readonly number[];
+}
+
+export class MixedServer {
+  readonly kind: Kind;
+  private readonly directory: string;
+  private readonly data: DataSet;
+  private readonly processes: ServerProcess[] = [];
+
+  constructor(kind: Kind, directory: string, data: DataSet) {
+    this.kind = kind;
+    this.directory = directory;
+    this.data = data;
+  }
+
+  get ports(): number[] {
+    return this.processes.map(({ port }) => port);
+  }
+
+  /** Summed over the processes. */
+  get cpuUs(): number {
+    return this.processes.reduce((sum, { pid }) => sum + cpuUs(pid), 0);
+  }
+
+  /** That of the largest process. */
+  get residentBytes(): number {
+    return this.processes.reduce((most, { pid }) => Math.max(most, residentBytes(pid)), 0);
+  }
+
+  private get contentsFile(): string {
+    return join(this.directory, 'contents.json');
+  }
+
+  /** Returns whether the directory already holds the data set. If it holds another one, it is emptied. */
+  async start(kvorum: KvorumOptions): Promise<boolean> {
+    const { contentsFile, data, kind, processes } = this;
+    const found = existsSync(contentsFile) ? (JSON.parse(readFileSync(contentsFile, 'utf8')) as Contents) : undefined;
+    const isFilled = found?.keys === data.keys && found.valueBytes === data.valueBytes;
+    if (!isFilled) rmSync(this.directory, { recursive: true, force: true });
+    for (let i = 0; i < kind.processes; i++) {
+      const directory = join(this.directory, String(i));
+      mkdirSync(directory, { recursive: true });
+      const place = isFilled ? { directory, port: found.ports[i] as number } : { directory };
+      processes.push(await kind.start(place, kvorum, processes[0]));
+    }
+    if (kind.processes > 1) await new ClusterProcess(processes).settle(kind.processes);
+    return isFilled;
+  }
+
+  markFilled(): void {
+    writeFileSync(this.contentsFile, JSON.stringify({ ...this.data, ports: this.ports } satisfies Contents));
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.processes.map((process) => process.stop()));
+  }
+
+  async untilIdle(): Promise<void> {
+    for (let waitedMs = 0; waitedMs < IDLE_WITHIN_MS; waitedMs += IDLE_CHECK_MS) {
+      const limitsUs = this.processes.map(({ pid }) => cpuUs(pid) + IDLE_CORE_SHARE * IDLE_CHECK_MS * 1000);
+      await sleep(IDLE_CHECK_MS);
+      if (this.processes.every(({ pid }, i) => cpuUs(pid) < (limitsUs[i] as number))) return;
+    }
+    console.error(`${this.kind.title} is still busy after ${IDLE_WITHIN_MS / 1000} s without load`);
+  }
+
+  /** Kvorum replies when the compaction has ended, and Kvrocks at once. */
+  async compact(): Promise<void> {
+    const compactOne = async (process: ServerProcess): Promise<void> => {
+      const client = await RawClient.connect({ port: process.port });
+      const reply = await client.call(...(this.kind.compact ?? []));
+      await client.close();
+      if (reply instanceof RespError) throw new Error(`${this.kind.title} did not compact: ${reply.message}`);
+    };
+    await Promise.all(this.processes.map(compactOne));
+  }
+
+  /** Reads the server's files into the page cache. */
+  warmPageCache(): void {
+    this.forEachFile(['cat', '{}', '+']);
+  }
+
+  /** Drops the server's files, and no others, from the page cache. Dirty pages would stay, so they are written first. */
+  dropPageCache(): void {
+    this.forEachFile(['sync', '{}', '+']);
+    this.forEachFile(['dd', 'if={}', 'iflag=nocache', 'count=0', ';']);
+  }
+
+  /** The exit status is ignored, because a compaction may delete a file meanwhile. */
+  private forEachFile(command: readonly string[]): void {
+    spawnSync('find', [this.directory, '-type', 'f', '-exec', ...command], { stdio: 'ignore' });
+  }
+}
