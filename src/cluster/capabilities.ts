@@ -40,6 +40,8 @@ const FIRST_RELEASE = {
   'lost-centres': 'next',
   /** Obeys the operator's settings for rebalancing, and answers REBALANCE and SLOT_SIZES: repl/topology/. */
   steering: 'next',
+  /** Stores linked keys, and answers LINK_ROUND, LINK_STATUS and LINK_TREE: link/. */
+  linked: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -51,6 +53,7 @@ export const FEATURES = [
   'search',
   'lost-centres',
   'steering',
+  'linked',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

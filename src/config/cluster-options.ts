@@ -165,6 +165,20 @@ export const clusterOptions = {
     change: 'start',
     summary: 'shared secret with which nodes authenticate each other; required beyond loopback; empty: masterauth',
   }),
+  'link-secret': text({
+    initial: '',
+    summary: 'shared secret with which linked centres authenticate each other; empty: no links',
+  }),
+  'link-tls': yesNo({
+    initial: false,
+    summary: 'connect to linked centres with TLS, and accept their connections only at tls-port',
+  }),
+  'link-compare-interval': integer({
+    initial: 3_600,
+    min: 0,
+    max: 2 ** 31 - 1,
+    summary: 'seconds between comparisons of the linked keys with each linked centre; 0: only when links change',
+  }),
   'sentinel-port': integer({
     initial: 0,
     min: 0,

@@ -16,6 +16,7 @@ import type { Elements } from '../cells/elements.ts';
 import { PieceLoader } from '../cells/piece-loader.ts';
 import { DEFAULT_PIECE_SIZES } from '../cells/string-pieces.ts';
 import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
+import { Centre } from './centre.ts';
 import { ExpectedRows } from './expected-rows.ts';
 import { Features } from './features.ts';
 import { Head, headFlag, MAX_INLINE_BYTES } from './head.ts';
@@ -37,6 +38,7 @@ export const DATABASE_LIMIT = 255;
 export class Keyspace {
   readonly store: Store;
   readonly features: Features;
+  readonly centre = new Centre();
   /** Strings that are in pieces already keep their piece size. */
   pieceSizes = DEFAULT_PIECE_SIZES;
   readonly pieceLoader = new PieceLoader();

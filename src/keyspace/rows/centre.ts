@@ -1,0 +1,52 @@
+/**
+ * What the commands of this node know about their centre: its identity, the centres that it is linked with, and the
+ * floor below which the metadata of linked keys is removed. The centre keeps all of this in one system row
+ * (link/centre-record.ts), and each node holds a copy, which may be a moment behind.
+ */
+
+import { Miss } from './miss.ts';
+
+/** The identity of a centre: a random u32, never 0. */
+export type CentreId = number;
+
+export interface CentreFacts {
+  readonly id: CentreId;
+  /** The centres for which a change of a linked key is marked as unsent. */
+  readonly peers: readonly CentreId[];
+  /** A state is merged only if its sender had agreed to this stamp before it read the state. */
+  readonly floor: number;
+  /** The highest floor that every node of this centre enforces. Entries that were cut up to it may be removed. */
+  readonly garbageFloor: number;
+}
+
+export class Centre {
+  /** Undefined until this node has read the centre's row. */
+  known: CentreFacts | undefined = undefined;
+  /**
+   * Reads the centre's row, or creates it, and sets `known`. The node replaces this default, which suits a keyspace
+   * that has no links.
+   */
+  load = (): Promise<void> => {
+    this.known = { id: 1, peers: [], floor: 0, garbageFloor: 0 };
+    return Promise.resolve();
+  };
+
+  /** Throws `Miss` until the centre's row has been read. Requires: the feature `linked` is on. */
+  current(): CentreFacts {
+    if (this.known === undefined) throw new Miss(() => this.load());
+    return this.known;
+  }
+
+  get garbageFloor(): number {
+    return this.known?.garbageFloor ?? 0;
+  }
+
+  /**
+   * Whether a state from this centre may be merged now. A state that was read before its sender had agreed to the floor
+   * may contain an entry whose cut has been removed here, and would bring it back. Throws `Miss`.
+   */
+  admits(from: CentreId, agreed: number): boolean {
+    const { peers, floor } = this.current();
+    return peers.includes(from) && agreed >= floor;
+  }
+}
