@@ -42,6 +42,8 @@ const FIRST_RELEASE = {
   steering: 'next',
   /** Stores linked keys, and answers LINK_ROUND, LINK_STATUS and LINK_TREE: link/. */
   linked: 'next',
+  /** Merges sibling sets, and reads their explicit dots and the tombstones that keep their causal context. */
+  'sibling-merges': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -54,6 +56,7 @@ export const FEATURES = [
   'lost-centres',
   'steering',
   'linked',
+  'sibling-merges',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -5,14 +5,16 @@
  * having seen everything at its coordinator. GET shows one of the values, the same at every node.
  */
 
-import { decodeContext, encodeContext } from '../keyspace/versions/causal-context.ts';
+import { encodeContext } from '../keyspace/versions/causal-context.ts';
 import { rowType } from '../keyspace/rows/head.ts';
 import {
+  type CausalContext,
+  contextOfRead,
+  hasSeen,
   joinVectors,
   liveValues,
-  MAX_SIBLINGS,
   removeSiblings,
-  type VersionVector,
+  type SiblingRow,
   writeSibling,
 } from '../keyspace/versions/siblings.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -24,10 +26,11 @@ import { FIRST_KEY, keyCommand, keyDoc, rowAt } from '../commands/key-row.ts';
 import { MapReply, type Reply } from '../commands/reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { stores } from '../commands/events.ts';
+import { requireFeature } from '../commands/features.ts';
+import type { Version } from '../keyspace/versions/version.ts';
+import { checkGrowth, contextArgument } from '../run/cluster/sibling-write.ts';
 
 const NO_SIBLINGS = 'ERR the policy of this key does not keep siblings: see KV.POLICY SET <prefix> CONFLICT siblings';
-const NO_CONTEXT =
-  'ERR invalid causal context for this key: pass the one from KV.GET, or an empty string if nothing was read';
 
 export const siblingCommands: readonly ServerCommand[] = [
   keyCommand({
@@ -76,43 +79,54 @@ function stringRow(view: View, args: Args): Row {
 }
 
 /** The row of a key whose policy keeps siblings, and the context in argument 2. Throws `CommandError`. */
-function siblingRow(view: View, args: Args, server: Server): { row: Row; context: VersionVector } {
+function siblingRow(view: View, args: Args, server: Server): { row: Row; context: CausalContext } {
   const row = stringRow(view, args);
   if (server.rows?.keepsSiblings(nameOf(row)) !== true) throw new CommandError(NO_SIBLINGS);
-  const context = decodeContext(args.text(2), nameOf(row));
-  if (context === undefined) throw new CommandError(NO_CONTEXT);
-  return { row, context };
+  return { row, context: contextArgument(args, nameOf(row)) };
 }
 
 function getAll(view: View, args: Args): Reply {
   const row = stringRow(view, args);
-  const { vector, values } = view.siblings(row);
+  const siblings = view.siblings(row);
   return new MapReply([
-    ['context', values.length === 0 ? '' : encodeContext(vector, nameOf(row))],
-    ['values', liveValues({ vector, values }, view.nowMs).map((sibling) => sibling.value)],
+    ['context', row.live ? encodeContext(contextOfRead(siblings), nameOf(row)) : ''],
+    ['values', liveValues(siblings, view.nowMs).map((sibling) => sibling.value)],
   ]);
 }
 
 function set(view: View, args: Args, { server }: ServerContext): Reply {
   const { row, context } = siblingRow(view, args, server);
   const dot = (server.rows as NonNullable<Server['rows']>).levelRun.newVersion();
-  const after = writeSibling(view.siblings(row), context, { dot, value: args.at(3).slice(), expiresAtMs: 0 });
-  if (after.values.length > MAX_SIBLINGS) {
-    throw new CommandError(
-      `ERR this key already has ${MAX_SIBLINGS} concurrent values: read them with KV.GET, ` +
-        'then write with the returned context',
-    );
-  }
-  view.setSiblings(row, after);
-  return encodeContext(joinVectors(context, [dot]), nameOf(row));
+  const before = view.siblings(row);
+  const after = writeSibling(before, context, { dot, value: args.at(3).slice(), expiresAtMs: 0 });
+  checkGrowth(before, after);
+  store(view, row, after);
+  return encodeContext(contextOfWriter(view, context, after, dot), nameOf(row));
+}
+
+/**
+ * Returns the context for a client that has written `dot`. An entry in the vector would cover all earlier dots of the
+ * same actor too. So if one of those is a sibling, which the client has not seen, the context names the dot explicitly.
+ * The releases cannot read such a context, so while one of them is a member, the dot is left out instead.
+ */
+function contextOfWriter(view: View, { vector }: CausalContext, after: SiblingRow, dot: Version): CausalContext {
+  const isOnlyOne = after.values.every((sibling) => sibling.dot === dot || sibling.dot.actor !== dot.actor);
+  if (isOnlyOne) return { vector: joinVectors(vector, [dot]), dots: [] };
+  return { vector, dots: view.keyspace.features.isAvailable('sibling-merges') ? [dot] : [] };
 }
 
 function remove(view: View, args: Args, { server }: ServerContext): Reply {
   const { row, context } = siblingRow(view, args, server);
-  if (!row.live) return 0;
   const before = view.siblings(row);
   const after = removeSiblings(before, context);
-  if (after.values.length === 0) view.remove(row);
-  else if (after.values.length < before.values.length) view.setSiblings(row, after);
+  checkGrowth(before, after);
+  // Even if nothing is removed now, the context may name values that a merge will bring later.
+  const isNews = after.takesMerges && [...context.vector, ...context.dots].some((dot) => !hasSeen(before, dot));
+  if (after.values.length < before.values.length || isNews) store(view, row, after);
   return after.values.length;
+}
+
+function store(view: View, row: Row, siblings: SiblingRow): void {
+  if (siblings.takesMerges) requireFeature(view, 'sibling-merges');
+  view.setSiblings(row, siblings);
 }

@@ -46,6 +46,14 @@ void test('KV.SET returns a context that has seen what it wrote', async () => {
   assert.deepEqual((await read(cluster, 3, 'cart:1')).values, ['b']);
 });
 
+void test('the context from KV.SET does not cover an earlier write that its client has not seen', async () => {
+  const cluster = await withSiblings();
+  for (const node of [1, 2, 3]) await cluster.run(node, 'KV.SET', 'cart:1', '', `unseen ${node}`);
+  const context = show(await cluster.run(1, 'KV.SET', 'cart:1', '', 'a')) as string;
+  await cluster.run(2, 'KV.SET', 'cart:1', context, 'b');
+  assert.deepEqual((await read(cluster, 3, 'cart:1')).values.sort(), ['b', 'unseen 1', 'unseen 2', 'unseen 3']);
+});
+
 void test('KV.DEL removes what its context has seen, DEL and SET everything', async () => {
   const cluster = await withSiblings();
   const key = 'cart:1';
@@ -96,7 +104,7 @@ const siblings = fc.record(
 void test('the bytes of siblings come back as they were; others are damage', () => {
   fc.assert(
     fc.property(siblings, (row) => {
-      const bytes = encodeSiblings(row);
+      const bytes = encodeSiblings({ ...row, dots: [], takesMerges: false });
       const plain = Uint8Array.from(bytes);
       const read = decodeSiblings(plain);
       assert.deepEqual(read.vector, row.vector);

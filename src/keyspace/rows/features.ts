@@ -93,6 +93,11 @@ export class Features {
     return this.failures.get(feature);
   }
 
+  /** Whether the feature is on, or nothing is known to prevent switching it on. */
+  isAvailable(feature: Feature): boolean {
+    return this.isOn(feature) || this.obstacle(feature) === undefined;
+  }
+
   private obstacle(feature: Feature): string | undefined {
     if (this.isHeld && this.agreement?.has(feature) !== true) return 'preserve-downgrade is set';
     return this.agreement?.obstacle(feature);
@@ -115,9 +120,17 @@ export class Features {
 
   private async switchOn(feature: Feature): Promise<void> {
     if (this.agreement?.has(feature) === false) await this.agreement.add(feature);
+    await this.list(feature);
+  }
+
+  /**
+   * Lists the feature in this node's manifest, without asking the cluster. That is enough for records that never leave
+   * this node. Rejects if the manifest cannot be written.
+   */
+  list(feature: Feature): Promise<void> {
     const stored = this.storing.then(() => this.store(feature));
     this.storing = stored.catch(() => undefined);
-    await stored;
+    return stored;
   }
 
   private async store(feature: Feature): Promise<void> {

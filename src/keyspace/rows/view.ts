@@ -45,7 +45,7 @@ import { Row } from './row.ts';
 import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
 import { type RowSource, WholeDatabase } from './row-source.ts';
 import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
-import { EMPTY_ROW, type Sibling, type SiblingRow } from '../versions/siblings.ts';
+import { EMPTY_ROW, type SiblingRow, soleSibling, withoutValues } from '../versions/siblings.ts';
 
 /** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
@@ -314,19 +314,23 @@ export class View {
     return false;
   }
 
-  /** Returns the siblings of a string row. A plain string counts as one sibling. Throws `Miss`. */
+  /**
+   * Returns the siblings of a string row. A plain string counts as one sibling. A row that is not live has no values,
+   * but may have a causal context. Throws `Miss`.
+   */
   siblings(row: Row): SiblingRow {
-    if (row.siblings !== undefined) return row.siblings;
-    if (!row.live) return EMPTY_ROW;
     const { before } = row;
-    if ((before.flags & headFlag.SIBLINGS) !== 0) return decodeSiblings(this.stored(row));
-    const dot = { stamp: before.modifiedStamp, actor: before.modifiedActor };
-    return { vector: [dot], values: [{ dot, value: this.string(row), expiresAtMs: 0 }] };
+    const isStored = (before.flags & headFlag.SIBLINGS) !== 0 && !row.flushed;
+    const siblings = row.siblings ?? (isStored ? decodeSiblings(this.stored(row)) : undefined);
+    if (!row.live) return withoutValues(siblings ?? EMPTY_ROW);
+    return siblings ?? soleSibling({ stamp: before.modifiedStamp, actor: before.modifiedActor }, this.string(row));
   }
 
-  /** Sets the siblings of a row, of which there must be at least one. The row keeps its deadline. */
+  /** Sets the siblings of a row, which keeps its deadline. If there is no value, the row is deleted. */
   setSiblings(row: Row, siblings: SiblingRow): void {
-    this.setWhole(row, (siblings.values.at(-1) as Sibling).value, row.expiresAtMs);
+    const newest = siblings.values.at(-1);
+    this.setWhole(row, newest?.value ?? EMPTY, row.expiresAtMs);
+    if (newest === undefined) this.remove(row);
     row.siblings = siblings;
   }
 
@@ -389,7 +393,7 @@ export class View {
     return row.elements;
   }
 
-  /** The value as it is stored. Requires: row.live. Throws `Miss`. */
+  /** The value as it is stored. Requires: the row's head has one. Throws `Miss`. */
   stored(row: Row): Bytes {
     const before = row.before;
     if ((before.flags & headFlag.APART) === 0) {

@@ -11,7 +11,6 @@ import type { RowName } from '../rows/row-name.ts';
 import { deltaState } from './row-delta.ts';
 import {
   decodeRowState,
-  deletedRowState,
   encodeRowState,
   isDelta,
   isLiveState,
@@ -20,8 +19,9 @@ import {
   readRowState,
   type RowState,
 } from './row-state.ts';
-import { decodeSiblings, encodeSiblings } from '../versions/sibling-codec.ts';
-import { EMPTY_ROW, type VersionVector, writeSibling } from '../versions/siblings.ts';
+import { stateOfSiblings, tombstoneAfter } from './sibling-state.ts';
+import { decodeSiblings } from '../versions/sibling-codec.ts';
+import { EMPTY_ROW, NO_CONTEXT, type SiblingRow, withoutValues, writeSibling } from '../versions/siblings.ts';
 import { type Version, ZERO_VERSION } from '../versions/version.ts';
 import { isNameOf } from '../rows/row-namer.ts';
 import { Miss } from '../rows/miss.ts';
@@ -128,7 +128,8 @@ export function stateAfter(
   dot?: Version,
 ): Uint8Array | undefined {
   if (!row.dirty) return before;
-  if (!row.live) return before === undefined ? undefined : deletedRowState(ballot);
+  if (!row.live && row.siblings?.takesMerges === true) return stateOfSiblings(withoutValues(row.siblings), ballot);
+  if (!row.live) return before === undefined ? undefined : tombstoneAfter(before, ballot);
   const { storedType: type, expiresAtMs } = row;
   const modified = row.isSeen || before === undefined ? ballot : modifiedOfState(before);
   const parts = { type, expiresAtMs, modified };
@@ -143,11 +144,11 @@ export function stateAfter(
     const siblings = (row.before.flags & headFlag.SIBLINGS) !== 0;
     return stateOf({ siblings, ...parts }, view.stored(row));
   }
-  if (row.siblings !== undefined) return stateOf({ siblings: true, ...parts }, encodeSiblings(row.siblings));
+  if (row.siblings !== undefined) return stateOfSiblings(row.siblings, modified, expiresAtMs);
   if (dot === undefined || type !== rowType.STRING) return stateOf(parts, row.value);
-  const seen = before === undefined ? [] : vectorOf(before);
+  const seen = before === undefined ? EMPTY_ROW : seenIn(before);
   const sibling = { dot, value: row.value, expiresAtMs: 0 };
-  return stateOf({ siblings: true, ...parts }, encodeSiblings(writeSibling(EMPTY_ROW, seen, sibling)));
+  return stateOfSiblings(writeSibling(seen, NO_CONTEXT, sibling), modified, expiresAtMs);
 }
 
 function stateOf(parts: Omit<RowState, 'value'>, value: Uint8Array): Uint8Array {
@@ -156,15 +157,15 @@ function stateOf(parts: Omit<RowState, 'value'>, value: Uint8Array): Uint8Array 
   return bytes;
 }
 
-/** The version vector of a row in this state. */
-function vectorOf(state: Uint8Array): VersionVector {
+/** Returns the causal context of a row in this state, as a sibling set without values. */
+function seenIn(state: Uint8Array): SiblingRow {
   const { siblings, modified, value } = decodeRowState(state);
-  return siblings === true ? decodeSiblings(value).vector : [modified];
+  return siblings === true ? { ...decodeSiblings(value), values: [] } : { ...EMPTY_ROW, vector: [modified] };
 }
 
 /** Returns the tombstone of an expired state. It keeps the modification version. */
 export function tombstoneOf(state: Uint8Array): Uint8Array {
-  return deletedRowState(decodeRowState(state).modified);
+  return tombstoneAfter(state, modifiedOfState(state));
 }
 
 /** What WATCH remembers of a row in this state. */

@@ -12,6 +12,7 @@
  * [36 bytes: the base of the delta]             flag CELLS, see row-delta.ts
  * string, JSON: its value, to the end (with flag SIBLINGS several, see sibling-codec.ts)
  * collection: see element-pack.ts
+ * deleted: nothing, or with flag SIBLINGS a sibling set without values
  * ```
  *
  * `modified` is the version of the last change of the row's value or existence. WATCH and the level `session` compare
@@ -19,7 +20,7 @@
  * again.
  *
  * A state is valid if and only if the format is 1, the type and flags are known, numbers are below 2^53, and a deleted
- * row has neither deadline nor value. Anything else is a `DamagedError`. A row that was never written has no state
+ * row has no deadline. Anything else is a `DamagedError`. A row that was never written has no state
  * (`undefined`). The encoding is deterministic, so replicas with the same version have the same bytes. With flag CELLS
  * the bytes are a delta, which is a state only together with its base (row-delta.ts).
  */
@@ -92,7 +93,7 @@ export interface RowState {
   readonly lock?: Uint8Array | undefined;
   /** Set if the value is a delta. */
   readonly cells?: CellsBase | undefined;
-  /** Empty in a deleted row. */
+  /** Empty in a deleted row, unless that keeps the causal context of its siblings. */
   readonly value: Uint8Array;
 }
 
@@ -127,7 +128,7 @@ function readCells(bytes: Uint8Array, at: number): CellsBase {
   };
 }
 
-/** Returns a new array. Requires: a deleted row has neither deadline nor value. */
+/** Returns a new array. Requires: a deleted row has no deadline. */
 export function encodeRowState(state: RowState): Uint8Array {
   const { value } = state;
   const bytes = newRowState(state, value.length);
@@ -175,7 +176,7 @@ export function decodeRowState(bytes: Uint8Array): RowState {
   if (!Number.isSafeInteger(stamp) || !Number.isSafeInteger(expiresAtMs) || (expires && expiresAtMs === 0)) {
     throw new DamagedError('a row state has a number out of range');
   }
-  if (type === rowType.DELETED && (expires || bytes.length !== start)) {
+  if (type === rowType.DELETED && (expires || (bytes.length !== start && !siblings))) {
     throw new DamagedError('a tombstone has a value');
   }
   const value = bytes.length === start ? EMPTY : bytes.subarray(start);

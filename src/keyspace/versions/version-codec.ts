@@ -11,3 +11,15 @@ export function putVersion(writer: ByteWriter, { stamp, actor }: Version): ByteW
 export function takeVersion(reader: ByteReader): Version {
   return { stamp: reader.u64(), actor: reader.u32() };
 }
+
+/** Writes a u16 count, followed by the versions. */
+export function putVersions(writer: ByteWriter, versions: readonly Version[]): ByteWriter {
+  writer.u16(versions.length);
+  for (const version of versions) putVersion(writer, version);
+  return writer;
+}
+
+/** Throws `DamagedError`. */
+export function takeVersions(reader: ByteReader): Version[] {
+  return Array.from({ length: reader.u16() }, () => takeVersion(reader));
+}

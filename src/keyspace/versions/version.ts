@@ -50,6 +50,19 @@ export function actorOf(identity: string): number {
   return Number.parseInt(identity.slice(0, 8), 16) || 1;
 }
 
+/**
+ * Returns the second actor of a node, for the dots of its pending writes (pending-siblings.ts). They reach a row later
+ * than the dots that the node issues as a coordinator, so they need an entry of their own in the row's vector.
+ */
+export function pendingActorOf(actor: number): number {
+  return (actor ^ 0x8000_0000) >>> 0;
+}
+
+/** Whether the nodes with these identities could issue the same version or dot. */
+export function actorsClash(a: string, b: string): boolean {
+  return actorOf(a) === actorOf(b) || actorOf(a) === pendingActorOf(actorOf(b));
+}
+
 /** Returns the member whose versions have this actor, or undefined if there is none. */
 export function memberWithActor(topology: Pick<Topology, 'members'> | undefined, actor: number): MemberId | undefined {
   return topology?.members.find(({ identity }) => actorOf(identity) === actor)?.id;

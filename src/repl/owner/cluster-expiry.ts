@@ -23,6 +23,7 @@ import { rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Row } from '../../keyspace/rows/row.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
+import { tombstoneAfter } from '../../keyspace/state/sibling-state.ts';
 
 /** How many entries one expiry sweep examines in each of the two expiry indexes (for keys and for hash fields). */
 const SWEPT_ROWS = 200;
@@ -142,7 +143,7 @@ function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8
   // read expires it after the lock is released.
   if (lock !== undefined) return undefined;
   if (type === rowType.DELETED || expiresAtMs === 0 || expiresAtMs > nowMs) return undefined;
-  return deletedRowState(modified);
+  return tombstoneAfter(state, modified);
 }
 
 interface WithoutDueFields {

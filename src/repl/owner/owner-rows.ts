@@ -384,7 +384,8 @@ export class OwnerRows {
     const { before, elementFound } = this;
     const { type, expiresAtMs } = before;
     const modified = { stamp: before.modifiedStamp, actor: before.modifiedActor };
-    if (type === rowType.DELETED) {
+    const siblings = (before.flags & headFlag.SIBLINGS) !== 0;
+    if (type === rowType.DELETED && !siblings) {
       if (modified.stamp !== 0 || before.lock !== undefined) this.stateRead = deletedRowState(modified, before.lock);
       return true;
     }
@@ -409,7 +410,6 @@ export class OwnerRows {
       start = elementFound.start + ELEMENT_HEADER;
       end = elementFound.end;
     }
-    const siblings = (before.flags & headFlag.SIBLINGS) !== 0;
     const state = newRowState({ type, expiresAtMs, modified, siblings, lock: before.lock }, end - start);
     copyInto(state, state.length - (end - start), bytes, start, end);
     this.stateRead = state;
@@ -447,6 +447,8 @@ export class OwnerRows {
     after.expiresAtMs = expiresAtMs;
     after.lock = lock;
     if (siblings === true) after.flags = headFlag.SIBLINGS;
+    // A tombstone is always one record, even if it keeps a long causal context.
+    if (siblings === true && !isLive) writer.putInHead((state as RowState).value);
     const changes = state !== undefined && isLive ? this.putValue(state, from) : undefined;
     writer.end();
     if (along !== undefined) batch.put(along.key, along.value);

@@ -33,7 +33,7 @@ import { monotonicMs, type Env, type Timer, messageOf } from '../../env/env.ts';
 import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
-import { actorOf } from '../../keyspace/versions/version.ts';
+import { actorsClash } from '../../keyspace/versions/version.ts';
 
 /** How long a member may take to admit a node. Admission changes the topology document, whose voters may be busy. */
 const JOIN_TIMEOUT_MS = 10_000;
@@ -107,7 +107,7 @@ function entering(entry: Entry, capabilities: CapabilitySet | undefined): Topolo
     }
     // The node id in a version (`actor`) is a prefix of the node's identity. Two members with the same prefix could
     // issue the same version.
-    if (topology.members.some((member) => actorOf(member.identity) === actorOf(entry.identity))) {
+    if (topology.members.some((member) => actorsClash(member.identity, entry.identity))) {
       const reason = 'the id of the node has the same prefix as that of a member; start it with an empty directory';
       throw new TopologyError('refused', reason);
     }

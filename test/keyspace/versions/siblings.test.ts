@@ -4,10 +4,12 @@ import fc from 'fast-check';
 import { utf8 } from '../../../src/util/bytes.ts';
 import { decodeContext, encodeContext } from '../../../src/keyspace/versions/causal-context.ts';
 import {
+  type CausalContext,
   EMPTY_ROW,
   hasSeen,
   joinVectors,
   liveValues,
+  NO_CONTEXT,
   removeSiblings,
   visible,
   writeSibling,
@@ -16,6 +18,10 @@ import {
 } from '../../../src/keyspace/versions/siblings.ts';
 import { Prng } from '../../sim/prng.ts';
 
+function upTo(vector: VersionVector): CausalContext {
+  return { vector, dots: [] };
+}
+
 function put(
   row: SiblingRow,
   context: VersionVector,
@@ -23,12 +29,12 @@ function put(
   actor: number,
   text = `${stamp}.${actor}`,
 ): SiblingRow {
-  return writeSibling(row, context, { dot: { stamp, actor }, value: utf8(text), expiresAtMs: 0 });
+  return writeSibling(row, upTo(context), { dot: { stamp, actor }, value: utf8(text), expiresAtMs: 0 });
 }
 
 /** Whether `a` has seen everything that `b` has. */
 function descends(a: VersionVector, b: VersionVector): boolean {
-  return b.every((entry) => hasSeen(a, entry));
+  return b.every((entry) => hasSeen(upTo(a), entry));
 }
 
 function shown(row: SiblingRow): string[] {
@@ -61,15 +67,15 @@ void test('no sibling explosion: two clients that each write over what they read
 void test('a removal removes what it has seen; what is concurrent to it stays, what it removed does not come back', () => {
   const first = put(EMPTY_ROW, [], 1, 1);
   const both = put(first, [], 2, 2);
-  const removed = removeSiblings(both, first.vector);
+  const removed = removeSiblings(both, first);
   assert.deepEqual(shown(removed), ['2.2']);
-  const gone = removeSiblings(both, both.vector);
+  const gone = removeSiblings(both, both);
   assert.deepEqual(shown(gone), []);
   assert.ok(descends(gone.vector, both.vector), 'a tombstone still knows what it has seen');
 });
 
 void test('GET shows the newest dot that has not expired; the expired one stays seen', () => {
-  const row = writeSibling(put(EMPTY_ROW, [], 1, 1), [], {
+  const row = writeSibling(put(EMPTY_ROW, [], 1, 1), NO_CONTEXT, {
     dot: { stamp: 2, actor: 2 },
     value: utf8('b'),
     expiresAtMs: 100,
@@ -77,7 +83,7 @@ void test('GET shows the newest dot that has not expired; the expired one stays 
   assert.deepEqual(visible(row, 99)?.dot, { stamp: 2, actor: 2 });
   assert.deepEqual(visible(row, 100)?.dot, { stamp: 1, actor: 1 });
   assert.equal(liveValues(row, 100).length, 1);
-  assert.ok(hasSeen(row.vector, { stamp: 2, actor: 2 }));
+  assert.ok(hasSeen(row, { stamp: 2, actor: 2 }));
 });
 
 void test('against a model of sets: a value is there until somebody who has seen it replaces or removes it', () => {
@@ -92,12 +98,12 @@ void test('against a model of sets: a value is there until somebody who has seen
         const dice = random.next();
         if (dice < 0.7) {
           const actor = 1 + random.below(3);
-          row = dice < 0.15 ? removeSiblings(row, vector) : put(row, vector, stamp, actor);
+          row = dice < 0.15 ? removeSiblings(row, upTo(vector)) : put(row, vector, stamp, actor);
           for (const dot of seen) alive.delete(dot);
           if (dice >= 0.15) alive.add(`${stamp}.${actor}`);
         } else contexts.push({ vector: row.vector, seen: [...alive] });
         assert.deepEqual(shown(row), [...alive]);
-        assert.ok(row.values.every((sibling) => hasSeen(row.vector, sibling.dot)));
+        assert.ok(row.values.every((sibling) => hasSeen(row, sibling.dot)));
       }
     }),
     { numRuns: 200 },
@@ -120,14 +126,15 @@ void test('a context comes back for its own row only; damage and other rows are 
   fc.assert(
     fc.property(fc.uniqueArray(fc.integer({ min: 0, max: 0xffff_ffff }), { maxLength: 6 }), fc.nat(), (actors, at) => {
       const vector = actors.sort((a, b) => a - b).map((actor) => ({ stamp: actor * 3 + 1, actor }));
-      const text = encodeContext(vector, row);
-      assert.deepEqual(decodeContext(text, row), vector);
+      const context = { vector, dots: at % 2 === 0 ? [] : [{ stamp: at, actor: 7 }] };
+      const text = encodeContext(context, row);
+      assert.deepEqual(decodeContext(text, row), context);
       assert.equal(decodeContext(text, utf8('other')), undefined);
       const place = at % text.length;
       const flipped = `${text.slice(0, place)}${text[place] === 'A' ? 'B' : 'A'}${text.slice(place + 1)}`;
       assert.equal(decodeContext(flipped, row), undefined);
-      assert.equal(decodeContext(text.slice(0, place), row)?.length ?? 0, 0);
+      assert.equal(decodeContext(text.slice(0, place), row)?.vector.length ?? 0, 0);
     }),
   );
-  assert.deepEqual(decodeContext('', row), []);
+  assert.deepEqual(decodeContext('', row), NO_CONTEXT);
 });
