@@ -66,6 +66,7 @@ export class Config {
   /** The `user` lines. */
   readonly userLines: readonly UserLine[];
   private readonly current = new Map<string, unknown>();
+  private readonly derived = new Map<string, unknown>();
   private readonly listeners = new Map<string, ChangeListener<unknown>[]>();
 
   private constructor(path: string | undefined, directives: readonly Directive[], problems: ConfigProblem[]) {
@@ -119,6 +120,11 @@ export class Config {
 
   get<Name extends OptionName>(name: Name): OptionValue<Name> {
     return this.current.get(name) as Values[Name];
+  }
+
+  /** Makes CONFIG GET show what the node has derived for an option. CONFIG REWRITE does not write that to the file. */
+  showDerived<Name extends OptionName>(name: Name, value: OptionValue<Name>): void {
+    this.derived.set(name, value);
   }
 
   /** Calls `listener` after each change of the option, until the node ends. */
@@ -265,7 +271,7 @@ export class Config {
 
   private shown(name: string): string {
     const { name: real, option } = optionOf(name) as NamedOption;
-    return option.format(this.current.get(real));
+    return option.format(this.derived.get(real) ?? this.current.get(real));
   }
 }
 

@@ -314,7 +314,7 @@ export const options = {
     initial: 0,
     instead: NEVER_EVICTED,
     initialHolds: true,
-    summary: 'accepted but ignored: see memtable-size and block-cache-size',
+    summary: 'accepted but ignored: see memory-budget',
   }),
   'maxmemory-policy': choice({
     initial: 'noeviction',
@@ -393,18 +393,24 @@ export const options = {
   }),
   'notify-keyspace-events': single<string>({ initial: '', parse: parseEvents, format: formatEvents }),
   'acl-pubsub-default': choice({ initial: 'resetchannels', choices: ['allchannels', 'resetchannels'] }),
+  'memory-budget': memory({
+    initial: 0,
+    change: 'start',
+    summary:
+      "memory of the process, which sizes memtables and caches; 0: half of the container's or machine's, at most 1gb",
+  }),
   'memtable-size': memory({
-    initial: 64 * MIB,
+    initial: 0,
     min: MIB,
     max: GIB,
     change: 'start',
-    summary: 'bytes of writes buffered in memory before they are flushed to an SSTable',
+    summary: 'bytes of writes buffered in memory before they are flushed to an SSTable; 0: derived from memory-budget',
   }),
   'block-cache-size': memory({
-    initial: 128 * MIB,
+    initial: 0,
     min: MIB,
     change: 'start',
-    summary: 'bytes of SSTable blocks cached in memory',
+    summary: 'bytes of SSTable blocks cached in memory; 0: derived from memory-budget',
   }),
   'string-piece-size': single({
     initial: 1024,
@@ -486,6 +492,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'save',
     'checkpoint-dir',
     'checkpoint-keep',
+    'memory-budget',
     'memtable-size',
     'block-cache-size',
     'string-piece-size',

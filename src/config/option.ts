@@ -139,7 +139,8 @@ export function memory(common: Common & { initial: number; min?: number; max?: n
     parse(word) {
       const bytes = memoryBytes(word);
       if (bytes === undefined) throw new OptionError('argument must be a memory value');
-      return inRange(bytes, common.min ?? 0, common.max ?? UNBOUNDED);
+      // The initial value may be a 0 below the range, which leaves the choice to the node.
+      return bytes === common.initial ? bytes : inRange(bytes, common.min ?? 0, common.max ?? UNBOUNDED);
     },
     format: String,
   });

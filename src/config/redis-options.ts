@@ -84,7 +84,7 @@ const files = withoutEffect(ALWAYS_LOGGED, {
 
 /** Also of `maxmemory` and `maxmemory-policy`. */
 export const NEVER_EVICTED =
-  'data lives on disk, and keys stay until they expire or are deleted; memtable-size and block-cache-size bound the memory';
+  'data lives on disk, and keys stay until they expire or are deleted; memory-budget bounds the memory';
 
 const eviction = withoutEffect(NEVER_EVICTED, {
   'active-defrag-cycle-max': whole(25, 1, 99),

@@ -17,7 +17,10 @@ function garbageCollector(): () => void {
   return runInNewContext('gc') as () => void;
 }
 
-export function readMachine(supervisor: string): Machine {
+/** `budgetBytes` is the directive `memory-budget`, or 0 if it is not set. */
+export function readMachine(supervisor: string, budgetBytes = 0): Machine {
+  // Node.js reads the limit of cgroup v1 or v2. It reports 0 or a huge number if there is none.
+  const memoryLimitBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity, budgetBytes || Infinity);
   return {
     processId: process.pid,
     supervisor,
@@ -25,7 +28,8 @@ export function readMachine(supervisor: string): Machine {
     executable: process.execPath,
     runtime: `node ${process.version}`,
     totalMemoryBytes: totalmem(),
-    heapLimitBytes: getHeapStatistics().heap_size_limit,
+    memoryLimitBytes,
+    heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes),
     bootId: readBootId(),
     memory() {
       const { rss, heapUsed, heapTotal, external } = process.memoryUsage();

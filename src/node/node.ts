@@ -12,6 +12,7 @@ import { Dispatcher } from '../run/dispatch.ts';
 import type { Machine } from '../run/machine.ts';
 import { Server } from '../run/server-state.ts';
 import type { Config } from '../config/config.ts';
+import { type MemoryPlan, planMemory } from '../config/memory-budget.ts';
 import { Engine } from '../engine/engine.ts';
 import type { EngineError } from '../engine/engine-error.ts';
 import type { EngineOptions } from '../engine/options.ts';
@@ -24,6 +25,7 @@ import { metricsPage } from '../server/metrics/metrics-page.ts';
 import { ClientListeners } from './client-listeners.ts';
 import { type Background, startBackground } from './background.ts';
 import { type Identity, identify } from './identity.ts';
+import { applyMemoryPlan, engineMemory } from './memory.ts';
 import { takeOverUsers } from './users.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { FEATURES_VALUE } from '../engine/manifest/manifest.ts';
@@ -90,7 +92,7 @@ export class Node {
         filterState: () => rowFilterState(state, !purge.isAllowed()),
         filterAwaitsFlush: () => state.hasMarksInMemtable(),
       },
-      options: engineSettings(config),
+      options: engineSettings(config, planMemory(config, options.machine.memoryLimitBytes)),
       ...(options.openManifest === undefined ? {} : { openManifest: options.openManifest }),
       onFatal: (error) => options.onFatal(error),
     });
@@ -151,6 +153,7 @@ export class Node {
     const pieceBytes = config.get('string-piece-size');
     keyspace.pieceSizes = { pieceBytes, wholeBytes: Math.max(pieceBytes, config.get('string-max-whole-size')) };
     const server = new Server({ env, keyspace, config, machine, version, nodeId, values: engine });
+    applyMemoryPlan(server);
     const dispatcher = new Dispatcher(server, allCommands(server));
     server.setCommands(dispatcher.table.rows);
     const transfer = new Transfer({ server, dispatcher, tls: () => outgoingTls(config, env.disk) });
@@ -296,10 +299,9 @@ function followLimits(config: Config): SessionLimits {
 }
 
 /** The engine's part of the configuration. */
-function engineSettings(config: Config): Partial<EngineOptions> {
+function engineSettings(config: Config, plan: MemoryPlan): Partial<EngineOptions> {
   return {
-    memtableBytes: config.get('memtable-size'),
-    blockCacheBytes: config.get('block-cache-size'),
+    ...engineMemory(plan),
     format: { ...defaultTableFormat, compression: config.get('compression') },
     compactionBytesPerSecond: config.get('compaction-rate-limit'),
     fsync: config.get('appendfsync'),

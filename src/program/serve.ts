@@ -7,6 +7,7 @@
 import { messageOf } from '../env/env.ts';
 import { isatty } from 'node:tty';
 import { Config, ConfigError } from '../config/config.ts';
+import { planMemory } from '../config/memory-budget.ts';
 import { LmdbManifest } from '../engine/manifest/lmdb.ts';
 import { followLoopDelay, type HttpPage, servePages } from '../env/http-page.ts';
 import { createNodeEnv } from '../env/node-env.ts';
@@ -47,6 +48,8 @@ export async function serve(
 ): Promise<number> {
   try {
     const config = Config.load(new NodeDisk(), line);
+    // A budget that is too small is reported like any other mistake, before the process detaches.
+    planMemory(config, Number.POSITIVE_INFINITY);
     return await (isDaemon(config) ? startInBackground(program, argv) : serveHere(config, version));
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
@@ -142,7 +145,7 @@ class Service {
           'a second process could open it',
       );
     let node: Node;
-    const machine = readMachine(this.supervisor);
+    const machine = readMachine(this.supervisor, config.get('memory-budget'));
     heapGuard.watch(machine);
     const openManifest = (directory: string): LmdbManifest => LmdbManifest.open(env.disk, directory);
     try {

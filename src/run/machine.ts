@@ -14,7 +14,9 @@ export interface Machine {
   readonly executable: string;
   readonly runtime: string;
   readonly totalMemoryBytes: number;
-  /** Heap size at which V8 ends the process. */
+  /** What the process may use: the least of the machine's memory, its container's limit and `memory-budget`. */
+  readonly memoryLimitBytes: number;
+  /** The heap size at which V8 ends the process, or `memoryLimitBytes` if that is less. */
   readonly heapLimitBytes: number;
   /** Changes each time the machine starts; empty if the system has no such id. */
   readonly bootId: string;
@@ -41,6 +43,7 @@ export const NO_MACHINE: Machine = {
   executable: 'kvorum',
   runtime: 'none',
   totalMemoryBytes: 0,
+  memoryLimitBytes: Number.POSITIVE_INFINITY,
   heapLimitBytes: Number.POSITIVE_INFINITY,
   bootId: 'none',
   memory: () => ({ residentBytes: 0, heapBytes: 0, heapTotalBytes: 0, externalBytes: 0 }),

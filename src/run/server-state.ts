@@ -27,6 +27,7 @@ import { type Machine, NO_MACHINE } from './machine.ts';
 import { MonitorFeed } from './observe/monitor-feed.ts';
 import { NotifyFeed } from './pubsub/notify-feed.ts';
 import type { CommandObserver } from './observe/observer.ts';
+import { type MemoryPlan, planMemory } from '../config/memory-budget.ts';
 import { Pause } from './pause.ts';
 import { PubSubFeed } from './pubsub/pubsub-feed.ts';
 import { RateMeter } from './observe/rate-meter.ts';
@@ -66,6 +67,7 @@ export class Server {
   readonly keyspace: Keyspace;
   readonly config: Config;
   readonly machine: Machine;
+  readonly memoryPlan: MemoryPlan;
   readonly clients = new Map<number, Client>();
   readonly observer: CommandObserver;
   readonly settings: CommandSettings;
@@ -156,6 +158,7 @@ export class Server {
     this.keyspace = options.keyspace;
     this.config = options.config ?? Config.initial();
     this.machine = options.machine ?? NO_MACHINE;
+    this.memoryPlan = planMemory(this.config, this.machine.memoryLimitBytes);
     this.version = options.version ?? '0.0.0';
     this.runId = Buffer.from(env.random.bytes(20)).toString('hex');
     this.nodeId = options.nodeId ?? Buffer.from(env.random.bytes(20)).toString('hex');

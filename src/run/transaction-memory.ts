@@ -56,7 +56,7 @@ function refusalOf({ machine, clients }: HoldingServer, client: Client, heap: nu
     allData += other.heldDataBytes;
   }
   const maxHeap = machine.heapLimitBytes * MAX_SHARE;
-  const maxData = (machine.totalMemoryBytes || Infinity) * MAX_SHARE;
+  const maxData = machine.memoryLimitBytes * MAX_SHARE;
   if (allHeap <= maxHeap && allData <= maxData) return undefined;
   const limit = allHeap > maxHeap ? `${mebibytes(maxHeap)} of the heap` : `${mebibytes(maxData)} of memory`;
   return new ErrorReply(`OOM the queued commands and watched keys of all clients would take more than ${limit}`);

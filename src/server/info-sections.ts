@@ -3,6 +3,7 @@
  * tool needs them. `kvorum` and `engine` are additional sections.
  */
 
+import { MEMTABLES } from '../config/memory-budget.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { typeOf } from '../run/client-list.ts';
 import type { Client } from '../run/client.ts';
@@ -125,6 +126,19 @@ export function memoryFields(server: Server): InfoFields {
     ['active_defrag_running', 0],
     ['lazyfree_pending_objects', 0],
     ['lazyfreed_objects', 0],
+    ...budgetFields(server),
+  ];
+}
+
+export function budgetFields({ memoryPlan }: Server): InfoFields {
+  return [
+    ['memory_budget_bytes', memoryPlan.budgetBytes],
+    ['memory_budget_runtime_bytes', memoryPlan.runtimeBytes],
+    ['memory_budget_memtables_bytes', MEMTABLES * memoryPlan.memtableBytes],
+    ['memory_budget_block_cache_bytes', memoryPlan.blockCacheBytes],
+    ['memory_budget_index_cache_bytes', memoryPlan.indexCacheBytes],
+    ['memory_budget_requests_bytes', memoryPlan.requestBytes],
+    ['memory_budget_other_caches_bytes', memoryPlan.otherCacheBytes],
   ];
 }
 

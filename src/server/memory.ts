@@ -99,10 +99,9 @@ function mib(bytes: number): string {
 
 function doctor(_view: View, _args: Args, { server }: ServerContext): Reply {
   const { residentBytes } = server.machine.memory();
-  const bound = server.config.get('memtable-size') + server.config.get('block-cache-size');
   return new VerbatimReply(
     'txt',
-    `The process uses ${mib(residentBytes)}. Data lives on disk: memtable-size and block-cache-size bound what is kept of it in memory (${mib(bound)} together).\n`,
+    `The process uses ${mib(residentBytes)} of its memory-budget of ${mib(server.memoryPlan.budgetBytes)}. Data lives on disk, and INFO memory shows how the budget is divided.\n`,
   );
 }
 

@@ -19,7 +19,7 @@ import { readStamp } from '../rows/row-key.ts';
 const MAX_NOTES = 4096;
 
 /** The memory limit of all caches together. */
-const MAX_BYTES = 64 * 1024 * 1024;
+const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
 /** What a commit has changed, in the form of `Elements`. */
 export interface Changes {
@@ -83,6 +83,7 @@ export class CellNote {
 }
 
 export class CellMemory {
+  maxBytes = DEFAULT_MAX_BYTES;
   /** By generation. Rows that moved into cells in the same commit share a generation. */
   private readonly notes = new Map<number, CellNote[]>();
   private count = 0;
@@ -141,7 +142,7 @@ export class CellMemory {
   /** Called after a cache has grown. It enforces the memory limit from time to time. */
   grew(bytes: number): void {
     this.unseen += bytes;
-    if (this.unseen > MAX_BYTES / 16) this.makeRoom();
+    if (this.unseen > this.maxBytes / 16) this.makeRoom();
   }
 
   /** Drops the least recently used caches if the total exceeds the limit. */
@@ -149,7 +150,7 @@ export class CellMemory {
     this.unseen = 0;
     let bytes = 0;
     for (const notes of this.notes.values()) for (const note of notes) bytes += note.bytes;
-    if (bytes > MAX_BYTES) this.forgetOldest(Math.ceil(this.count / 4));
+    if (bytes > this.maxBytes) this.forgetOldest(Math.ceil(this.count / 4));
   }
 
   private forgetOldest(most: number): void {

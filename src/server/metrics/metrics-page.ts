@@ -5,6 +5,7 @@ import type { Server } from '../../run/server-state.ts';
 import { sharedInfo } from '../cluster-answers.ts';
 import type { InfoFields } from '../info-format.ts';
 import {
+  budgetFields,
   clientFields,
   coordinationFields,
   cpuFields,
@@ -36,7 +37,12 @@ const SECTIONS: readonly ((server: Server) => InfoFields)[] = [
   (server) => keyspaceFields(server),
 ];
 
-const OWN_SECTIONS: readonly ((server: Server) => InfoFields)[] = [kvorumFields, coordinationFields, engineFields];
+const OWN_SECTIONS: readonly ((server: Server) => InfoFields)[] = [
+  kvorumFields,
+  budgetFields,
+  coordinationFields,
+  engineFields,
+];
 
 const ALONE: InfoFields = [['cluster_enabled', 0]];
 const NOT_JOINED: InfoFields = [
