@@ -53,6 +53,7 @@ function install() {
 
 async function build() {
   run(process.execPath, [compiler]);
+  run(process.execPath, [compiler, '--project', 'src/client']);
   // The compiler leaves the output of files that are gone, and `npm pack` would take it along.
   for (const name of readdirSync(join(root, 'dist/src'), { recursive: true })) {
     const isLeft = name.endsWith('.js') && !existsSync(join(root, 'src', name.replace(/\.js$/, '.ts')));

@@ -21,6 +21,7 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   config: [],
   engine: [],
   lua: [],
+  client: [],
   json: [],
   search: ['json'],
   cluster: ['config'],
@@ -258,7 +259,7 @@ void test('imports under src/ make no cycle', () => {
   none(filesInCircles(true), 'no cycles of types either');
 });
 
-void test('every file under src/ is reached from main.ts or started as a thread', (context) => {
+void test('every file under src/ is reached from main.ts or the client module, or started as a thread', (context) => {
   const byPath = new Map(sources.map((file) => [file.path, file]));
   if (!byPath.has('main.ts')) {
     context.skip('there is no src/main.ts yet');
@@ -266,7 +267,7 @@ void test('every file under src/ is reached from main.ts or started as a thread'
   }
   const reached = new Set<string>();
   const threads = sources.filter(({ path }) => threadEntry.test(path)).map(({ path }) => path);
-  const queue = ['main.ts', ...threads];
+  const queue = ['main.ts', 'client/index.ts', ...threads];
   for (let path = queue.pop(); path !== undefined; path = queue.pop()) {
     const file = byPath.get(path);
     if (file === undefined || reached.has(path)) continue;
