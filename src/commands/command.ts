@@ -97,6 +97,8 @@ export interface Context {
   readonly hotKeys: KeyFrequencies;
   /** For PFCOUNT: asks the server to store the count in this key's header later. May be called repeatedly. */
   cacheCount(key: Uint8Array): void;
+  /** For KV.RANGE: whether the client's user may read a key that the command `name` has found. */
+  mayRead(name: string, key: Uint8Array): boolean;
 }
 
 export interface KeyFrequencies {

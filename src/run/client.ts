@@ -163,6 +163,10 @@ class PresentContext implements ClientContext {
     this.server.countCache.request(this.client, key);
   }
 
+  mayRead(name: string, key: Uint8Array): boolean {
+    return this.client.permissions?.readsKey(name, key) ?? true;
+  }
+
   get databases(): number {
     return this.server.settings.databases;
   }

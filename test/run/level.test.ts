@@ -471,7 +471,7 @@ void test('values of keys that nobody named are shown to who may read all keys',
   await cluster.run(1, 'ACL', 'SETUSER', 'ann', ...rights);
   await cluster.run(1, 'ACL', 'SETUSER', 'bob', ...rights, '%R~*');
   await cluster.run(1, 'AUTH', 'ann', '');
-  assert.deepEqual(show(await cluster.run(1, 'KV.RANGE', '-', '+', 'LIMIT', '5')), ['secret']);
+  assert.deepEqual(show(await cluster.run(1, 'KV.RANGE', '-', '+', 'LIMIT', '5')), []);
   const range = ['KV.RANGE', '-', '+', 'LIMIT', '5', 'WITHVALUES'];
   for (const words of [range, ['KV.LEDGER']]) {
     assert.match(show(await cluster.run(1, ...words)) as string, /^-NOPERM .* to read all keys/);
@@ -479,6 +479,26 @@ void test('values of keys that nobody named are shown to who may read all keys',
   await cluster.run(1, 'AUTH', 'bob', '');
   assert.deepEqual(show(await cluster.run(1, ...range)), ['secret', 'top']);
   assert.deepEqual(show(await cluster.run(1, 'KV.LEDGER')), []);
+});
+
+void test('KV.RANGE lists only the keys that the user may read, and LIMIT counts only those', async () => {
+  const cluster = new FakeCluster();
+  for (const key of ['a', 'app:1', 'app:2', 'log:1', 'mail:1', 'z']) await cluster.run(1, 'SET', key, 'x');
+  const rights = [
+    'on',
+    'nopass',
+    '~app:*',
+    '%W~log:*',
+    '+@connection',
+    '+kv.range',
+    '(+get ~z)',
+    '(+kv.range %R~mail:*)',
+  ];
+  await cluster.run(1, 'ACL', 'SETUSER', 'ann', ...rights);
+  await cluster.run(1, 'AUTH', 'ann', '');
+  assert.deepEqual(show(await cluster.run(1, 'KV.RANGE', '-', '+')), ['app:1', 'app:2', 'mail:1']);
+  assert.deepEqual(show(await cluster.run(1, 'KV.RANGE', '-', '+', 'LIMIT', '1')), ['app:1']);
+  assert.deepEqual(show(await cluster.run(1, 'KV.RANGE', '-', '+', 'LIMIT', '1', 'REV')), ['mail:1']);
 });
 
 void test('INFO counts what commands did in the cluster', async () => {

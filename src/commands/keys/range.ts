@@ -3,7 +3,7 @@
  *
  * Bounds are written as for ZRANGEBYLEX: `[key` inclusive, `(key` exclusive, `-` and `+` for no bound. The reply is
  * an array of keys; with WITHVALUES each key is followed by its value, in RESP3 as pairs (a map would lose the order
- * in most clients). With REV the greatest keys come first.
+ * in most clients). With REV the greatest keys come first. Keys that the user may not read are left out.
  *
  * Rows are in key order only within a slot. So the walk visits every slot that has rows; with a LIMIT it keeps the
  * best n keys so far, and leaves a slot at the first key that is not among them. If both bounds begin with the same
@@ -57,7 +57,6 @@ export const rangeCommands: readonly Command[] = [
   }),
 ];
 
-/** Like KEYS this shows key names to every user, but not values. */
 function valuesDenied(args: Args): string | undefined {
   for (let i = 3; i < args.count; i++) {
     const name = optionName(args, i);
@@ -80,7 +79,7 @@ export interface End {
   readonly infinite: -1 | 0 | 1;
 }
 
-function* range(view: View, args: Args, { protocol }: Context): Sliced<Reply> {
+function* range(view: View, args: Args, context: Context): Sliced<Reply> {
   const min = endOf(args, 1);
   const max = endOf(args, 2);
   const options = rangeOptions(args);
@@ -88,11 +87,11 @@ function* range(view: View, args: Args, { protocol }: Context): Sliced<Reply> {
   const rows = view.scan({ ...scanOptions(min, max), reverse: options.reverse, budget: SLICE_CELLS });
   let keys: Uint8Array[];
   try {
-    keys = yield* bestKeys(rows, options);
+    keys = yield* bestKeys(rows, options, context);
   } finally {
     rows.close();
   }
-  return options.withValues ? yield* withValues(view, keys, protocol) : keys;
+  return options.withValues ? yield* withValues(view, keys, context.protocol) : keys;
 }
 
 /** Argument i as one end. Throws `CommandError`. */
@@ -155,7 +154,7 @@ function commonPrefix(a: Uint8Array, b: Uint8Array): Uint8Array {
 }
 
 /** The first keys of the range in the requested order. */
-function* bestKeys(rows: RowScan, { limit, reverse }: RangeOptions): Sliced<Uint8Array[]> {
+function* bestKeys(rows: RowScan, { limit, reverse }: RangeOptions, context: Context): Sliced<Uint8Array[]> {
   const order = (a: Uint8Array, b: Uint8Array): number => (reverse ? compareBytes(b, a) : compareBytes(a, b));
   let keys: Uint8Array[] = [];
   /** The last of the best keys so far, once there are `limit` of them. */
@@ -171,6 +170,7 @@ function* bestKeys(rows: RowScan, { limit, reverse }: RangeOptions): Sliced<Uint
         rows.skipSlot();
         continue;
       }
+      if (!context.mayRead('kv.range', key)) continue;
       keys.push(key);
       if (keys.length > RANGE_KEYS_MAX && limit >= RANGE_KEYS_MAX) throw tooMuch(`${RANGE_KEYS_MAX} keys`);
       if (keys.length >= 2 * limit) {

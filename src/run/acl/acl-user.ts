@@ -89,6 +89,12 @@ class Permissions {
     return this.keys.some(({ pattern, reads }) => reads && isAll(pattern));
   }
 
+  /** Whether the command is allowed and may read this key. */
+  readsKey(name: string, key: Uint8Array): boolean {
+    if (this.allowed !== undefined && !this.allowed.has(name)) return false;
+    return this.keys.some(({ pattern, reads }) => reads && globMatches(pattern, key));
+  }
+
   /** Whether the command is allowed and may read, or also write, every key that begins with the prefix. */
   coversPrefix(name: string, prefix: Uint8Array, writes: boolean): boolean {
     if (this.allowed !== undefined && !this.allowed.has(name)) return false;
@@ -420,6 +426,11 @@ export class AclUser {
   /** Whether a command, by its full name, may show this user the values of all keys. */
   readsAll(name: string): boolean {
     return this.root.readsAll(name) || this.selectors.some((selector) => selector.readsAll(name));
+  }
+
+  /** Whether a command, by its full name, may show this key to this user. */
+  readsKey(name: string, key: Uint8Array): boolean {
+    return this.root.readsKey(name, key) || this.selectors.some((selector) => selector.readsKey(name, key));
   }
 
   /** Whether a command may read, or also write, every key that begins with the prefix. */
