@@ -47,8 +47,15 @@ export interface AtMoment {
 interface Taken extends AtMoment {
   readonly tables: Promise<RetainedTables>;
   readonly transactions: number;
+  readonly takenMs: number;
+  /** The size of the tables; 0 until the memtable is flushed. */
+  bytes: number;
+  readBytes: number;
   lease: Timer;
 }
+
+/** How far the tool has copied one snapshot. It skips the tables that an earlier backup has copied. */
+export type BackupProgress = Readonly<Pick<Taken, 'takenMs' | 'bytes' | 'readBytes'>>;
 
 export interface BackupsOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
@@ -112,11 +119,16 @@ export class Backups {
     const { env, store } = this.options;
     const name = Buffer.from(env.random.bytes(8)).toString('hex');
     const tables = store.retainTables();
-    // `tables()` reports the failure to its caller.
-    tables.catch(() => undefined);
     const { mayLackWrites } = this;
     const { transactions } = this.shared;
-    this.taken.set(name, { tables, topology, mayLackWrites, transactions, lease: this.lease(name) });
+    const progress = { takenMs: env.clock.wallMs(), bytes: 0, readBytes: 0 };
+    const taken = { ...progress, tables, topology, mayLackWrites, transactions, lease: this.lease(name) };
+    this.taken.set(name, taken);
+    tables.then(
+      ({ placed }) => (taken.bytes = placed.reduce((sum, { table }) => sum + table.bytes, 0)),
+      // `tables()` reports the failure to its caller.
+      () => undefined,
+    );
     return name;
   }
 
@@ -150,6 +162,16 @@ export class Backups {
   /** Returns undefined if there is no such backup, or no longer. */
   momentOf(name: string): AtMoment | undefined {
     return this.taken.get(name);
+  }
+
+  /** One entry for each snapshot that is pinned. */
+  get progress(): readonly BackupProgress[] {
+    return [...this.taken.values()];
+  }
+
+  countRead(name: string, bytes: number): void {
+    const taken = this.taken.get(name);
+    if (taken !== undefined) taken.readBytes += bytes;
   }
 
   letGo(name: string): void {

@@ -74,12 +74,15 @@ async function tables(_view: View, args: Args, context: ServerContext): Promise<
 
 /** KV.BACKUP READ name table offset length */
 async function read(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+  const name = args.text(2);
   const number = integerOf(args, 3, NOT_NUMBER);
   const offset = integerOf(args, 4, NOT_NUMBER);
   const length = integerOf(args, 5, NOT_NUMBER, 1, MAX_READ_BYTES);
   const taken = await tablesAt(args, context);
   if (!taken.placed.some(({ table }) => table.number === number)) throw new CommandError('ERR there is no such table');
-  return taken.read(number, offset, length);
+  const bytes = await taken.read(number, offset, length);
+  context.server.backups.countRead(name, bytes.length);
+  return bytes;
 }
 
 /** KV.BACKUP KEEP name: keeps this node's tables pinned while the tool copies those of another node. */
@@ -98,6 +101,18 @@ function end(_view: View, args: Args, { server }: ServerContext): Reply {
 async function done(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   await server.backups.note(integerOf(args, 2, NOT_NUMBER));
   return OK;
+}
+
+/** KV.BACKUP STATUS */
+function status(_view: View, _args: Args, { server }: ServerContext): Reply {
+  return server.backups.progress.map(
+    ({ takenMs, bytes, readBytes }) =>
+      new MapReply([
+        ['time', takenMs],
+        ['bytes', bytes],
+        ['bytes-read', readBytes],
+      ]),
+  );
 }
 
 /** They wait for the disk, and for others: what they take says nothing of the server. */
@@ -128,11 +143,14 @@ export const backupCommands: readonly ServerCommand[] = [
       subcommand('keep name', 3, 'Keeps the SSTables pinned for longer.', keep),
       subcommand('end name', 3, 'Releases the pinned SSTables.', end),
       subcommand('done ms:i', 3, 'Records the time of a successful backup.', done),
+      subcommand('status', 2, 'Shows the progress of the backups that are running.', status),
     ],
     help: [
       'FLUSH | HOLD <ms> | TAKE | RELEASE [<name>] | TABLES <name> | READ <name> <table> <offset> <length> |',
       'KEEP <name> | END <name> | DONE <ms>',
       '    Used by kvorum backup --cluster.',
+      'STATUS',
+      '    Show the progress of the backups that are running.',
     ],
   }),
 ];

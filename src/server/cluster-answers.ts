@@ -173,3 +173,24 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
     ]);
   });
 }
+
+/** KV.RING: a map for each member with its ranges of slots, as pairs of the first and the last slot. */
+export function ringMaps({ members, slots }: Topology): Reply {
+  const ranges = new Map(members.map(({ id }) => [id, { held: [] as number[], incoming: [] as number[] }]));
+  const extend = (pairs: number[] | undefined, slot: number): void => {
+    if (pairs?.at(-1) === slot - 1) pairs[pairs.length - 1] = slot;
+    else pairs?.push(slot, slot);
+  };
+  slots.forEach(({ owners: { current, incoming } }, slot) => {
+    for (const id of current) extend(ranges.get(id)?.held, slot);
+    for (const id of incoming) if (!current.includes(id)) extend(ranges.get(id)?.incoming, slot);
+  });
+  return [...ranges].map(
+    ([id, { held, incoming }]) =>
+      new MapReply([
+        ['member', id],
+        ['slots', held],
+        ['incoming', incoming],
+      ]),
+  );
+}

@@ -14,6 +14,7 @@ import type { Args } from '../commands/args.ts';
 import type { Client } from '../run/client.ts';
 import {
   memberMaps,
+  ringMaps,
   sharedInfo,
   sharedLinks,
   sharedNodes,
@@ -249,6 +250,13 @@ function members(_view: View, _args: Args, context: ServerContext): Reply {
   return memberMaps(server.cluster, topology);
 }
 
+function ring(_view: View, _args: Args, context: ServerContext): Reply {
+  const topology = context.server.cluster?.topology;
+  checkServed(context);
+  if (topology === undefined) throw new CommandError(NO_CLUSTER);
+  return ringMaps(topology);
+}
+
 const VARYING: ReadonlySet<string> = new Set([
   'bumpepoch',
   'count-failure-reports',
@@ -366,5 +374,14 @@ export const clusterCommands: readonly ServerCommand[] = [
     summary: 'Lists the members of the cluster with their addresses, states and slots.',
     complexity: 'O(N) for N members',
     run: members,
+  }),
+  plainRow('cluster', {
+    name: 'kv.ring',
+    arity: 1,
+    flags: STALE,
+    since: '0.1.0',
+    summary: 'Lists the slots of which each member is a replica, or is becoming one.',
+    complexity: 'O(N) for N members',
+    run: ring,
   }),
 ];
