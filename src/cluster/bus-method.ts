@@ -90,6 +90,8 @@ export const busMethod = {
   REBALANCE: 104,
   /** Asks a replica how many bytes some slots hold. */
   SLOT_SIZES: 105,
+  /** Runs the commands of a user of the web console on another member. */
+  CONSOLE: 112,
 } as const;
 
 /** The method of a successful answer. */

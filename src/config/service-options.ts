@@ -1,6 +1,6 @@
 /** How the process runs: a part of the option table (`option-table.ts`), with the names of Redis and Valkey. */
 
-import { choice, integer, text, yesNo } from './option.ts';
+import { choice, integer, text, words, yesNo } from './option.ts';
 
 export const serviceOptions = {
   loglevel: choice({
@@ -34,6 +34,24 @@ export const serviceOptions = {
     initial: '127.0.0.1',
     change: 'start',
     summary: 'address for metrics-port, which has no authentication',
+  }),
+  'console-port': integer({
+    initial: 0,
+    min: 0,
+    max: 65_535,
+    change: 'start',
+    summary: 'port of the web console, which uses HTTPS if tls-port is set; 0: none',
+  }),
+  'console-bind': text({
+    initial: '127.0.0.1',
+    change: 'start',
+    summary: 'address for console-port; 0.0.0.0 or :: for all',
+  }),
+  'console-hosts': words<readonly string[]>({
+    initial: [],
+    summary: 'host names by which browsers may reach the console, besides localhost and IP addresses',
+    parse: (given) => given.flatMap((word) => word.toLowerCase().split(' ')).filter((name) => name !== ''),
+    format: (names) => names.join(' '),
   }),
   pidfile: text({ initial: '', change: 'start', summary: 'file that holds the process id while the server runs' }),
   daemonize: yesNo({ initial: false, change: 'start', summary: 'run in the background' }),

@@ -264,6 +264,24 @@ export interface Network {
   }): void;
 }
 
+/** A request to the web console. */
+export interface HttpRequest extends Pick<Connection, 'peer' | 'local'> {
+  readonly certificate: Connection['certificate'];
+  readonly method: string;
+  /** Without the query. */
+  readonly path: string;
+  /** By their names in lower case. */
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  /** Resolves to undefined if the body is longer than `maxBytes`, or incomplete. */
+  body(maxBytes: number): Promise<Uint8Array | undefined>;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string;
+}
+
 export interface Env {
   readonly clock: Clock;
   readonly timers: Timers;

@@ -64,7 +64,7 @@ function withHandle(socket: Socket): HandleOwner {
 
 type HandleSocketOptions = SocketConstructorOpts & { readonly handle: unknown; readonly onread: OnReadOpts };
 
-function plainAddress(address: string | undefined, port: number | undefined): string {
+export function plainAddress(address: string | undefined, port: number | undefined): string {
   if (address === undefined || port === undefined) return '?:0';
   const plain = address.startsWith('::ffff:') ? address.slice(7) : address;
   return plain.includes(':') ? `[${plain}]:${port}` : `${plain}:${port}`;
@@ -189,7 +189,7 @@ function openTls(socket: Socket, events: (connection: Connection) => ConnectionE
   socket.on('data', (chunk: Buffer) => connection.received(chunk, chunk.length));
 }
 
-function bindReason(error: unknown, host: string, port: number): string {
+export function bindReason(error: unknown, host: string, port: number): string {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   switch (code) {
     case 'EADDRINUSE':

@@ -8,6 +8,7 @@ import {
   createServer,
   type SecureContextOptions,
   type Server,
+  type TlsOptions,
   type TLSSocket,
 } from 'node:tls';
 import type { Connection, TlsServerIdentity, TlsIdentity } from './env.ts';
@@ -30,24 +31,25 @@ export function createTlsServer(
   options: { readonly noDelay: boolean; readonly keepAlive: boolean; readonly keepAliveInitialDelay: number },
   onSocket: (socket: TLSSocket) => void,
 ): Server {
-  const { asks = 'always' } = tls;
-  const server = createServer(
-    {
-      ...checkedContextOf(tls),
-      ...options,
-      requestCert: asks !== 'never',
-      rejectUnauthorized: asks === 'always',
-      handshakeTimeout: HANDSHAKE_MS,
-    },
-    (socket) => {
-      // Resets and similar errors are followed by `close`, which is all that matters.
-      socket.on('error', () => {});
-      if (asks === 'if-shown' && !socket.authorized && hasShownOne(socket)) socket.destroy();
-      else onSocket(socket);
-    },
-  );
+  const server = createServer({ ...serverOptionsOf(tls), ...options }, (socket) => {
+    // Resets and similar errors are followed by `close`, which is all that matters.
+    socket.on('error', () => {});
+    if (hasInvalidCertificate(socket)) socket.destroy();
+    else onSocket(socket);
+  });
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   return server;
+}
+
+/** A server with these options must close the connections for which `hasInvalidCertificate` is true. */
+export function serverOptionsOf(tls: TlsServerIdentity): TlsOptions {
+  const { asks = 'always' } = tls;
+  return {
+    ...checkedContextOf(tls),
+    requestCert: asks !== 'never',
+    rejectUnauthorized: asks === 'always',
+    handshakeTimeout: HANDSHAKE_MS,
+  };
 }
 
 /**
@@ -88,8 +90,9 @@ export function namesInCertificate(socket: TLSSocket): NonNullable<Connection['c
   return { CN: Array.isArray(names) ? names.at(-1) : names, URI: uri?.[1] };
 }
 
-function hasShownOne(socket: TLSSocket): boolean {
-  return Object.keys(socket.getPeerCertificate()).length > 0;
+/** If a certificate is optional, node:tls also accepts a client that has shown an invalid one. */
+export function hasInvalidCertificate(socket: TLSSocket): boolean {
+  return !socket.authorized && Object.keys(socket.getPeerCertificate()).length > 0;
 }
 
 /**

@@ -133,7 +133,7 @@ export function keysIn(info: ReadonlyMap<string, string>): number {
 }
 
 /** A reply of several maps: in RESP2 each is a flat list of names and values. */
-function mapsIn(reply: Answer): Map<string, string>[] {
+export function mapsIn(reply: Answer): Map<string, string>[] {
   if (!Array.isArray(reply)) return [];
   return (reply as readonly Answer[]).map((each) => {
     const words = Array.isArray(each) ? (each as readonly Answer[]) : [];
