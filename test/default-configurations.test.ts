@@ -80,3 +80,12 @@ for (const path of [DEBIAN, join(directory, 'redis-8.8.conf'), join(directory, '
     }
   });
 }
+
+test("Kvorum's own sample loads without a warning, and its examples are valid directives", () => {
+  const path = join(directory, '../../packaging/kvorum.conf');
+  assert.deepEqual(Config.load(new NodeDisk(), { path }).warnings, []);
+  const examples = [...readFileSync(path, 'utf8').matchAll(/^# ([a-z-]+) (\S+)$/gm)];
+  assert.ok(examples.length > 10);
+  const args = examples.flatMap(([, name = '', value = '']) => [`--${name}`, value]);
+  assert.deepEqual(Config.load(new NodeDisk(), { path, args }).warnings, []);
+});

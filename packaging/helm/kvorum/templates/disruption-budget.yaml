@@ -1,0 +1,10 @@
+# Any two pods may hold two of the three copies of some key.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "kvorum.name" . }}
+  labels: {{- include "kvorum.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "kvorum.selector" . | nindent 6 }}
