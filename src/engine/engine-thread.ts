@@ -5,7 +5,7 @@
  * module whose default export is `engineThread({ createFilter, prefix })`.
  */
 
-import type { Disk } from '../env/env.ts';
+import type { Disk, DiskFile } from '../env/env.ts';
 import { runCompaction, type CompactJob, type CompactResult } from './compaction/compaction.ts';
 import { runFlush, type FlushJob, type FlushResult } from './compaction/flush.ts';
 import { runTouch, type TouchJob, type TouchResult } from './memtable/memory-ahead.ts';
@@ -131,8 +131,10 @@ function runVerify({ directory, table, bytesPerSecond }: VerifyJob, disk: Disk, 
     }
     return stopped();
   };
+  // The page cache would hide damage on the device, and the scrub would evict data that clients read.
+  const open = (path: string): DiskFile => disk.openUncached?.(path) ?? disk.open(path, 'read');
   try {
-    verifyTable(disk, directory, fromWire(table), rest);
+    verifyTable({ open }, directory, fromWire(table), rest);
     return { kind: 'verify', damage: '' };
   } catch (error) {
     if (!isCorruption(error)) throw error;

@@ -27,7 +27,7 @@ export type EngineOptions = {
   readonly compactionBytesPerSecond: number;
   readonly blockCacheBytes: number;
   /** Filters and indexes of tables in memory. */
-  readonly tailCacheBytes: number;
+  readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
   /** For tests: overwrites the memory of dropped blocks, so that a reader who still uses it is found out. */
   readonly scrubBlocks?: boolean;

@@ -1,6 +1,6 @@
 /** A store that is only read: the tables of a backup, wherever they are. Nothing is written, nor compacted. */
 
-import type { Clock, Disk, Timers } from '../env/env.ts';
+import type { Disk, Timers } from '../env/env.ts';
 import { CursorState } from './cursor/cursor-state.ts';
 import { StoreCursor } from './cursor/cursor.ts';
 import { EngineError } from './engine-error.ts';
@@ -18,7 +18,6 @@ const READ_ONLY: Refusal = { code: 'closing', message: 'this store is read-only'
 export interface TableStoreOptions {
   readonly disk: Disk;
   readonly directory: string;
-  readonly clock: Clock;
   readonly timers: Timers;
   readonly placed: readonly Placed[];
   /** Memory for blocks, and for filters and indexes. */
@@ -36,15 +35,14 @@ export class TableStore implements Store {
   readonly #reader: VersionReader;
   readonly #timers: Timers;
 
-  constructor({ disk, directory, clock, timers, placed, cacheBytes }: TableStoreOptions) {
+  constructor({ disk, directory, timers, placed, cacheBytes }: TableStoreOptions) {
     this.#timers = timers;
     this.#cache = new TableCache({
       disk,
       directory,
-      clock,
       timers,
       blockCacheBytes: cacheBytes,
-      tailCacheBytes: cacheBytes,
+      indexCacheBytes: cacheBytes,
       maxOpenFiles: 128,
       // The reader gets the error.
       onDamage: () => undefined,

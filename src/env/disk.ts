@@ -17,6 +17,7 @@ import {
   ftruncateSync,
   linkSync,
   mkdirSync,
+  open,
   openSync,
   read,
   readSync,
@@ -31,8 +32,10 @@ import {
 } from 'node:fs';
 import { constants as systemConstants } from 'node:os';
 import { dirname, resolve } from 'node:path';
+import { getSystemErrorName } from 'node:util';
 import { assert } from '../util/assert.ts';
 import { DiskError, type Disk, type DiskFile, messageOf } from './env.ts';
+import { linux, PAGE_BYTES } from './linux.ts';
 
 /** The owner reads and writes, the group reads, others have no access: data may contain secrets. */
 const FILE_MODE = 0o640;
@@ -54,9 +57,6 @@ function makeWithParents(path: string): void {
     if (!isThere(path)) throw error;
   }
 }
-
-/** Buffer for reading a file of /proc as a whole. */
-const PROC_TEXT = Buffer.alloc(512);
 
 const codes: Readonly<Record<string, DiskError['code']>> = {
   ENOENT: 'ENOENT',
@@ -100,6 +100,7 @@ class NodeDiskFile implements DiskFile {
   readonly #descriptor: number;
   #running = 0;
   #closed = false;
+  #supportsNoWait = true;
 
   constructor(path: string, descriptor: number) {
     this.path = path;
@@ -145,6 +146,27 @@ class NodeDiskFile implements DiskFile {
     return done;
   }
 
+  readCached(target: Uint8Array, position: number): boolean {
+    assert(!this.#closed, 'the file must be open');
+    const calls = linux();
+    if (calls === undefined) return false;
+    const isRead = this.#supportsNoWait ? calls.readNoWait(this.#descriptor, target, position) : undefined;
+    if (isRead === true) return true;
+    if (isRead === undefined) {
+      this.#supportsNoWait = false;
+      if (calls.isCached(this.#descriptor, position, target.length))
+        return this.readSync(target, position) === target.length;
+    }
+    // The device then works on all missed reads at once, although only four threads of libuv wait for them.
+    this.prefetch(position, target.length);
+    return false;
+  }
+
+  prefetch(position: number, length: number): void {
+    assert(!this.#closed, 'the file must be open');
+    linux()?.prefetch(this.#descriptor, position, length);
+  }
+
   write(bytes: Uint8Array, position: number): Promise<void> {
     this.#begin();
     return new Promise<void>((resolve, reject) => {
@@ -179,6 +201,15 @@ class NodeDiskFile implements DiskFile {
     } catch (error) {
       throw diskError(error, this.path, 'write');
     }
+  }
+
+  startWriteBack(): void {
+    assert(!this.#closed, 'the file must be open');
+    const errno = linux()?.startWriteBack(this.#descriptor) ?? 0;
+    if (errno === 0) return;
+    // Linux reports a failed write-back only once, so a later sync would succeed.
+    const code = getSystemErrorName(-errno);
+    throw diskError(Object.assign(new Error(code), { code, errno: -errno }), this.path, 'write');
   }
 
   sync(): Promise<void> {
@@ -225,6 +256,36 @@ class NodeDiskFile implements DiskFile {
   }
 }
 
+/** How much an `UncachedFile` reads at a time. Clients' reads may have to wait for that much. */
+const UNCACHED_READ_BYTES = 256 * 1024;
+
+/** A file that is open for direct I/O, which transfers only whole pages, and only to aligned memory. */
+class UncachedFile extends NodeDiskFile {
+  readonly #descriptor: number;
+  readonly #aligned: Uint8Array;
+
+  constructor(path: string, descriptor: number, aligned: Uint8Array) {
+    super(path, descriptor);
+    this.#descriptor = descriptor;
+    this.#aligned = aligned;
+  }
+
+  override readSync(target: Uint8Array, position: number): number {
+    const aligned = this.#aligned;
+    let done = 0;
+    while (done < target.length) {
+      const skipped = (position + done) % PAGE_BYTES;
+      const start = position + done - skipped;
+      const count = guarded(this.path, 'read', () => readSync(this.#descriptor, aligned, 0, aligned.length, start));
+      if (count <= skipped) break;
+      const bytes = aligned.subarray(skipped, Math.min(count, skipped + target.length - done));
+      target.set(bytes, done);
+      done += bytes.length;
+    }
+    return done;
+  }
+}
+
 const flags = {
   read: constants.O_RDONLY,
   create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL,
@@ -237,6 +298,30 @@ export class NodeDisk implements Disk {
       path,
       guarded(path, mode === 'create' ? 'create' : 'open', () => openSync(path, flags[mode], FILE_MODE)),
     );
+  }
+
+  openForLookups(path: string): Promise<DiskFile> {
+    return new Promise((resolve, reject) => {
+      open(path, flags.read, (error, descriptor) => {
+        if (error !== null) {
+          reject(diskError(error, path, 'open'));
+          return;
+        }
+        linux()?.disableReadAhead(descriptor);
+        resolve(new NodeDiskFile(path, descriptor));
+      });
+    });
+  }
+
+  openUncached(path: string): DiskFile {
+    const aligned = linux()?.alignedBytes(UNCACHED_READ_BYTES);
+    try {
+      if (aligned !== undefined)
+        return new UncachedFile(path, openSync(path, flags.read | constants.O_DIRECT), aligned);
+    } catch {
+      // Not every file system offers direct I/O. An ordinary open reports any other failure.
+    }
+    return this.open(path, 'read');
   }
 
   exists(path: string): boolean {
@@ -283,18 +368,5 @@ export class NodeDisk implements Disk {
       const state = statfsSync(path);
       return state.bavail * state.bsize;
     });
-  }
-
-  fetchedBytes(): number {
-    let descriptor: number | undefined;
-    try {
-      descriptor = openSync('/proc/thread-self/io', constants.O_RDONLY);
-      const length = readSync(descriptor, PROC_TEXT, 0, PROC_TEXT.length, 0);
-      return Number(/^read_bytes: (\d+)$/m.exec(PROC_TEXT.toString('latin1', 0, length))?.[1] ?? Number.NaN);
-    } catch {
-      return Number.NaN;
-    } finally {
-      if (descriptor !== undefined) closeSync(descriptor);
-    }
   }
 }

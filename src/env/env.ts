@@ -68,9 +68,18 @@ export interface DiskFile {
   /** Reads up to `target.length` bytes at `position`; fewer only at the end of the file. */
   read(target: Uint8Array, position: number): Promise<number>;
   readSync(target: Uint8Array, position: number): number;
+  /**
+   * Fills `target` from the operating system's page cache, and never waits for a device. Returns false if it cannot, and
+   * then the device may already be reading, so that a `read` of the same bytes ends sooner.
+   */
+  readCached?(target: Uint8Array, position: number): boolean;
+  /** Starts to read a range into the page cache, and does not wait for it. */
+  prefetch?(position: number, length: number): void;
   /** Writes all of `bytes` at `position` or fails. `bytes` may be backed by a SharedArrayBuffer. */
   write(bytes: Uint8Array, position: number): Promise<void>;
   writeSync(bytes: Uint8Array, position: number): void;
+  /** Waits until the device has taken the previous write-back, and starts the next. It makes nothing durable. */
+  startWriteBack?(): void;
   /** fdatasync: resolves when content and length are durable. */
   sync(): Promise<void>;
   syncSync(): void;
@@ -82,6 +91,10 @@ export interface DiskFile {
 export interface Disk {
   /** `read`: must exist, not writable. `create`: must not exist. `write`: must exist, read and write. */
   open(path: string, mode: 'read' | 'create' | 'write'): DiskFile;
+  /** Opens a file in the background, for small reads at random positions. */
+  openForLookups?(path: string): Promise<DiskFile>;
+  /** Opens a file whose `readSync` reads from the device, and neither uses nor changes the page cache. */
+  openUncached?(path: string): DiskFile;
   exists(path: string): boolean;
   /** Names (not paths) in a directory, sorted. */
   list(directory: string): string[];
@@ -98,11 +111,6 @@ export interface Disk {
   syncDirectory(path: string): void;
   /** Free space on the disk of `path`, in bytes. */
   freeBytes(path: string): number;
-  /**
-   * Bytes that the calling thread's reads have fetched from a device so far, rather than from the operating system's
-   * cache; NaN or no method: unknown.
-   */
-  fetchedBytes?(): number;
 }
 
 /** A thread beside the event loop, only for work on files. Jobs run one after another. */

@@ -5,7 +5,7 @@ import { arch, constants, networkInterfaces, release, setPriority, totalmem, typ
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Machine } from '../run/machine.ts';
-import { readBootId, readThreadCpu } from '../env/boot.ts';
+import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
@@ -30,6 +30,7 @@ export function readMachine(supervisor: string, budgetBytes = 0): Machine {
     totalMemoryBytes: totalmem(),
     memoryLimitBytes,
     heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes),
+    fileLimit: readFileLimit(),
     bootId: readBootId(),
     memory() {
       const { rss, heapUsed, heapTotal, external } = process.memoryUsage();

@@ -13,7 +13,7 @@ export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
   return {
     memtableBytes: plan.memtableBytes,
     blockCacheBytes: plan.blockCacheBytes,
-    tailCacheBytes: plan.indexCacheBytes,
+    indexCacheBytes: plan.indexCacheBytes,
     sparse: { ...defaultSparseLimits, maxBytes: plan.otherCacheBytes * SPARSE_RANGES_PART },
   };
 }

@@ -18,6 +18,8 @@ export interface Machine {
   readonly memoryLimitBytes: number;
   /** The heap size at which V8 ends the process, or `memoryLimitBytes` if that is less. */
   readonly heapLimitBytes: number;
+  /** How many files and connections the process may have open; infinity if it is unknown. */
+  readonly fileLimit: number;
   /** Changes each time the machine starts; empty if the system has no such id. */
   readonly bootId: string;
   /** In bytes: the process, the JavaScript heap, and buffers outside of it. */
@@ -45,6 +47,7 @@ export const NO_MACHINE: Machine = {
   totalMemoryBytes: 0,
   memoryLimitBytes: Number.POSITIVE_INFINITY,
   heapLimitBytes: Number.POSITIVE_INFINITY,
+  fileLimit: Number.POSITIVE_INFINITY,
   bootId: 'none',
   memory: () => ({ residentBytes: 0, heapBytes: 0, heapTotalBytes: 0, externalBytes: 0 }),
   collect: () => {},

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { BlockCache, type CachedBlock } from '../../src/engine/table/block-cache.ts';
+import { BlockCache, type CachedBlock, type Slots } from '../../src/engine/table/block-cache.ts';
 import { TestTurns } from './table-fixture.ts';
 
 const BLOCK_BYTES = 1000;
@@ -9,17 +9,17 @@ const BLOCK_BYTES = 1000;
 interface Rig {
   readonly cache: BlockCache;
   readonly turns: TestTurns;
-  readonly slots: (CachedBlock | undefined)[];
+  readonly slots: Slots;
   /** Reads a block as a table does: true, it was there. */
   readonly read: (slot: number) => boolean;
 }
 
-function rig(budgetBlocks: number, slotCount = 10_000): Rig {
+function rig(budgetBlocks: number): Rig {
   const turns = new TestTurns();
   const cache = new BlockCache(budgetBlocks * (BLOCK_BYTES + 200), turns);
-  const slots = Array.from<CachedBlock | undefined>({ length: slotCount });
+  const slots: Slots = new Map();
   const read = (slot: number): boolean => {
-    const block = slots[slot];
+    const block = slots.get(slot);
     if (block?.bytes !== undefined) {
       block.touch();
       return true;
@@ -38,7 +38,7 @@ test('the cache keeps to its budget and holds what it says', () => {
       for (const slot of reads) {
         read(slot);
         assert.ok(cache.bytes <= cache.budgetBytes);
-        const held = slots.filter((block) => block?.bytes !== undefined);
+        const held = [...slots.values()].filter((block) => block?.bytes !== undefined);
         assert.equal(cache.bytes, held.length * (BLOCK_BYTES + 200));
         for (const [at, block] of slots.entries())
           if (block?.bytes !== undefined) assert.equal(block.bytes[0], at % 256);
@@ -56,7 +56,7 @@ test('blocks that are used again and again survive a long scan', () => {
     read(slot);
     if (slot % 20 === 0) for (let hot = 0; hot < 50; hot++) read(hot);
   }
-  const kept = slots.slice(0, 50).filter((block) => block?.bytes !== undefined).length;
+  const kept = [...slots.values()].filter((block) => block.slot < 50 && block.bytes !== undefined).length;
   assert.ok(kept >= 45, `${kept} of 50 kept`);
 });
 
@@ -64,16 +64,16 @@ test('a block that comes back soon after it was dropped is kept longer', () => {
   const { slots, read } = rig(50);
   read(7);
   for (let slot = 100; slot < 160; slot++) read(slot);
-  assert.equal(slots[7]?.bytes, undefined);
+  assert.equal(slots.get(7)?.bytes, undefined);
   read(7);
   for (let slot = 200; slot < 240; slot++) read(slot);
-  assert.ok(slots[7]?.bytes !== undefined);
+  assert.ok(slots.get(7)?.bytes !== undefined);
 });
 
 test('blocks stay until the second turn end after their load, whatever the budget', () => {
   const { cache, turns, slots } = rig(1);
   for (let slot = 0; slot < 10; slot++) cache.insert(slots, slot, new Uint8Array(BLOCK_BYTES));
-  const held = (): number => slots.filter((block) => block?.bytes !== undefined).length;
+  const held = (): number => [...slots.values()].filter((block) => block?.bytes !== undefined).length;
   assert.equal(held(), 10);
   turns.end();
   assert.equal(held(), 10);
@@ -86,9 +86,9 @@ test('blocks stay until the second turn end after their load, whatever the budge
 test('a block larger than the budget is held while it is pinned and then goes', () => {
   const { cache, turns, slots } = rig(2);
   cache.insert(slots, 3, new Uint8Array(1_000_000));
-  assert.ok(slots[3]?.bytes !== undefined);
+  assert.ok(slots.get(3)?.bytes !== undefined);
   for (let turn = 0; turn < 3; turn++) turns.end();
-  assert.equal(slots[3]?.bytes, undefined);
+  assert.equal(slots.get(3)?.bytes, undefined);
   assert.equal(cache.bytes, 0);
 });
 
@@ -99,7 +99,7 @@ test('memory of dropped blocks serves new ones, after the turn in which somebody
     assert.ok(frame !== undefined);
     frame.bytes.fill(slot);
     cache.insert(slots, slot, frame.bytes, frame);
-    return slots[slot] as CachedBlock;
+    return slots.get(slot) as CachedBlock;
   };
   const isIntact = ({ bytes, slot }: CachedBlock): boolean => bytes?.every((byte) => byte === slot % 256) ?? true;
   const seen = new Map<number, Uint8Array>();
@@ -111,7 +111,7 @@ test('memory of dropped blocks serves new ones, after the turn in which somebody
     for (const earlier of [slot, slot - 1, slot - 4]) {
       assert.ok(earlier < 0 || seen.get(earlier)?.every((byte) => byte === earlier % 256));
     }
-    for (const each of slots) assert.ok(each === undefined || isIntact(each));
+    for (const each of slots.values()) assert.ok(isIntact(each));
   }
   for (let turn = 0; turn < 4; turn++) turns.end();
   assert.ok(cache.evictions >= 150);
@@ -125,7 +125,7 @@ test('a block that somebody stands in stays, and goes when he has left', () => {
   const frame = cache.frameFor(BLOCK_BYTES);
   assert.ok(frame !== undefined);
   cache.insert(slots, 9000, frame.bytes.fill(7), frame);
-  const block = slots[9000] as CachedBlock;
+  const block = slots.get(9000) as CachedBlock;
   cache.hold(block);
   for (let slot = 0; slot < 50; slot++) read(slot);
   assert.ok(block.bytes?.every((byte) => byte === 7));
@@ -137,17 +137,16 @@ test('a block that somebody stands in stays, and goes when he has left', () => {
 
 test('the blocks of a table that is gone are not counted any more', () => {
   const { cache, slots, read } = rig(20);
-  const others: (CachedBlock | undefined)[] = [undefined, undefined];
+  const others: Slots = new Map();
   for (let slot = 0; slot < 10; slot++) read(slot);
   cache.insert(others, 1, new Uint8Array(BLOCK_BYTES));
   cache.drop(slots);
   assert.equal(cache.bytes, BLOCK_BYTES + 200);
-  assert.equal(slots.length, 0);
+  assert.equal(slots.size, 0);
   const more = rig(20);
   for (let slot = 0; slot < 60; slot++) more.read(slot);
   more.cache.drop(more.slots);
   assert.equal(more.cache.bytes, 0);
-  more.slots.length = 100;
   for (let slot = 0; slot < 60; slot++) more.read(slot);
   assert.ok(more.cache.bytes > 0 && more.cache.bytes <= more.cache.budgetBytes);
 });

@@ -19,10 +19,10 @@ test('a filter never denies a key that it holds', () => {
       fc.nat(20),
       (keys, bits) => {
         const filter = filterOf(keys, bits + 1);
-        assert.ok(isFilter(0, filter.length));
+        assert.ok(isFilter(filter));
         const moved = new Uint8Array(filter.length + 3);
         moved.set(filter, 3);
-        for (const key of keys) assert.ok(mayContain(moved, 3, moved.length, hashKey(key, 0, key.length)));
+        for (const key of keys) assert.ok(mayContain(moved.subarray(3), hashKey(key, 0, key.length)));
       },
     ),
   );
@@ -39,7 +39,7 @@ for (const [bits, most] of [
     let passed = 0;
     for (let i = 0; i < 50_000; i++) {
       const absent = utf8(`user:${i + 20_000}`);
-      if (mayContain(filter, 0, filter.length, hashKey(absent, 0, absent.length))) passed++;
+      if (mayContain(filter, hashKey(absent, 0, absent.length))) passed++;
     }
     assert.ok(passed / 50_000 <= most, `${passed} of 50000 passed`);
     assert.ok(passed > 0, 'the measurement measures something');

@@ -13,7 +13,7 @@ import { fromWire } from '../../src/engine/compaction/table-wire.ts';
 import { Version } from '../../src/engine/manifest/version.ts';
 import { VersionReader } from '../../src/engine/manifest/version-reader.ts';
 import { WriteBatch } from '../../src/engine/log/write-batch.ts';
-import { hashKey, mayContain } from '../../src/engine/table/bloom-filter.ts';
+import { hashKey } from '../../src/engine/table/bloom-filter.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 import { LevelModel } from './level-model.ts';
 import { directory, openCache, walk } from './table-fixture.ts';
@@ -144,13 +144,12 @@ test('the owner’s prefixes are in the filter', async () => {
   const { cache } = openCache(disk);
   const table = cache.table(fromWire(result.added[0] ?? assert.fail('a table')));
   await cache.load(table, table.missing);
-  const tail = table.tail ?? assert.fail('a tail');
   for (const [prefix, held] of [
     ['k0', true],
     ['k2', true],
     ['k1', false],
     ['k9', false],
   ] as const) {
-    assert.equal(mayContain(tail.bytes, tail.filterStart, tail.filterEnd, hashKey(utf8(prefix), 0, 2)), held, prefix);
+    assert.equal(table.mayContain(hashKey(utf8(prefix), 0, 2)), held, prefix);
   }
 });

@@ -127,9 +127,10 @@ test('a table with many blocks has an index of two levels', async () => {
     assert.ok(misses <= 3, 'a look-up misses at most tail, partition and block');
     assert.deepEqual(table.hitBlock.slice(hit.valueStart, hit.valueEnd), list[i]?.value);
   }
-  assert.ok(table.tail?.twoLevel === true && table.partitions.length >= 4);
+  const summary = table.summary();
+  assert.ok(summary?.top !== undefined && summary.top.count >= 4);
   const beyond = utf8('zzz');
-  assert.equal(table.locate(table.tail, beyond, 0, beyond.length), table.tail.blockCount);
+  assert.equal(table.locate(summary, beyond, 0, beyond.length), summary.blockCount);
 });
 
 test('range tombstones widen the bounds and come back', () => {
@@ -230,7 +231,7 @@ test('a value of many blocks stands alone, so that its neighbours are read witho
   const { cache } = openCache(disk);
   const table = cache.table(meta);
   await cache.load(table, table.missing);
-  assert.equal(table.tail?.blockCount, 3);
+  assert.equal(table.summary()?.blockCount, 3);
   await cache.load(table, 0);
   assert.ok(cache.blocks.bytes < 1000);
 });

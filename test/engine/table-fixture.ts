@@ -96,7 +96,7 @@ export function openCache(disk: MemoryDisk, budgets?: CacheBudgets): TestCache {
     timers: turns,
     blockCacheBytes: budgets?.blocks ?? 1 << 20,
     scrubBlocks: true,
-    tailCacheBytes: budgets?.tails ?? 1 << 20,
+    indexCacheBytes: budgets?.tails ?? 1 << 20,
     maxOpenFiles: budgets?.files ?? 16,
     prefix: budgets?.prefix,
     onDamage: (meta, error) => damaged.push(`${meta.number}: ${error.message}`),

@@ -102,7 +102,7 @@ test('with caches too small for anything every key is still found, many at a tim
   assert.ok(disk.openFiles <= 1);
   for (let i = 0; i < 4; i++) turns.end();
   assert.equal(cache.blocks.bytes, 0);
-  assert.ok(cache.tailBytes < 4000, 'at most the tail that was used last');
+  assert.equal(cache.indexes.bytes, 0);
 });
 
 test('a walk reads ahead', async () => {
@@ -263,7 +263,7 @@ test('a walk over one prefix reads no block of a table whose filter has none of 
   assert.equal(disk.reads, 3, 'the tails');
   assert.equal(await within('c', false), 50);
   assert.equal(await within('c', true), 50);
-  assert.ok(cache.table(metas[0] as TableMeta).blocks.every((block) => block === undefined));
+  assert.equal(cache.table(metas[0] as TableMeta).blocks.size, 0);
   const other = openCache(disk, { prefix: { ...slashPrefix, name: 'another rule' } });
   const unsure = new VersionReader(reader.version, other.cache);
   const [lower, upper] = [utf8('key/b/'), utf8('key/b0')];

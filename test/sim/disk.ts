@@ -216,6 +216,11 @@ export class SimDisk {
     return Math.round(typical * this.faults.slowness * outlier * (0.2 + 1.6 * this.#random.next()));
   }
 
+  /** Whether a read misses the page cache. The slower the disk, the more reads do, and all of them at 40 times. */
+  missesPageCache(): boolean {
+    return this.faults.slowness > 1 && this.#random.chance(this.faults.slowness / 40);
+  }
+
   /** Whether an asynchronous write takes its bytes when it is asked for or when it ends: both are allowed. */
   capturesEarly(): boolean {
     return this.#random.chance(0.5);

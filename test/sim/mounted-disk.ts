@@ -131,6 +131,10 @@ class SimFile implements DiskFile {
     return this.#now('read', () => this.#read(target, position));
   }
 
+  readCached(target: Uint8Array, position: number): boolean {
+    return !this.#disk.missesPageCache() && this.readSync(target, position) === target.length;
+  }
+
   write(bytes: Uint8Array, position: number): Promise<void> {
     this.#requireWritable();
     if (!this.#disk.capturesEarly()) {

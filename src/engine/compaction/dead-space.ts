@@ -20,9 +20,8 @@
 import type { Log, Timer, Timers } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import { LEVELS, type Placed, totalBytes, type Version } from '../manifest/version.ts';
-import { hashKey, mayContain } from '../table/bloom-filter.ts';
+import { hashKey } from '../table/bloom-filter.ts';
 import type { TableMeta } from '../table/format.ts';
-import { MISSING_TAIL } from '../table/reader.ts';
 import { isDead, MEMTABLES, needsFlush, planReclaim, tablesToCompact } from './reclaim-plan.ts';
 import type { ReclaimLimits, Sample, SampledTable } from './reclaim-plan.ts';
 import type { Tree } from './tree.ts';
@@ -210,10 +209,11 @@ export class DeadSpace {
     const { cache } = this.#deps.tree;
     const table = cache.table(meta);
     if (table.damage !== undefined) return false;
-    if (table.tail === undefined) await cache.load(table, MISSING_TAIL);
-    const { tail } = table;
-    if (tail === undefined || tail.filterEnd === 0) return false;
-    return mayContain(tail.bytes, tail.filterStart, tail.filterEnd, hashKey(key, 0, key.length));
+    const hash = hashKey(key, 0, key.length);
+    // The summary and a page of the filter may be missing. If they are evicted again at once, the record counts as live.
+    for (let loads = 0; loads < 2 && table.mayContain(hash) === undefined; loads++)
+      await cache.load(table, table.missing);
+    return (table.summary()?.filterLines ?? 0) > 0 && table.mayContain(hash) === true;
   }
 
   #checkOpen(): void {

@@ -62,7 +62,7 @@ export type TreeOptions = {
   readonly picker: PickerOptions;
   readonly compactionBytesPerSecond: number;
   readonly blockCacheBytes: number;
-  readonly tailCacheBytes: number;
+  readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
   readonly scrubBlocks?: boolean;
   readonly prefix: KeyPrefix | undefined;

@@ -31,6 +31,12 @@ const MIN_EXTENSION_BYTES = 1 << 12;
 
 const PAGE_BYTES = 4096;
 
+/**
+ * A write to a part of a page that is not in the page cache waits until the device has read that page. So the old
+ * contents of a reused file are prefetched, between one and two steps ahead of the writes.
+ */
+const PREFETCH_STEP_BYTES = 256 * 1024;
+
 /** Unused files kept for later memtables; more are deleted. */
 const MAX_FREE_FILES = 3;
 
@@ -56,6 +62,8 @@ export class WalFile {
   durable = 0;
   /** Length of the file, all of it allocated on the disk. */
   secured: number;
+  /** Offset up to which it was prefetched. */
+  prefetched = 0;
 
   constructor(file: DiskFile, arena: Arena, secured: number) {
     this.file = file;
@@ -329,6 +337,7 @@ export class Wal {
         this.secure(walFile, end);
         this.#writeOver(walFile, from, end);
         walFile.written = end;
+        if (walFile.prefetched < end + PREFETCH_STEP_BYTES) this.#prefetch(walFile);
         this.writtenBytes += end - from;
         if (this.#policy !== 'always') this.durableSequence = lastSequence;
       }
@@ -339,6 +348,14 @@ export class Wal {
     queue.length = 0;
     this.#wakeWriteWaiters();
     return true;
+  }
+
+  #prefetch(walFile: WalFile): void {
+    const from = Math.max(walFile.prefetched, walFile.written);
+    walFile.prefetched = walFile.written + 2 * PREFETCH_STEP_BYTES;
+    walFile.file.prefetch?.(from, walFile.prefetched - from);
+    // The next file gets its first write in the tick in which it is started.
+    this.#free.at(-1)?.prefetch?.(0, PAGE_BYTES);
   }
 
   /**

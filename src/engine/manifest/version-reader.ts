@@ -13,7 +13,7 @@ import { MergeIterator, NO_RECORDS, type MergeInput } from '../cursor/merge-iter
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Source } from '../cursor/source.ts';
 import type { TableMeta } from '../table/format.ts';
-import { MISSING_TAIL, tableAnswer, type Table } from '../table/reader.ts';
+import { tableAnswer, type Table } from '../table/reader.ts';
 import { Found, lookup, type Lookup } from '../store.ts';
 import type { TableCache } from '../table/cache.ts';
 import { TableSource } from '../table/source.ts';
@@ -135,7 +135,7 @@ export class VersionReader {
         await this.#cache.load(table, missing);
         holds.push(this.#cache.hold(table, missing));
         // The next round of this loop finds the block, and so will the reader: neither is a cache hit.
-        if (missing !== MISSING_TAIL) this.#cache.looks++;
+        if (missing >= 0) this.#cache.looks++;
       }
     } finally {
       for (const letGo of holds) letGo();

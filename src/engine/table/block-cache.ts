@@ -1,7 +1,7 @@
 /**
- * The block cache: decoded blocks of all tables within one budget of bytes.
+ * A cache of decoded blocks of all tables, within one budget of bytes.
  *
- * Blocks hang in arrays of their tables, by ordinal, so a hit is two array reads and no hashing. What stays is decided
+ * Each table has a map of its cached blocks, so a block that is not cached takes no memory. What stays is decided
  * by S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", SOSP 2023): a new block enters a small
  * queue of a tenth of the budget; only if it is hit twice before it has passed through does it move to the main queue,
  * where hits give it further rounds. So a scan, which touches a block once, washes through the small queue only. A
@@ -17,7 +17,6 @@
 import type { Timers } from '../../env/env.ts';
 import { BlockFrames } from './block-frames.ts';
 import type { Frame } from './block-frames.ts';
-import type { KeyIndex } from './key-index.ts';
 
 /** Memory of a block besides its contents. */
 const OVERHEAD_BYTES = 200;
@@ -37,13 +36,21 @@ const PROMOTING_FREQUENCY = 2;
 const place = { NOWHERE: 0, SMALL: 1, MAIN: 2, GHOST: 3 } as const;
 type Place = (typeof place)[keyof typeof place];
 
+/** The cached blocks and the ghosts of one table, by their numbers. */
+export type Slots = Map<number, CachedBlock>;
+
+/** An object that was made from a block, and is cached with it. */
+export interface Decoded {
+  /** Its memory, without the bytes of the block. */
+  readonly extraBytes: number;
+}
+
 export class CachedBlock {
   /** Undefined in a ghost. */
   bytes: Uint8Array | undefined = undefined;
   /** The frame that holds `bytes`. Undefined if they have memory of their own. */
   frame: Frame | undefined = undefined;
-  /** The block as an index, where it is a partition of one. */
-  index: KeyIndex | undefined = undefined;
+  decoded: Decoded | undefined = undefined;
   /** Hits since the block entered its queue, at most 3. */
   frequency = 0;
   place: Place = place.NOWHERE;
@@ -51,10 +58,10 @@ export class CachedBlock {
   /** Number of readers that are positioned in this block, or will need it once they have loaded other data. */
   holds = 0;
   next: CachedBlock | undefined = undefined;
-  readonly slots: (CachedBlock | undefined)[];
+  readonly slots: Slots;
   readonly slot: number;
 
-  constructor(slots: (CachedBlock | undefined)[], slot: number) {
+  constructor(slots: Slots, slot: number) {
     this.slots = slots;
     this.slot = slot;
   }
@@ -66,7 +73,7 @@ export class CachedBlock {
   get size(): number {
     if (this.bytes === undefined) return 0;
     const bytes = this.frame === undefined ? this.bytes.length : this.frame.slab.frameBytes;
-    return bytes + (this.index === undefined ? 0 : this.index.extraBytes) + OVERHEAD_BYTES;
+    return bytes + (this.decoded?.extraBytes ?? 0) + OVERHEAD_BYTES;
   }
 }
 
@@ -153,19 +160,19 @@ export class BlockCache {
   }
 
   /**
-   * Adds the contents of slots[slot], pinned, and makes room for them. `frame`: holds `bytes`, if they are in one.
+   * Adds the contents of a slot, pinned, and makes room for them. `frame`: holds `bytes`, if they are in one.
    * Requires: the block is not cached.
    */
-  insert(slots: (CachedBlock | undefined)[], slot: number, bytes: Uint8Array, frame?: Frame, index?: KeyIndex): void {
-    const before = slots[slot];
+  insert(slots: Slots, slot: number, bytes: Uint8Array, frame?: Frame, decoded?: Decoded): void {
+    const before = slots.get(slot);
     const wasGhost = before?.place === place.GHOST;
     // The ghost stays linked in its queue, so a block that returns needs a new entry.
     if (wasGhost) before.place = place.NOWHERE;
     const entry = new CachedBlock(slots, slot);
     entry.bytes = bytes;
     entry.frame = frame;
-    entry.index = index;
-    slots[slot] = entry;
+    entry.decoded = decoded;
+    slots.set(slot, entry);
     this.#pin(entry);
     this.#enter(entry, wasGhost ? place.MAIN : place.SMALL);
     this.misses++;
@@ -188,15 +195,15 @@ export class BlockCache {
   }
 
   /** Drops all blocks of a table that is gone. */
-  drop(slots: (CachedBlock | undefined)[]): void {
-    for (const block of slots) {
-      if (block === undefined || block.bytes === undefined) continue;
+  drop(slots: Slots): void {
+    for (const block of slots.values()) {
+      if (block.bytes === undefined) continue;
       const queue = block.place === place.SMALL ? this.#small : this.#main;
       queue.bytes -= block.size;
       this.#empty(block);
       block.place = place.NOWHERE;
     }
-    slots.length = 0;
+    slots.clear();
   }
 
   #enter(block: CachedBlock, where: Place): void {
@@ -214,7 +221,7 @@ export class BlockCache {
     }
     while (this.#ghosts.count > this.#main.count + this.#small.count) {
       const ghost = this.#ghosts.shift();
-      if (ghost?.place === place.GHOST && ghost.slots[ghost.slot] === ghost) ghost.slots[ghost.slot] = undefined;
+      if (ghost?.place === place.GHOST && ghost.slots.get(ghost.slot) === ghost) ghost.slots.delete(ghost.slot);
     }
   }
 
@@ -249,7 +256,7 @@ export class BlockCache {
     this.#empty(block);
     this.evictions++;
     block.place = place.NOWHERE;
-    block.slots[block.slot] = undefined;
+    block.slots.delete(block.slot);
     return false;
   }
 
@@ -267,7 +274,7 @@ export class BlockCache {
     const { frame } = block;
     block.bytes = undefined;
     block.frame = undefined;
-    block.index = undefined;
+    block.decoded = undefined;
     // If the table is dropped while a reader is in its block, the frame is left to the garbage collector.
     if (frame === undefined || block.holds > 0) return;
     this.#leaving.push(frame);

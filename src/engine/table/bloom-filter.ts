@@ -11,9 +11,7 @@
  * where g is `remix(h)`. With 10 bits a key and k = 6 about 1.1 % of absent keys are taken for present.
  */
 
-import { assert } from '../../util/assert.ts';
-
-const LINE_BYTES = 64;
+export const LINE_BYTES = 64;
 
 /** 10 bits a key: one absent key in about 90 costs a block read; each bit more costs a tenth more memory. */
 export const DEFAULT_BITS_PER_KEY = 10;
@@ -60,7 +58,7 @@ export function buildFilter(hashes: Uint32Array, count: number, bitsPerKey: numb
   filter[lines * LINE_BYTES] = bitsSet;
   for (let i = 0; i < count; i++) {
     const hash = hashes[i] as number;
-    const line = Math.floor((hash * lines) / 0x1_0000_0000) * LINE_BYTES;
+    const line = lineOffset(hash, lines);
     let bits = remix(hash);
     for (let bit = 0; bit < bitsSet; bit++) {
       bits = Math.imul(bits, STEP);
@@ -71,22 +69,28 @@ export function buildFilter(hashes: Uint32Array, count: number, bitsPerKey: numb
   return filter;
 }
 
-/** Returns false if no key with this hash was added to filter[start, end). */
-export function mayContain(filter: Uint8Array, start: number, end: number, hash: number): boolean {
-  const lines = (end - start - 1) / LINE_BYTES;
-  const line = start + Math.floor((hash * lines) / 0x1_0000_0000) * LINE_BYTES;
-  const bitsSet = filter[end - 1] as number;
+/** The offset of the line of this hash, in a filter with so many lines. */
+export function lineOffset(hash: number, lines: number): number {
+  return Math.floor((hash * lines) / 0x1_0000_0000) * LINE_BYTES;
+}
+
+/** Returns false if no key with this hash was added to the line that begins at bytes[line]. */
+export function lineMayContain(bytes: Uint8Array, line: number, bitsSet: number, hash: number): boolean {
   let bits = remix(hash);
   for (let bit = 0; bit < bitsSet; bit++) {
     bits = Math.imul(bits, STEP);
-    if (((filter[line + (bits >>> 26)] as number) & (1 << ((bits >>> 23) & 7))) === 0) return false;
+    if (((bytes[line + (bits >>> 26)] as number) & (1 << ((bits >>> 23) & 7))) === 0) return false;
   }
   return true;
 }
 
+/** Returns false if no key with this hash was added to the filter. */
+export function mayContain(filter: Uint8Array, hash: number): boolean {
+  const last = filter.length - 1;
+  return lineMayContain(filter, lineOffset(hash, last / LINE_BYTES), filter[last] as number, hash);
+}
+
 /** Whether these bytes have the shape of a filter. */
-export function isFilter(start: number, end: number): boolean {
-  const bytes = end - start;
-  assert(bytes >= 0, 'a range');
-  return bytes > LINE_BYTES && (bytes - 1) % LINE_BYTES === 0;
+export function isFilter({ length }: Uint8Array): boolean {
+  return length > LINE_BYTES && (length - 1) % LINE_BYTES === 0;
 }

@@ -1,31 +1,34 @@
 /**
- * The table cache: a `Table` for every live table, a bounded number of open files, and a memory budget for tails
- * (filters and indexes). It loads what readers missed.
+ * The table cache: a `Table` for every live table, and the loading of the parts that readers have missed.
  *
- * Invariants: there is one `Table` per number; concurrent loads of the same thing are one read; `tailBytes` is the sum
- * over the tables whose tail is in memory. Tails are evicted by the clock algorithm; a tail that was just loaded stays
- * until the second tick end, even over budget.
+ * Data blocks go into the block cache. Summaries and the pages of filters and indexes go into the index cache, so that
+ * reads of cold data do not evict them. A part is read on the event loop only if the operating system has it in its
+ * page cache, and in the background otherwise.
+ *
+ * Invariants: there is one `Table` per number; concurrent loads of the same part are one read; nothing enters a cache
+ * before its checksum has been verified.
  */
 
-import type { Clock, Disk, DiskFile, Timers } from '../../env/env.ts';
+import type { Disk, Timers } from '../../env/env.ts';
 import { DiskError } from '../../env/env.ts';
+import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { BlockCache } from './block-cache.ts';
 import type { Frame } from './block-frames.ts';
 import { EngineError, isCorruption } from '../engine-error.ts';
 import { KeyIndex } from './key-index.ts';
-import { MAX_BYTES_NOW, ReadPace } from './read-pace.ts';
-import { openPiece, PARTITION_BLOCKS, tableDamage, tablePath, type TableMeta } from './format.ts';
+import { openPiece, tableDamage, type Handle, type TableMeta } from './format.ts';
+import { OpenFiles } from './open-files.ts';
 import type { KeyPrefix } from './writer.ts';
-import { MISSING_TAIL, parseTail, Table, type TableTail } from './reader.ts';
+import { filterPart, indexPart, pageOfPart, SUMMARY_PART, Table } from './reader.ts';
+import { filterPages, TableSummary } from './summary.ts';
+import { parseTail } from './tail.ts';
 
 export interface TableCacheOptions {
   readonly disk: Disk;
   readonly directory: string;
-  /** Without a clock no read blocks the event loop (read-pace.ts). */
-  readonly clock?: Clock;
   readonly timers: Pick<Timers, 'atTurnEnd'>;
   readonly blockCacheBytes: number;
-  readonly tailCacheBytes: number;
+  readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
   /** For tests: overwrites the memory of evicted blocks, to catch readers that still use them. */
   readonly scrubBlocks?: boolean;
@@ -38,55 +41,50 @@ export interface TableCacheOptions {
 /** How often data that looks damaged is read again before its table counts as damaged. */
 const READ_ATTEMPTS = 3;
 
-export const defaultTableCacheOptions = {
-  blockCacheBytes: 128 << 20,
-  // Enough for filters and indexes of about 250 million keys; memory is used only as needed. If they do not fit,
-  // nearly every look-up loads one: with 128 MiB a get over 16 GB of small records took 110 µs instead of 4.
-  tailCacheBytes: 512 << 20,
-  maxOpenFiles: 512,
-};
+export const defaultTableCacheOptions = { blockCacheBytes: 128 << 20, indexCacheBytes: 192 << 20, maxOpenFiles: 512 };
 
 /** Buffers kept for blocks that are read ahead: with new memory for each read a scan would set off one full garbage collection after another. */
 const SPARE_BUFFERS = 8;
 
-/** Something to be read: bytes [offset, offset + length) of a table's file, and who receives them. */
-interface Piece {
-  readonly offset: number;
-  readonly length: number;
-  /** For `blocks`, the cache keeps copies. For the other kinds it keeps the buffer itself. */
-  readonly kind: 'block' | 'blocks' | 'index';
-  /**
-   * `count`: how many bytes were read. `frame`: the memory of `bytes`, if it is a frame; returns true if it keeps
-   * that. Throws `corruption`.
-   */
-  take(bytes: Uint8Array, count: number, frame: Frame | undefined): boolean;
+/** Even the page cache takes time: one read on the event loop, and all reads of one tick, copy at most this much. */
+const MAX_BYTES_NOW = 64 * 1024;
+const MAX_TURN_BYTES = 4 << 20;
+
+/** One read from a table's file. */
+interface Read extends Handle {
+  readonly part: number;
+  /** If the read has several data blocks: where each of them ends in the file. */
+  readonly ends?: readonly number[];
+  /** For a page of the filter: the summary that has its checksum. */
+  readonly summary?: TableSummary;
 }
 
 export class TableCache {
   readonly blocks: BlockCache;
-  readonly pace: ReadPace;
-  tailBytes = 0;
+  readonly indexes: BlockCache;
+  /** The numbers of reads on the event loop, of reads in the background, and of tails that were read. */
+  readsNow = 0;
+  backgroundReads = 0;
   tailLoads = 0;
   /** Uses of blocks that only load them for other readers. */
   looks = 0;
   readonly #options: TableCacheOptions;
   readonly #tables = new Map<number, Table>();
-  /** In the order of their last use, once half of the allowed files are open. */
-  readonly #files = new Map<number, DiskFile>();
+  readonly #files: OpenFiles;
   readonly #loading = new Map<string, Promise<void>>();
   readonly #spare: ArrayBufferLike[] = [];
-  /** Tables with a tail, and the position of the clock's hand. */
-  #withTail: Table[] = [];
-  #hand = 0;
-  #turn = 0;
-  #turnsToCount = 0;
   /** Uses of blocks of tables that were forgotten. */
   #forgottenUses = 0;
+  #turnBytes = 0;
+  readonly #newTurn = (): void => {
+    this.#turnBytes = 0;
+  };
 
   constructor(options: TableCacheOptions) {
     this.#options = options;
     this.blocks = new BlockCache(options.blockCacheBytes, options.timers, options.scrubBlocks);
-    this.pace = new ReadPace(options.clock, options.timers, options.disk);
+    this.indexes = new BlockCache(options.indexCacheBytes, options.timers, options.scrubBlocks);
+    this.#files = new OpenFiles(options.disk, options.directory, options.maxOpenFiles);
   }
 
   get prefix(): KeyPrefix | undefined {
@@ -94,7 +92,7 @@ export class TableCache {
   }
 
   get openFiles(): number {
-    return this.#files.size;
+    return this.#files.count;
   }
 
   /** Reads of blocks that found them in memory. Reading a block again after loading it is not a hit. */
@@ -118,12 +116,11 @@ export class TableCache {
     const table = this.#tables.get(number);
     if (table === undefined) return;
     this.#tables.delete(number);
+    table.isForgotten = true;
     this.#forgottenUses += table.uses;
-    this.#dropTail(table);
     this.blocks.drop(table.blocks);
-    this.blocks.drop(table.partitions);
-    this.#files.get(number)?.close();
-    this.#files.delete(number);
+    this.indexes.drop(table.pages);
+    this.#files.close(table);
   }
 
   close(): void {
@@ -131,142 +128,166 @@ export class TableCache {
   }
 
   /**
-   * Loads what was missing (`Table.missing`), with up to `readAheadBytes` of what follows. Rejects with `corruption`
-   * if it is damaged, and with a `DiskError` if it cannot be read.
+   * Loads a part (`Table.missing`) in the background, with up to `readAheadBytes` of the blocks that follow it. Rejects
+   * with `corruption` if it is damaged, and with a `DiskError` if it cannot be read.
    */
-  load(table: Table, missing: number, readAheadBytes = 0): Promise<void> {
+  load(table: Table, part: number, readAheadBytes = 0): Promise<void> {
     if (table.damage !== undefined) return Promise.reject(table.damage);
-    const name = `${table.meta.number}:${missing}`;
+    const name = `${table.meta.number}:${part}`;
     const running = this.#loading.get(name);
     if (running !== undefined) return running;
-    const load = this.#loadOne(table, missing, readAheadBytes).finally(() => this.#loading.delete(name));
+    const load = this.#loadInBackground(table, part, readAheadBytes).finally(() => this.#loading.delete(name));
     this.#loading.set(name, load);
     return load;
   }
 
-  /** Keeps what a load has read until the returned function is called, for a reader that needs several loads. */
-  hold(table: Table, missing: number): () => void {
-    if (missing === MISSING_TAIL) {
-      table.tailHolds++;
-      return () => {
-        table.tailHolds--;
-        this.#pinTail(table);
-      };
-    }
-    const block = missing < MISSING_TAIL ? table.partitions[-2 - missing] : table.blocks[missing];
-    if (block === undefined) return () => {};
-    this.blocks.hold(block);
-    return () => this.blocks.letGo(block);
+  /** Keeps a part in its cache until the returned function is called, for a reader that needs several loads. */
+  hold(table: Table, part: number): () => void {
+    const cached = table.peek(part);
+    if (cached === undefined) return () => {};
+    const cache = this.#cacheOf(part);
+    cache.hold(cached);
+    return () => cache.letGo(cached);
   }
 
-  async #loadOne(table: Table, missing: number, readAheadBytes: number): Promise<void> {
-    for (let attempt = 1; ; attempt++) {
-      const piece = this.#pieceFor(table, missing, readAheadBytes);
-      if (piece === undefined) return;
-      const frame = piece.kind === 'block' ? this.blocks.frameFor(piece.length) : undefined;
-      const bytes = frame?.bytes ?? this.#memoryFor(piece);
-      let taken = false;
-      try {
-        taken = piece.take(bytes, await this.#file(table.meta.number).read(bytes, piece.offset), frame);
-        return;
-      } catch (error) {
-        this.#judge(table, error, attempt);
-      } finally {
-        if (!taken) this.#release(piece, bytes, frame);
+  async #loadInBackground(table: Table, part: number, readAheadBytes: number): Promise<void> {
+    let failures = 0;
+    let letGo: (() => void) | undefined;
+    try {
+      while (!table.isForgotten && table.peek(part) === undefined) {
+        const read = nextRead(table, part, readAheadBytes);
+        const frame = this.#frameFor(read);
+        const bytes = frame?.bytes ?? this.#memoryFor(read);
+        try {
+          this.backgroundReads++;
+          const count = await this.#files.read(table, bytes, read.offset);
+          if (count < bytes.length)
+            throw tableDamage(table.meta.number, read.offset, `the file ends after ${count} of ${bytes.length} bytes`);
+          this.#insertRead(table, read, bytes, frame);
+          // The summary must not be evicted while the page of the index is read, or the load might never end.
+          if (read.part === SUMMARY_PART && part >= 0) letGo ??= this.hold(table, SUMMARY_PART);
+        } catch (error) {
+          this.#judge(table, error, ++failures);
+        } finally {
+          this.#release(table, read, bytes, frame);
+        }
       }
+    } finally {
+      letGo?.();
     }
   }
 
   /**
-   * Like `load`, but blocking, if reads are fast at present (read-pace.ts). Returns false if nothing was done. Throws
-   * where `load` rejects.
+   * Like `load`, but on the event loop, if that needs no device. Returns false if the caller must use `load`, which
+   * also deals with any failure. Throws `corruption` if the table is known to be damaged.
    */
-  loadNow(table: Table, missing: number, readAheadBytes = 0): boolean {
-    const startUs = this.pace.begin();
-    if (startUs < 0 || this.#tables.get(table.meta.number) !== table) return false;
+  loadNow(table: Table, part: number, readAheadBytes = 0): boolean {
+    if (table.isForgotten) return false;
     if (table.damage !== undefined) throw table.damage;
-    if (missing >= 0 && readAheadBytes === 0 && this.#readBlock(table, missing)) {
-      this.pace.end(startUs);
-      return true;
-    }
-    for (let attempt = 1; ; attempt++) {
-      const piece = this.#pieceFor(table, missing, readAheadBytes);
-      if (piece === undefined) return true;
-      if (piece.length > MAX_BYTES_NOW) return false;
-      const frame = piece.kind === 'block' ? this.blocks.frameFor(piece.length) : undefined;
-      const bytes = frame?.bytes ?? this.#memoryFor(piece);
-      let taken = false;
+    for (;;) {
+      const read = nextRead(table, part, readAheadBytes);
+      if (read.length > MAX_BYTES_NOW || this.#turnBytes >= MAX_TURN_BYTES) return false;
+      const frame = this.#frameFor(read);
+      const bytes = frame?.bytes ?? this.#memoryFor(read);
       try {
-        taken = piece.take(bytes, this.#file(table.meta.number).readSync(bytes, piece.offset), frame);
-        this.pace.end(startUs);
-        return true;
+        if (!this.#files.readCached(table, bytes, read.offset)) return false;
+        this.#insertRead(table, read, bytes, frame);
       } catch (error) {
-        this.#judge(table, error, attempt);
+        if (error instanceof DiskError || isCorruption(error)) return false;
+        throw error;
       } finally {
-        if (!taken) this.#release(piece, bytes, frame);
+        this.#release(table, read, bytes, frame);
       }
+      this.readsNow++;
+      if (this.#turnBytes === 0) this.#options.timers.atTurnEnd(this.#newTurn);
+      this.#turnBytes += read.length;
+      if (read.part === part) return true;
     }
   }
 
-  #memoryFor({ kind, length }: Piece): Uint8Array {
-    const spare = kind === 'blocks' ? this.#spare.pop() : undefined;
+  #cacheOf(part: number): BlockCache {
+    return part < 0 ? this.indexes : this.blocks;
+  }
+
+  /** A part that is cached as it was read is read straight into a frame of its cache. */
+  #frameFor({ part, length, ends }: Read): Frame | undefined {
+    return part === SUMMARY_PART || ends !== undefined ? undefined : this.#cacheOf(part).frameFor(length);
+  }
+
+  #memoryFor({ length, ends }: Read): Uint8Array {
+    const spare = ends === undefined ? undefined : this.#spare.pop();
     return spare !== undefined && spare.byteLength >= length
       ? new Uint8Array(spare, 0, length)
       : new Uint8Array(length);
   }
 
-  /** A read is over. `frame`: one that no block has taken. */
-  #release({ kind }: Piece, bytes: Uint8Array, frame: Frame | undefined): void {
-    if (frame !== undefined) this.blocks.giveBack(frame);
-    else if (kind === 'blocks' && this.#spare.length < SPARE_BUFFERS) this.#spare.push(bytes.buffer);
+  /** Gives back the memory of a read that has ended, unless a cache has kept it. */
+  #release(table: Table, { part, ends }: Read, bytes: Uint8Array, frame: Frame | undefined): void {
+    if (frame !== undefined && table.peek(part)?.frame !== frame) this.#cacheOf(part).giveBack(frame);
+    if (ends !== undefined && this.#spare.length < SPARE_BUFFERS) this.#spare.push(bytes.buffer);
   }
 
-  /**
-   * The usual case of `loadNow`, with as few allocations as possible: a single block whose tail and index are in
-   * memory. Returns false if it is another case, or something is wrong; the general way finds out.
-   */
-  #readBlock(table: Table, ordinal: number): boolean {
-    const { tail } = table;
-    if (tail === undefined) return false;
-    let index: KeyIndex | undefined = tail.index;
-    let at = ordinal;
-    if (tail.twoLevel) {
-      index = table.partition(Math.floor(ordinal / PARTITION_BLOCKS));
-      at = ordinal % PARTITION_BLOCKS;
-      if (index === undefined) return false;
-    }
+  /** Verifies what was read and caches it. `frame`: the memory of `bytes`, if it is a frame. Throws `corruption`. */
+  #insertRead(table: Table, read: Read, bytes: Uint8Array, frame: Frame | undefined): void {
+    const { part, offset, ends, summary } = read;
     const { number } = table.meta;
-    const offset = index.offset(at);
-    const length = index.offset(at + 1) - offset;
-    const frame = this.blocks.frameFor(length);
-    if (frame === undefined) return false;
-    let payload: Uint8Array | undefined;
-    try {
-      if (this.#file(number).readSync(frame.bytes, offset) === length)
-        payload = openPiece(frame.bytes, 0, length, number, offset);
-    } catch {
-      payload = undefined;
+    if (table.isForgotten || table.peek(part) !== undefined) return;
+    if (part === SUMMARY_PART) {
+      this.#insertTail(table, bytes);
+    } else if (ends !== undefined) {
+      this.#insertBlocks(table, read, ends, bytes);
+    } else if (summary !== undefined) {
+      if (!summary.isFilterPage(pageOfPart(part).page, bytes))
+        throw tableDamage(number, offset, 'checksum mismatch in a page of the bloom filter');
+      this.indexes.insert(table.pages, part, bytes, frame);
+    } else {
+      const payload = openPiece(bytes, 0, bytes.length, number, offset);
+      // A compressed payload has been unpacked into memory of its own.
+      const kept = payload.buffer === bytes.buffer ? frame : undefined;
+      if (part >= 0) this.blocks.insert(table.blocks, part, payload, kept);
+      else this.indexes.insert(table.pages, part, payload, kept, KeyIndex.parse(payload));
     }
-    const isInFrame = payload !== undefined && payload.buffer === frame.bytes.buffer;
-    if (!isInFrame) this.blocks.giveBack(frame);
-    if (payload === undefined) return false;
-    this.blocks.insert(table.blocks, ordinal, payload, isInFrame ? frame : undefined);
-    return true;
+  }
+
+  /** Caches the summary of a table. The pages that were read with it are cached too, unless they would evict others. */
+  #insertTail(table: Table, bytes: Uint8Array): void {
+    const { indexes } = this;
+    const tail = parseTail(bytes, table.meta.number, table.meta.bytes);
+    indexes.insert(table.pages, SUMMARY_PART, EMPTY, undefined, new TableSummary(tail));
+    this.tailLoads++;
+    if (indexes.bytes + 2 * bytes.length > indexes.budgetBytes) return;
+    for (const [page, content] of filterPages(tail.filter).entries())
+      this.#insertCopy(table, filterPart(page), content);
+    if (tail.twoLevel || table.peek(indexPart(0)) !== undefined) return;
+    const index = copyOf(tail.indexBytes);
+    indexes.insert(table.pages, indexPart(0), index, undefined, KeyIndex.parse(index));
+  }
+
+  #insertBlocks(table: Table, { part, offset }: Read, ends: readonly number[], bytes: Uint8Array): void {
+    let start = offset;
+    for (const [i, end] of ends.entries()) {
+      if (table.peek(part + i) === undefined)
+        this.#insertCopy(table, part + i, openPiece(bytes, start - offset, end - offset, table.meta.number, start));
+      start = end;
+    }
+  }
+
+  /** Caches a part that was read together with others, as a copy: a view would keep all of them in memory. */
+  #insertCopy(table: Table, part: number, content: Uint8Array): void {
+    if (table.peek(part) !== undefined) return;
+    const cache = this.#cacheOf(part);
+    const frame = cache.frameFor(content.length);
+    frame?.bytes.set(content);
+    cache.insert(part < 0 ? table.pages : table.blocks, part, frame?.bytes ?? copyOf(content), frame);
   }
 
   /** After a failed load: returns if it should be tried again, since one bad transfer does not mean a bad table. */
-  #judge(table: Table, error: unknown, attempt: number): void {
+  #judge(table: Table, error: unknown, failures: number): void {
     const damage = damageOf(error, table.meta.number);
     if (damage === undefined) throw error;
-    if (attempt < READ_ATTEMPTS) return;
+    if (failures < READ_ATTEMPTS) return;
     this.#quarantine(table, damage);
     throw table.damage ?? damage;
-  }
-
-  #pieceFor(table: Table, missing: number, readAheadBytes: number): Piece | undefined {
-    if (table.tail === undefined || missing === MISSING_TAIL) return this.#tailPiece(table);
-    if (missing < MISSING_TAIL) return this.#partitionPiece(table, -2 - missing);
-    return this.#blocksPiece(table, missing, readAheadBytes);
   }
 
   /** Marks a table as damaged. It is also used for damage that another thread has found. */
@@ -285,166 +306,30 @@ export class TableCache {
     );
     this.#options.onDamage(table.meta, damage);
   }
-
-  #tailPiece(table: Table): Piece | undefined {
-    if (table.tail !== undefined) return undefined;
-    const { bytes: fileBytes, tailBytes, number } = table.meta;
-    const offset = fileBytes - tailBytes;
-    return {
-      offset,
-      length: tailBytes,
-      kind: 'index',
-      take: (bytes, count) => {
-        const tail = parseTail(whole(bytes, count, number, offset), number, fileBytes);
-        if (this.#tables.get(number) !== table || table.tail !== undefined) return false;
-        this.#keepTail(table, tail);
-        this.tailLoads++;
-        return false;
-      },
-    };
-  }
-
-  #keepTail(table: Table, tail: TableTail): void {
-    table.setTail(tail);
-    this.#pinTail(table);
-    this.#withTail.push(table);
-    this.tailBytes += tailSize(tail);
-    this.#dropTails();
-  }
-
-  #partitionPiece(table: Table, partition: number): Piece | undefined {
-    const { tail } = table;
-    if (tail === undefined) return this.#tailPiece(table);
-    const { number } = table.meta;
-    const offset = tail.index.offset(partition);
-    const length = tail.index.offset(partition + 1) - offset;
-    return {
-      offset,
-      length,
-      kind: 'index',
-      take: (bytes, count) => {
-        const payload = openPiece(whole(bytes, count, number, offset), 0, length, number, offset);
-        if (table.partitions[partition]?.bytes !== undefined || this.#tables.get(number) !== table) return false;
-        this.blocks.insert(table.partitions, partition, payload, undefined, KeyIndex.parse(payload));
-        return false;
-      },
-    };
-  }
-
-  #blocksPiece(table: Table, ordinal: number, readAheadBytes: number): Piece | undefined {
-    const { tail } = table;
-    if (tail === undefined) return this.#tailPiece(table);
-    const { number } = table.meta;
-    let index = tail.index;
-    let first = ordinal;
-    if (tail.twoLevel) {
-      const partition = Math.floor(ordinal / PARTITION_BLOCKS);
-      const cached = table.partition(partition);
-      if (cached === undefined) return this.#partitionPiece(table, partition);
-      index = cached;
-      first = ordinal % PARTITION_BLOCKS;
-    }
-    const offset = index.offset(first);
-    let end = first + 1;
-    while (end < index.count && index.offset(end + 1) - offset <= readAheadBytes) end++;
-    const take = (bytes: Uint8Array, count: number, frame: Frame | undefined): boolean => {
-      whole(bytes, count, number, offset);
-      let taken = false;
-      for (let i = first; i < end; i++) {
-        const at = ordinal + i - first;
-        if (table.blocks[at]?.bytes !== undefined || this.#tables.get(number) !== table) continue;
-        const start = index.offset(i) - offset;
-        const payload = openPiece(bytes, start, index.offset(i + 1) - offset, number, offset + start);
-        if (payload.buffer !== bytes.buffer) {
-          this.blocks.insert(table.blocks, at, payload);
-        } else if (end - first === 1) {
-          this.blocks.insert(table.blocks, at, payload, frame);
-          taken = true;
-        } else {
-          this.#insertCopy(table, at, payload);
-        }
-      }
-      return taken;
-    };
-    return { offset, length: index.offset(end) - offset, kind: end - first === 1 ? 'block' : 'blocks', take };
-  }
-
-  /** Adds a block that was read together with others, as a copy: a view would keep all of them in memory. */
-  #insertCopy(table: Table, ordinal: number, payload: Uint8Array): void {
-    const frame = this.blocks.frameFor(payload.length);
-    if (frame === undefined) {
-      this.blocks.insert(table.blocks, ordinal, payload.slice());
-      return;
-    }
-    frame.bytes.set(payload);
-    this.blocks.insert(table.blocks, ordinal, frame.bytes, frame);
-  }
-
-  #file(number: number): DiskFile {
-    const { maxOpenFiles } = this.#options;
-    let file = this.#files.get(number);
-    // Their order matters only once there are many.
-    if (file !== undefined && this.#files.size <= maxOpenFiles >> 1) return file;
-    if (file === undefined) file = this.#options.disk.open(tablePath(this.#options.directory, number), 'read');
-    else this.#files.delete(number);
-    this.#files.set(number, file);
-    if (this.#files.size > maxOpenFiles) {
-      const [oldest, oldestFile] = this.#files.entries().next().value as [number, DiskFile];
-      this.#files.delete(oldest);
-      oldestFile.close();
-    }
-    return file;
-  }
-
-  #dropTails(): void {
-    for (let tried = 0; this.tailBytes > this.#options.tailCacheBytes && tried < 2 * this.#withTail.length; tried++) {
-      if (this.#hand >= this.#withTail.length) this.#hand = 0;
-      const table = this.#withTail[this.#hand] as Table;
-      if (!table.tailUsed && table.tailHolds === 0 && table.tailPinnedUntil <= this.#turn) {
-        this.#dropTail(table);
-      } else {
-        table.tailUsed = false;
-        this.#hand++;
-      }
-    }
-  }
-
-  #dropTail(table: Table): void {
-    if (table.tail === undefined) return;
-    this.tailBytes -= tailSize(table.tail);
-    table.tail = undefined;
-    const at = this.#withTail.indexOf(table);
-    this.#withTail[at] = this.#withTail.at(-1) as Table;
-    this.#withTail.pop();
-  }
-
-  #pinTail(table: Table): void {
-    table.tailPinnedUntil = this.#turn + 2;
-    this.#countTurns();
-  }
-
-  #countTurns(): void {
-    const idle = this.#turnsToCount === 0;
-    this.#turnsToCount = 3;
-    if (idle) this.#options.timers.atTurnEnd(() => this.#turnEnd());
-  }
-
-  #turnEnd(): void {
-    this.#turn++;
-    this.#turnsToCount--;
-    if (this.#turnsToCount > 0) this.#options.timers.atTurnEnd(() => this.#turnEnd());
-    else this.#dropTails();
-  }
 }
 
-function whole(bytes: Uint8Array, count: number, number: number, offset: number): Uint8Array {
-  if (count !== bytes.length)
-    throw tableDamage(number, offset, `the file ends after ${count} of ${bytes.length} bytes`);
-  return bytes;
-}
-
-function tailSize(tail: TableTail): number {
-  return tail.bytes.length + tail.index.extraBytes;
+/** The read that loads a part, or the summary or page of the index that is needed to find the part. */
+function nextRead(table: Table, part: number, readAheadBytes: number): Read {
+  const summary = table.peek(SUMMARY_PART)?.decoded as TableSummary | undefined;
+  if (summary === undefined || part === SUMMARY_PART) {
+    const { bytes, tailBytes } = table.meta;
+    return { part: SUMMARY_PART, offset: bytes - tailBytes, length: tailBytes };
+  }
+  if (part < 0) {
+    const { isFilter, page } = pageOfPart(part);
+    return isFilter ? { part, ...summary.filterPage(page), summary } : { part, ...summary.indexPage(page) };
+  }
+  const indexPage = indexPart(Math.floor(part / summary.blocksPerPage));
+  const index = table.peek(indexPage)?.decoded as KeyIndex | undefined;
+  if (index === undefined) return nextRead(table, indexPage, 0);
+  const first = part % summary.blocksPerPage;
+  const offset = index.offset(first);
+  let end = first + 1;
+  while (end < index.count && index.offset(end + 1) - offset <= readAheadBytes) end++;
+  const length = index.offset(end) - offset;
+  if (end === first + 1) return { part, offset, length };
+  // The page of the index may be evicted, and its memory reused, before the read ends.
+  return { part, offset, length, ends: Array.from({ length: end - first }, (_, i) => index.offset(first + i + 1)) };
 }
 
 /** What a failed load means for the table: a missing file is damage, a disk that refuses is not. */

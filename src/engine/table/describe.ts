@@ -4,7 +4,7 @@ import { textOf } from '../../util/bytes.ts';
 import type { Disk } from '../../env/env.ts';
 import { RangeTombstones } from './range-tombstones.ts';
 import { decodeFooter, decodeRangeTombstones, FOOTER_BYTES, tableDamage, tablePath, type TableMeta } from './format.ts';
-import { parseTail } from './reader.ts';
+import { parseTail } from './tail.ts';
 
 /**
  * The same as `TableWriter.finish` returned for this table. Only the tail is read; `verifyTable` checks the rest

@@ -22,9 +22,6 @@ export const encoding = { RAW: 0, LZ4: 1 } as const;
 /** Blocks in one partition of a two-level index: about 12 KiB of index for keys of 16 bytes. */
 export const PARTITION_BLOCKS = 512;
 
-/** Tables with more blocks than this have a two-level index (at 4 KiB per block: 8 MiB of data, 48 KiB of index). */
-export const FLAT_INDEX_BLOCKS = 2048;
-
 const MAGIC = utf8('KVORSST\x01');
 const FLAG_TWO_LEVEL = 1;
 const TWO_32 = 0x1_0000_0000;

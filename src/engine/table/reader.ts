@@ -1,118 +1,59 @@
 /**
  * Reads one table on the event loop: what is in memory is answered at once, anything else is reported as missing.
  *
- * Invariants: without `tail` the table answers nothing but MISS; cached blocks are in `blocks` by ordinal, partitions in
- * `partitions` by number. `damage` is never unset; from then on every look-up throws it, unless the filter says no.
+ * A *part* of a table is something that is loaded and cached as a unit, and is named by a number: a data block by its
+ * ordinal, and the summary and the pages of the filter and the index by negative numbers.
+ *
+ * Invariant: `damage` is never unset; from then on every look-up throws it, unless a cached page of the filter excludes
+ * the key.
  */
 
 import type { BlockHit } from './block-reader.ts';
 import { findInBlock } from './block-reader.ts';
-import type { CachedBlock } from './block-cache.ts';
-import { isFilter, mayContain } from './bloom-filter.ts';
+import type { CachedBlock, Slots } from './block-cache.ts';
+import { lineOffset, lineMayContain } from './bloom-filter.ts';
 import type { EngineError } from '../engine-error.ts';
-import { KeyIndex } from './key-index.ts';
+import type { KeyIndex } from './key-index.ts';
 import { kind } from '../log/record.ts';
-import {
-  decodeFooter,
-  decodeProperties,
-  FOOTER_BYTES,
-  openPiece,
-  PARTITION_BLOCKS,
-  tableDamage,
-  type Handle,
-  type Properties,
-  type TableMeta,
-} from './format.ts';
-import { textOf } from '../../util/bytes.ts';
+import type { TableMeta } from './format.ts';
+import { FILTER_PAGE_BYTES, type TableSummary } from './summary.ts';
 
 /** What a table knows of a key; the first three agree with `lookup`. */
 export const tableAnswer = { ABSENT: 0, FOUND: 1, MISS: 2, DELETED: 3 } as const;
 export type TableAnswer = (typeof tableAnswer)[keyof typeof tableAnswer];
 
-/** What is missing of a table: its tail, a partition of its index (as -2 - number), or a block (its ordinal). */
-export const MISSING_TAIL = -1;
+export const SUMMARY_PART = -1;
 
-function missingPartition(partition: number): number {
-  return -2 - partition;
+export function indexPart(page: number): number {
+  return -2 - 2 * page;
 }
 
-/** The last part of a table, decoded. */
-export interface TableTail {
-  readonly bytes: Uint8Array;
-  /** The filter is bytes[filterStart, filterEnd); empty: there is none. */
-  readonly filterStart: number;
-  readonly filterEnd: number;
-  readonly index: KeyIndex;
-  readonly twoLevel: boolean;
-  readonly blockCount: number;
-  readonly properties: Properties;
-  /** Name of the rule by which prefixes are in the filter (`KeyPrefix`). Undefined if the filter has none. */
-  readonly prefix: string | undefined;
-  /** As `decodeRangeTombstones` takes them. Undefined if there are none. */
-  readonly rangeTombstones: Uint8Array | undefined;
+export function filterPart(page: number): number {
+  return -3 - 2 * page;
 }
 
-/** Reads a tail: the last `bytes.length` bytes of the file. Throws `corruption`. */
-export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: number): TableTail {
-  const start = fileBytes - bytes.length;
-  const footer = decodeFooter(bytes.subarray(bytes.length - FOOTER_BYTES), fileNumber, fileBytes);
-  const piece = (handle: Handle): Uint8Array => {
-    const from = handle.offset - start;
-    if (from < 0 || from + handle.length > bytes.length)
-      throw tableDamage(fileNumber, handle.offset, 'a block handle points outside the metadata section');
-    return openPiece(bytes, from, from + handle.length, fileNumber, handle.offset);
-  };
-  const properties = decodeProperties(piece(footer.properties));
-  const prefix = properties.get('prefix');
-  let filterStart = 0;
-  let filterEnd = 0;
-  if (footer.filter.length > 0) {
-    const filter = piece(footer.filter);
-    filterStart = filter.byteOffset - bytes.byteOffset;
-    filterEnd = filterStart + filter.length;
-    if (!isFilter(filterStart, filterEnd)) throw tableDamage(fileNumber, footer.filter.offset, 'invalid bloom filter');
-  }
-  return {
-    bytes,
-    filterStart,
-    filterEnd,
-    index: KeyIndex.parse(piece(footer.index)),
-    twoLevel: footer.twoLevel,
-    blockCount: Number(textOf(properties.get('blocks') ?? new Uint8Array(0))),
-    properties,
-    prefix: prefix === undefined ? undefined : textOf(prefix),
-    rangeTombstones: footer.rangeTombstones.length > 0 ? piece(footer.rangeTombstones) : undefined,
-  };
+/** The inverse of `indexPart` and `filterPart`. */
+export function pageOfPart(part: number): { readonly isFilter: boolean; readonly page: number } {
+  return { isFilter: (part & 1) === 1, page: (-2 - part) >> 1 };
 }
 
 export class Table {
   readonly meta: TableMeta;
-  tail: TableTail | undefined = undefined;
-  /** Set by every use, cleared by the table cache when it looks for a tail to evict. */
-  tailUsed = false;
-  tailPinnedUntil = 0;
-  /** Readers that are still loading other things, and will need the tail after that. */
-  tailHolds = 0;
-  /** Cached blocks and partitions; allocated when the tail is loaded for the first time. */
-  blocks: (CachedBlock | undefined)[] = [];
-  partitions: (CachedBlock | undefined)[] = [];
+  /** The cached data blocks, and the other cached parts. Both have only entries that a cache counts. */
+  readonly blocks: Slots = new Map();
+  readonly pages: Slots = new Map();
   damage: EngineError | undefined = undefined;
-  /** How often a block or partition was asked for and was in memory. */
+  /** No version names the table any more. */
+  isForgotten = false;
+  /** How often a data block was asked for and was in memory. */
   uses = 0;
-  /** After MISS: what is missing. */
-  missing = MISSING_TAIL;
+  /** After MISS: the part that is missing. */
+  missing = SUMMARY_PART;
+  /** The block of the last FOUND. */
+  hitBlock: Uint8Array = new Uint8Array(0);
 
   constructor(meta: TableMeta) {
     this.meta = meta;
-  }
-
-  /** Sets a tail that was loaded. */
-  setTail(tail: TableTail): void {
-    this.tail = tail;
-    this.tailUsed = true;
-    if (this.blocks.length > 0 || tail.blockCount === 0) return;
-    this.blocks = Array.from<CachedBlock | undefined>({ length: tail.blockCount });
-    if (tail.twoLevel) this.partitions = Array.from<CachedBlock | undefined>({ length: tail.index.count });
   }
 
   /**
@@ -120,81 +61,82 @@ export class Table {
    * `hitBlock[hit.valueStart, hit.valueEnd)`; on MISS `missing` says what to load. Range tombstones are not looked at.
    */
   get(key: Uint8Array, keyLength: number, hash: number, sequence: number, hit: BlockHit): TableAnswer {
-    const tail = this.tail;
-    if (tail === undefined) {
-      if (this.damage !== undefined) throw this.damage;
-      this.missing = MISSING_TAIL;
-      return tableAnswer.MISS;
-    }
-    this.tailUsed = true;
-    if (tail.filterEnd > 0 && !mayContain(tail.bytes, tail.filterStart, tail.filterEnd, hash))
-      return tableAnswer.ABSENT;
+    const mayContain = this.mayContain(hash);
+    if (mayContain === false) return tableAnswer.ABSENT;
     if (this.damage !== undefined) throw this.damage;
-    const ordinal = this.locate(tail, key, 0, keyLength);
-    if (ordinal >= tail.blockCount) return tableAnswer.ABSENT;
+    const summary = this.summary();
+    if (mayContain === undefined || summary === undefined) return tableAnswer.MISS;
+    const ordinal = this.locate(summary, key, 0, keyLength);
+    if (ordinal >= summary.blockCount) return tableAnswer.ABSENT;
     if (ordinal < 0) return tableAnswer.MISS;
     return this.find(ordinal, key, keyLength, sequence, hit);
   }
 
+  /** Asks the filter. Returns undefined, and sets `missing`, if a part that it needs is not in memory. */
+  mayContain(hash: number): boolean | undefined {
+    const summary = this.summary();
+    if (summary === undefined) return undefined;
+    if (summary.filterLines === 0) return true;
+    const offset = lineOffset(hash, summary.filterLines);
+    const page = this.#use(this.pages, filterPart(Math.floor(offset / FILTER_PAGE_BYTES)))?.bytes;
+    return page === undefined
+      ? undefined
+      : lineMayContain(page, offset % FILTER_PAGE_BYTES, summary.filterBitsSet, hash);
+  }
+
   /** Whether it is known without the disk that the table says nothing of a key with this hash. */
   denies(hash: number): boolean {
-    const { tail } = this;
-    if (tail === undefined || tail.filterEnd === 0 || this.meta.rangeTombstones.count > 0) return false;
-    this.tailUsed = true;
-    return !mayContain(tail.bytes, tail.filterStart, tail.filterEnd, hash);
+    return this.meta.rangeTombstones.count === 0 && this.mayContain(hash) === false;
   }
 
   /** The last step of a `get`, in the block that it missed. */
   find(ordinal: number, key: Uint8Array, keyLength: number, sequence: number, hit: BlockHit): TableAnswer {
-    const block = this.blocks[ordinal];
-    if (block === undefined || block.bytes === undefined) {
-      this.missing = ordinal;
-      return tableAnswer.MISS;
-    }
-    block.touch();
-    this.uses++;
-    this.hitBlock = block.bytes;
-    if (!findInBlock(block.bytes, key, keyLength, sequence, hit)) return tableAnswer.ABSENT;
+    const block = this.block(ordinal)?.bytes;
+    if (block === undefined) return tableAnswer.MISS;
+    this.hitBlock = block;
+    if (!findInBlock(block, key, keyLength, sequence, hit)) return tableAnswer.ABSENT;
     return hit.kind === kind.PUT ? tableAnswer.FOUND : tableAnswer.DELETED;
   }
-
-  /** The block of the last FOUND. */
-  hitBlock: Uint8Array = new Uint8Array(0);
 
   /**
    * Ordinal of the block where key[start, end) is or would be; blockCount if it is after all of them; negative:
    * `missing`.
    */
-  locate(tail: TableTail, key: Uint8Array, start: number, end: number): number {
-    const at = tail.index.firstNotBelow(key, start, end);
-    if (!tail.twoLevel) return at;
-    if (at === tail.index.count) return tail.blockCount;
-    const partition = this.partition(at);
-    if (partition === undefined) return this.missing;
-    return at * PARTITION_BLOCKS + partition.firstNotBelow(key, start, end);
+  locate({ top, blockCount, blocksPerPage }: TableSummary, key: Uint8Array, start: number, end: number): number {
+    const page = top === undefined ? 0 : top.firstNotBelow(key, start, end);
+    if (page === top?.count) return blockCount;
+    const index = this.indexPage(page);
+    return index === undefined ? this.missing : page * blocksPerPage + index.firstNotBelow(key, start, end);
   }
 
-  /** A partition of the index. Returns undefined, and sets `missing`, if it is not in memory. */
-  partition(number: number): KeyIndex | undefined {
-    const cached = this.partitions[number];
-    if (cached === undefined || cached.index === undefined) {
-      this.missing = missingPartition(number);
-      return undefined;
-    }
-    cached.touch();
-    this.uses++;
-    return cached.index;
+  /** This and the next two methods return undefined, and set `missing`, if the part is not in memory. */
+  summary(): TableSummary | undefined {
+    return this.#use(this.pages, SUMMARY_PART)?.decoded as TableSummary | undefined;
   }
 
-  /** The block with this ordinal. Returns undefined, and sets `missing`, if it is not in memory. */
-  block(ordinal: number): Uint8Array | undefined {
-    const cached = this.blocks[ordinal];
+  indexPage(page: number): KeyIndex | undefined {
+    return this.#use(this.pages, indexPart(page))?.decoded as KeyIndex | undefined;
+  }
+
+  block(ordinal: number): CachedBlock | undefined {
+    const block = this.#use(this.blocks, ordinal);
+    if (block !== undefined) this.uses++;
+    return block;
+  }
+
+  /** Returns a part if it is in memory, without counting that as a use. */
+  peek(part: number): CachedBlock | undefined {
+    const cached = (part < 0 ? this.pages : this.blocks).get(part);
+    return cached?.bytes === undefined ? undefined : cached;
+  }
+
+  #use(slots: Slots, part: number): CachedBlock | undefined {
+    const cached = slots.get(part);
     if (cached === undefined || cached.bytes === undefined) {
-      this.missing = ordinal;
+      this.missing = part;
       return undefined;
     }
     cached.touch();
-    this.uses++;
-    return cached.bytes;
+    return cached;
   }
 }

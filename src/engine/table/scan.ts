@@ -11,7 +11,7 @@ import { hashKey, mayContain } from './bloom-filter.ts';
 import { KeyIndex } from './key-index.ts';
 import { kind } from '../log/record.ts';
 import { decodeRangeTombstones, openPiece, tableDamage, tablePath, type Handle, type TableMeta } from './format.ts';
-import { parseTail, type TableTail } from './reader.ts';
+import { parseTail, type TableTail } from './tail.ts';
 
 /** Bytes read at a time; a larger block is read on its own. */
 const READ_BYTES = 1 << 20;
@@ -47,7 +47,7 @@ export class TableScan {
   #memory: Uint8Array = EMPTY;
   #chunkOffset = 0;
 
-  constructor(disk: Disk, directory: string, table: ScannedTable) {
+  constructor(disk: Pick<Disk, 'open'>, directory: string, table: ScannedTable) {
     this.#table = table;
     this.#file = openTable(disk, directory, table.number);
     try {
@@ -146,7 +146,7 @@ export class TableScan {
   }
 }
 
-function openTable(disk: Disk, directory: string, number: number): DiskFile {
+function openTable(disk: Pick<Disk, 'open'>, directory: string, number: number): DiskFile {
   try {
     return disk.open(tablePath(directory, number), 'read');
   } catch (error) {
@@ -161,7 +161,12 @@ const OUT_OF_BOUNDS = 'a record is outside the key range of the table';
  * Reads a whole table and checks every checksum, the order of its records, that index and filter lead to them, and
  * that they match `meta`. Throws `corruption` with the first error.
  */
-export function verifyTable(disk: Disk, directory: string, meta: TableMeta, stopped?: () => boolean): void {
+export function verifyTable(
+  disk: Pick<Disk, 'open'>,
+  directory: string,
+  meta: TableMeta,
+  stopped?: () => boolean,
+): void {
   const scan = new TableScan(disk, directory, meta);
   try {
     new Verification(meta, scan).run(stopped ?? (() => false));
@@ -217,8 +222,8 @@ class Verification {
       if (this.#records === 0 && compareRanges(keyBytes, keyStart, keyEnd, lower, 0, lower.length) < 0) {
         throw this.#damage(OUT_OF_BOUNDS);
       }
-      const { bytes, filterStart, filterEnd } = this.#scan.tail;
-      if (filterEnd > 0 && !mayContain(bytes, filterStart, filterEnd, hashKey(keyBytes, keyStart, keyEnd))) {
+      const { filter } = this.#scan.tail;
+      if (filter !== undefined && !mayContain(filter, hashKey(keyBytes, keyStart, keyEnd))) {
         throw this.#damage('a record is missing from the bloom filter');
       }
       this.#remember(keyBytes, keyStart, keyEnd);

@@ -1,19 +1,18 @@
 /**
  * A walk over tables that do not overlap, in the order of their keys: one table of level 0, or a whole level.
  *
- * Invariants: between calls the source is on a record (`#standing`), at its end, or waits for the tail, partition or
- * block in `#missed`. A record shown is the newest of its key up to the source's sequence, tombstones included.
+ * Invariants: between calls the source is on a record (`#standing`), at its end, or waits for the part of
+ * a table in `#missed`. A record shown is the newest of its key up to the source's sequence, tombstones included.
  */
 
 import { compareRanges } from '../../util/bytes.ts';
 import type { CachedBlock } from './block-cache.ts';
 import { BlockCursor } from './block-reader.ts';
-import { mayContain } from './bloom-filter.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { Kind } from '../log/record.ts';
 import type { Source } from '../cursor/source.ts';
-import type { Table, TableTail } from './reader.ts';
-import { MISSING_TAIL } from './reader.ts';
+import { SUMMARY_PART, type Table } from './reader.ts';
+import type { TableSummary } from './summary.ts';
 import { lookup, type Lookup } from '../store.ts';
 import type { TableCache } from './cache.ts';
 
@@ -21,7 +20,7 @@ import type { TableCache } from './cache.ts';
 const FIRST_READ_AHEAD_BYTES = 16 * 1024;
 const MAX_READ_AHEAD_BYTES = 512 * 1024;
 
-/** The limit for reads that block the event loop. */
+/** The limit for reads on the event loop. */
 const MAX_READ_AHEAD_NOW_BYTES = 32 * 1024;
 
 /** Where to start in a block once it is loaded. */
@@ -55,12 +54,14 @@ export class TableSource implements Source {
   /** Forwards: the newest visible record of the current key has been shown. */
   #shown = false;
   #missedTable: Table | undefined;
-  #missed = MISSING_TAIL;
+  #missed = SUMMARY_PART;
   /**
-   * What loads have read since the source was last on a record. A walk over many sources waits for the slowest of
-   * their loads, and a step may need several tables; a small cache would evict the first ones meanwhile.
+   * Releases the summaries and pages that were loaded since the source was last on a record. A walk over many sources
+   * waits for the slowest of their loads, and a step may need several; a small cache would evict the first ones meanwhile.
    */
-  readonly #heldTails = new Map<Table, TableTail>();
+  readonly #heldPages: (() => void)[] = [];
+  /** Whether the filter of the table that `#summaryOf` returned last excludes all keys with the prefix of this walk. */
+  #isLeftOut = false;
   /** The last seek, to `#seekKey`, missed while walking from block to block; if it is repeated, it resumes there. */
   #resumable = false;
   #seekKey: Uint8Array | undefined;
@@ -156,7 +157,7 @@ export class TableSource implements Source {
     this.#hold(table, missed);
   }
 
-  /** Loads what was missing with a blocking read. Returns false if it must be awaited. */
+  /** Loads what was missing from the page cache. Returns false if it must be awaited. */
   #loadNow(): boolean {
     const table = this.#missedTable;
     if (table === undefined) return false;
@@ -168,8 +169,12 @@ export class TableSource implements Source {
   }
 
   #hold(table: Table, missed: number): void {
-    if (table.tail !== undefined) this.#heldTails.set(table, table.tail);
-    const block = missed >= 0 ? table.blocks[missed] : undefined;
+    if (this.#ended) return;
+    if (missed < 0) {
+      this.#heldPages.push(this.#cache.hold(table, missed));
+      return;
+    }
+    const block = table.peek(missed);
     if (block !== undefined) this.#cache.blocks.hold(block);
     if (this.#brought !== undefined) this.#cache.blocks.leave(this.#brought);
     this.#brought = block;
@@ -185,7 +190,7 @@ export class TableSource implements Source {
   #letGo(): void {
     if (this.#brought !== undefined) this.#cache.blocks.leave(this.#brought);
     this.#brought = undefined;
-    if (this.#heldTails.size > 0) this.#heldTails.clear();
+    while (this.#heldPages.length > 0) this.#heldPages.pop()?.();
   }
 
   #seekForth(key: Uint8Array | undefined, start: number, end: number): Lookup {
@@ -195,13 +200,13 @@ export class TableSource implements Source {
     const table = this.#tables[this.#table];
     if (key === undefined || table === undefined) return this.#walkForth();
     if (compareRanges(key, start, end, table.meta.lower, 0, table.meta.lower.length) <= 0) return this.#walkForth();
-    const tail = this.#tailOf(table);
-    if (tail === undefined) return lookup.MISS;
-    if (this.#isLeftOut(tail)) return this.#walkForth();
-    const ordinal = table.locate(tail, key, start, end);
+    const summary = this.#summaryOf(table);
+    if (summary === undefined) return lookup.MISS;
+    if (this.#isLeftOut) return this.#walkForth();
+    const ordinal = table.locate(summary, key, start, end);
     if (ordinal < 0) return this.#miss(table, table.missing);
     this.#ordinal = ordinal;
-    if (ordinal < tail.blockCount) {
+    if (ordinal < summary.blockCount) {
       if (!this.#openBlock(table)) return lookup.MISS;
       this.#entry = entry.STANDING;
       if (this.#cursor.seek(key, start, end) && this.#showForth()) return lookup.FOUND;
@@ -221,9 +226,9 @@ export class TableSource implements Source {
       }
       const table = this.#tables[this.#table];
       if (table === undefined) return this.#end();
-      const tail = this.#tailOf(table);
-      if (tail === undefined) return lookup.MISS;
-      if (this.#ordinal >= tail.blockCount || this.#isLeftOut(tail)) {
+      const summary = this.#summaryOf(table);
+      if (summary === undefined) return lookup.MISS;
+      if (this.#ordinal >= summary.blockCount || this.#isLeftOut) {
         this.#table++;
         this.#ordinal = 0;
         continue;
@@ -256,12 +261,12 @@ export class TableSource implements Source {
       this.#table--;
       return this.#walkBack();
     }
-    const tail = this.#tailOf(table);
-    if (tail === undefined) return lookup.MISS;
-    if (this.#isLeftOut(tail)) return this.#walkBack();
-    const ordinal = table.locate(tail, key, start, end);
+    const summary = this.#summaryOf(table);
+    if (summary === undefined) return lookup.MISS;
+    if (this.#isLeftOut) return this.#walkBack();
+    const ordinal = table.locate(summary, key, start, end);
     if (ordinal < 0) return this.#miss(table, table.missing);
-    if (ordinal >= tail.blockCount) return this.#walkBack();
+    if (ordinal >= summary.blockCount) return this.#walkBack();
     this.#ordinal = ordinal;
     if (!this.#openBlock(table)) return lookup.MISS;
     if (!this.#cursor.seekBack(key, start, end)) {
@@ -281,10 +286,9 @@ export class TableSource implements Source {
       }
       const table = this.#tables[this.#table];
       if (table === undefined) return this.#end();
-      const tail = this.#tailOf(table);
-      if (tail === undefined) return lookup.MISS;
-      const isLeftOut = this.#isLeftOut(tail);
-      if (this.#ordinal < 0 && !isLeftOut) this.#ordinal = tail.blockCount - 1;
+      const summary = this.#summaryOf(table);
+      if (summary === undefined) return lookup.MISS;
+      if (this.#ordinal < 0 && !this.#isLeftOut) this.#ordinal = summary.blockCount - 1;
       if (this.#ordinal < 0) {
         this.#table--;
         continue;
@@ -306,33 +310,30 @@ export class TableSource implements Source {
 
   /** Opens block `#ordinal` of this table. Returns false if it is missing, which has been noted. */
   #openBlock(table: Table): boolean {
-    const bytes = table.block(this.#ordinal);
-    if (bytes === undefined) {
+    const block = table.block(this.#ordinal);
+    if (block?.bytes === undefined) {
       this.#miss(table, table.missing);
       return false;
     }
-    const block = table.blocks[this.#ordinal] as CachedBlock;
     if (block !== this.#standing) {
       this.#cache.blocks.hold(block);
       if (this.#standing !== undefined) this.#cache.blocks.leave(this.#standing);
       this.#standing = block;
     }
-    this.#cursor.open(bytes);
+    this.#cursor.open(block.bytes);
     return true;
   }
 
-  #tailOf(table: Table): TableTail | undefined {
+  /** Also sets `#isLeftOut`. Returns undefined if something is missing, which has been noted. */
+  #summaryOf(table: Table): TableSummary | undefined {
     if (table.damage !== undefined) throw table.damage;
-    const tail = table.tail ?? this.#heldTails.get(table);
-    if (tail === undefined) this.#miss(table, MISSING_TAIL);
-    else table.tailUsed = true;
-    return tail;
-  }
-
-  /** Whether the table's filter excludes all keys with the prefix of this walk. */
-  #isLeftOut({ bytes, filterStart, filterEnd, prefix }: TableTail): boolean {
-    if (this.#prefixHash === undefined || filterEnd === 0 || prefix !== this.#cache.prefix?.name) return false;
-    return !mayContain(bytes, filterStart, filterEnd, this.#prefixHash);
+    const summary = table.summary();
+    const hash = summary?.prefix === this.#cache.prefix?.name ? this.#prefixHash : undefined;
+    const mayContain = hash === undefined || table.mayContain(hash);
+    this.#isLeftOut = mayContain === false;
+    if (summary !== undefined && mayContain !== undefined) return summary;
+    this.#miss(table, table.missing);
+    return undefined;
   }
 
   #miss(table: Table, missing: number): Lookup {

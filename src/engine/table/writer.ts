@@ -44,7 +44,6 @@ import {
   encodeProperties,
   encodeRangeTombstones,
   encoding,
-  FLAT_INDEX_BLOCKS,
   FOOTER_BYTES,
   NO_PIECE,
   PARTITION_BLOCKS,
@@ -244,7 +243,7 @@ export class TableWriter {
       lastKey = this.#block.lastKey.slice(0, this.#block.lastKeyLength);
       this.#finishBlock(lastKey);
     }
-    const twoLevel = this.#index.count > FLAT_INDEX_BLOCKS;
+    const twoLevel = this.#index.count > PARTITION_BLOCKS;
     const index = twoLevel ? this.#finishPartitions() : this.#index.finish(this.#blockOffset);
     const tailOffset = this.#offset();
     const bounds = this.#bounds(lastKey);
@@ -429,6 +428,8 @@ export class TableWriter {
   #flushBuffer(): void {
     if (this.#buffered === 0) return;
     this.#file.writeSync(this.#buffer.subarray(0, this.#buffered), this.#written);
+    // Otherwise the final sync would send the whole file to the device at once, and reads would queue behind it.
+    this.#file.startWriteBack?.();
     this.#written += this.#buffered;
     this.#buffered = 0;
     if (this.#buffer.length > BUFFER_BYTES) this.#buffer = new Uint8Array(BUFFER_BYTES);

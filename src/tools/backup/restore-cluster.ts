@@ -98,7 +98,7 @@ export class ClusterRestore {
 
   /** The rows of one node. */
   private async open({ node, tables }: ListedNode): Promise<RowSource> {
-    const { disk, clock, timers } = this.parts.env;
+    const { disk, timers } = this.parts.env;
     const files = new TableFiles(disk);
     const placed = tables.map(placedOf);
     for (const [i, { file }] of tables.entries()) {
@@ -106,7 +106,7 @@ export class ClusterRestore {
       files.add((placed[i] as (typeof placed)[number]).table.number, path);
     }
     const cacheBytes = Math.max(LEAST_CACHE_BYTES, CACHE_BYTES / 2 / this.list.nodes.length);
-    const store = new TableStore({ disk: files, directory: files.directory, clock, timers, placed, cacheBytes });
+    const store = new TableStore({ disk: files, directory: files.directory, timers, placed, cacheBytes });
     return RowSource.open(store, this.ownership(node));
   }
 

@@ -120,7 +120,7 @@ class Run {
       life,
       disk,
       random,
-      engine: { memtableBytes: 8192, blockCacheBytes: 4096, tailCacheBytes: 4096, fsync: 'always' },
+      engine: { memtableBytes: 8192, blockCacheBytes: 4096, indexCacheBytes: 4096, fsync: 'always' },
       hooks: state.hooks,
       rules: {
         moduleUrl: ROW_THREAD,

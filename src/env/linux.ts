@@ -1,0 +1,132 @@
+/**
+ * The calls of Linux and its C library that Node.js lacks, made through the foreign function interface koffi.
+ *
+ * They only affect latency and memory use. On other systems, or if koffi cannot be loaded, `linux()` returns undefined
+ * and the callers do without them.
+ */
+
+import { createRequire } from 'node:module';
+import { constants } from 'node:os';
+import type Koffi from 'koffi';
+
+export const PAGE_BYTES = 4096;
+
+const RWF_NOWAIT = 8;
+const POSIX_FADV_RANDOM = 1;
+const POSIX_FADV_WILLNEED = 3;
+const SYNC_FILE_RANGE_WAIT_BEFORE = 1;
+const SYNC_FILE_RANGE_WRITE = 2;
+const PROT_READ = 1;
+const MAP_SHARED = 1;
+
+/** A multiple of every page size that Linux uses. */
+const MAPPING_STEP_BYTES = 64 * 1024;
+
+/** A kernel, file system or sandbox that does not offer a call fails it with one of these. */
+const UNSUPPORTED: ReadonlySet<number> = new Set([
+  constants.errno.EOPNOTSUPP,
+  constants.errno.ENOSYS,
+  constants.errno.EINVAL,
+  constants.errno.EPERM,
+]);
+
+type Call = (...args: readonly (number | bigint | ArrayBufferView)[]) => number;
+
+export class Linux {
+  readonly #koffi: typeof Koffi;
+  readonly #preadv2: Call;
+  readonly #fadvise: Call;
+  readonly #syncFileRange: Call;
+  readonly #mmap: Call;
+  readonly #mincore: Call;
+  readonly #munmap: Call;
+  readonly #getPageSize: Call;
+  readonly #mallocTrim: Call | undefined;
+  /** One `struct iovec`: an address and a length. */
+  readonly #vector = new BigUint64Array(2);
+
+  constructor(koffi: typeof Koffi) {
+    const library = koffi.load(null);
+    const declare = (prototype: string): Call => library.func(prototype) as Call;
+    this.#koffi = koffi;
+    this.#preadv2 = declare('long preadv2(int, void *, int, int64_t, int)');
+    this.#fadvise = declare('int posix_fadvise(int, int64_t, int64_t, int)');
+    this.#syncFileRange = declare('int sync_file_range(int, int64_t, int64_t, unsigned int)');
+    this.#mmap = declare('intptr_t mmap(intptr_t, size_t, int, int, int, int64_t)');
+    this.#mincore = declare('int mincore(intptr_t, size_t, void *)');
+    this.#munmap = declare('int munmap(intptr_t, size_t)');
+    this.#getPageSize = declare('int getpagesize()');
+    try {
+      this.#mallocTrim = declare('int malloc_trim(size_t)');
+    } catch {
+      // Only glibc has it.
+    }
+  }
+
+  /** Fills `target` if the page cache has all of it. Returns undefined if the file system cannot read without waiting. */
+  readNoWait(descriptor: number, target: Uint8Array, position: number): boolean | undefined {
+    this.#vector[0] = this.#koffi.address(target);
+    this.#vector[1] = BigInt(target.length);
+    const count = this.#preadv2(descriptor, this.#vector, 1, position, RWF_NOWAIT);
+    return count < 0 && UNSUPPORTED.has(this.#koffi.errno()) ? undefined : count === target.length;
+  }
+
+  /** Whether the page cache has this range. It is slower than `readNoWait`, but also works on overlayfs and tmpfs. */
+  isCached(descriptor: number, position: number, length: number): boolean {
+    const pageBytes = this.#getPageSize();
+    const skipped = position % MAPPING_STEP_BYTES;
+    const mappedBytes = skipped + length;
+    const address = this.#mmap(0, mappedBytes, PROT_READ, MAP_SHARED, descriptor, position - skipped);
+    if (address === -1) return false;
+    const pages = new Uint8Array(Math.ceil(mappedBytes / pageBytes));
+    const isKnown = this.#mincore(address, mappedBytes, pages) === 0;
+    this.#munmap(address, mappedBytes);
+    return isKnown && pages.subarray(Math.floor(skipped / pageBytes)).every((page) => (page & 1) === 1);
+  }
+
+  /** Starts to read a range into the page cache, and does not wait for it. */
+  prefetch(descriptor: number, position: number, length: number): void {
+    this.#fadvise(descriptor, position, length, POSIX_FADV_WILLNEED);
+  }
+
+  disableReadAhead(descriptor: number): void {
+    this.#fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM);
+  }
+
+  /** Waits for the write-back that is in progress, and starts that of all dirty pages. Returns an errno, or 0. */
+  startWriteBack(descriptor: number): number {
+    if (this.#syncFileRange(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) === 0) return 0;
+    const errno = this.#koffi.errno();
+    return UNSUPPORTED.has(errno) ? 0 : errno;
+  }
+
+  /** Returns memory that begins at a page boundary, as direct I/O requires. */
+  alignedBytes(length: number): Uint8Array {
+    const bytes = new Uint8Array(length + PAGE_BYTES);
+    const start = PAGE_BYTES - Number(this.#koffi.address(bytes) % BigInt(PAGE_BYTES));
+    return bytes.subarray(start, start + length);
+  }
+
+  /** Returns the memory that malloc holds in its free lists to the operating system. */
+  trimMalloc(): void {
+    this.#mallocTrim?.(0);
+  }
+}
+
+let loaded: { readonly calls: Linux | undefined } | undefined;
+
+/** Loads the calls on first use, once in each thread. */
+export function linux(): Linux | undefined {
+  loaded ??= { calls: load() };
+  return loaded.calls;
+}
+
+function load(): Linux | undefined {
+  // The constants and the layout of `struct iovec` above are those of these two architectures.
+  if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return undefined;
+  try {
+    return new Linux(createRequire(import.meta.url)('koffi') as typeof Koffi);
+  } catch {
+    return undefined;
+  }
+}
